@@ -17,7 +17,7 @@ pub(crate) struct Arguments {
     /// Runs at a time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Only these bugs.
+    /// Only these bugs, or those of these systems.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// The first seed.
@@ -34,7 +34,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     for bug in bugs.iter().filter(|bug| bug["found_in"] == "live") {
         let (system, name) =
             (bug["system"].as_str().unwrap_or_default(), bug["bug"].as_str().unwrap_or_default());
-        if !arguments.only.is_empty() && !arguments.only.iter().any(|only| only == name) {
+        if !arguments.only.is_empty() && !arguments.only.iter().any(|only| only == name || only == system) {
             continue;
         }
         let seeds: Vec<u64> = (arguments.seed..arguments.seed + arguments.runs).collect();

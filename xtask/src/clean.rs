@@ -36,7 +36,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         let mut words = vec![arguments.system.clone(), "--seed".into(), seed.to_string()];
         words.extend(arguments.more.iter().cloned());
         let run = runs::test(&binary, &words, &out)?;
-        let is_conclusive = run.exit == 0 && run.total("ok") >= 1000 && run.total("leader_changes") >= 1;
+        let is_conclusive =
+            run.exit == 0 && run.total("ok") >= 1000 && run.verdict["totals"]["leader_changes"] != 0;
         eprintln!(
             "seed {seed}: exit {}, {} ok, {} leader changes, {}{}",
             run.exit,

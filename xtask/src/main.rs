@@ -6,10 +6,10 @@ mod bugs;
 mod check;
 mod clean;
 mod dist;
-mod echo;
 mod findings;
 mod follow;
 mod kills;
+mod memory;
 mod mutants;
 mod network;
 mod runs;
@@ -42,8 +42,8 @@ enum Command {
     Shrink(shrink::Arguments),
     /// Measure time and memory for checking histories, also of other checkers.
     Check(check::Arguments),
-    /// Measure the harness alone: operations a second, and memory over time.
-    Echo(echo::Arguments),
+    /// Measure operations a second and the memory of the harness over a long run.
+    Memory(memory::Arguments),
     /// Kill a running harness at many moments, and look for what is left of it.
     Kills(kills::Arguments),
     /// Measure TCP on the `tun` fabric, and on a pair of virtual Ethernet devices; as root, with `ip` of iproute2.
@@ -67,7 +67,7 @@ fn main() -> Result<()> {
         Command::Startup(arguments) => startup::run(&arguments),
         Command::Shrink(arguments) => shrink::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
-        Command::Echo(arguments) => echo::run(&arguments),
+        Command::Memory(arguments) => memory::run(&arguments),
         Command::Kills(arguments) => kills::run(&arguments),
         Command::Network(arguments) => network::run(&arguments),
         Command::Peer(arguments) => network::peer(&arguments),

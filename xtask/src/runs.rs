@@ -83,7 +83,7 @@ pub(crate) fn test(binary: &Path, arguments: &[String], out: &Path) -> Result<Ru
     let output = Command::new(binary)
         .arg("test")
         .args(arguments)
-        .args(["--json", "--keep-going"])
+        .arg("--json")
         .arg("--out")
         .arg(out)
         .stdin(Stdio::null())

@@ -272,6 +272,9 @@ pub(crate) struct ZooArguments {
     /// The most seeds of a search in virtual time.
     #[arg(long, value_name = "N", default_value_t = 400, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: u64,
+    /// The seeds of each correct system, and of allowed behaviour [default: as many as --seeds].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) correct_seeds: Option<u64>,
     /// Searches for each bug, in virtual time and against real processes, each from another first seed.
     #[arg(long, alias = "hunts", value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) searches: u64,

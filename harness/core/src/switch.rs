@@ -207,6 +207,11 @@ impl Switch {
         let mut limits = Vec::new();
         for (id, rules) in &self.rules {
             let Some(rule) = rules.get(&link) else { continue };
+            if rule.cut {
+                applied.cut = true;
+                *self.affected.entry(*id).or_default() += 1;
+                continue;
+            }
             // Each message and fault has its own stream of draws, so one rule never changes what another draws.
             let mut rng =
                 self.seed.split_number(component).split_number(sequence).split_number(u64::from(id.0)).rng();
@@ -218,8 +223,7 @@ impl Switch {
             let hold = if rule.hold.is_zero() { SHORT_HOLD } else { rule.hold };
             let (jitter, overtaken, repeated) = (up_to(rule.jitter), up_to(hold), up_to(hold));
             let bit = rng.random_range(0..(bytes.max(1) as u64) * 8);
-            let mut changed = rule.cut || lost;
-            applied.cut |= rule.cut;
+            let mut changed = lost;
             applied.lost |= lost;
             if !rule.delay.is_zero() || !rule.jitter.is_zero() {
                 delay += rule.delay + jitter;

@@ -1,47 +1,50 @@
 //! The timers of one node.
 
-use std::collections::BTreeMap;
-
 use crate::Time;
 
 /// Named instants of a node's monotonic clock. Setting a timer again moves it.
 ///
 /// A node has few timers and moves them far more often than they fire. So moving one is cheap, and finding the next looks
-/// at all of them.
+/// at all of them. They are in a vector, sorted by name, which is much faster to scan than a tree.
 #[derive(Debug)]
-pub struct Timers<T>(BTreeMap<T, Time>);
+pub struct Timers<T>(Vec<(T, Time)>);
 
 impl<T> Default for Timers<T> {
     fn default() -> Timers<T> {
-        Timers(BTreeMap::new())
+        Timers(Vec::new())
     }
 }
 
-impl<T: Clone + Ord> Timers<T> {
+impl<T: Ord> Timers<T> {
+    fn position(&self, timer: &T) -> Result<usize, usize> {
+        self.0.binary_search_by(|(other, _)| other.cmp(timer))
+    }
+
     /// Sets a timer for an instant, or moves it there.
     pub fn set(&mut self, timer: T, at: Time) {
-        self.0.insert(timer, at);
+        match self.position(&timer) {
+            Ok(position) => self.0[position].1 = at,
+            Err(position) => self.0.insert(position, (timer, at)),
+        }
     }
 
     /// Cancels a timer, if it is set.
     pub fn cancel(&mut self, timer: &T) {
-        self.0.remove(timer);
+        if let Ok(position) = self.position(timer) {
+            self.0.remove(position);
+        }
     }
 
     /// The earliest instant.
     pub fn next(&self) -> Option<Time> {
-        self.0.values().min().copied()
+        self.0.iter().map(|(_, at)| *at).min()
     }
 
     /// Removes the earliest timer if it is due. Of several for one instant, the first by name is the earliest.
     pub fn pop_due(&mut self, now: Time) -> Option<T> {
-        let (timer, at) = self.0.iter().min_by_key(|(_, at)| **at)?;
-        if *at > now {
-            return None;
-        }
-        let timer = timer.clone();
-        self.0.remove(&timer);
-        Some(timer)
+        let next = self.next().filter(|next| *next <= now)?;
+        let position = self.0.iter().position(|(_, at)| *at == next)?;
+        Some(self.0.remove(position).0)
     }
 
     /// How many timers are set.

@@ -1,7 +1,6 @@
 //! Judges the history of a run while it is recorded, so that the run can end at its first violation.
 
 use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,6 +15,8 @@ use crate::progress::{Event, Observer};
 const PAUSE: Duration = Duration::from_millis(200);
 /// The most events in memory.
 const MOST_EVENTS: usize = 40_000;
+/// The most forgotten keys whose names are kept.
+const MOST_FORGOTTEN: usize = 1_000;
 /// A history that takes longer to judge is judged at the end of the run only.
 const LONGEST: Duration = Duration::from_secs(1);
 
@@ -121,34 +122,38 @@ fn first_violation(received: &Receiver<Op>, checkers: &[&str], promised: Option<
 #[derive(Default)]
 struct Window {
     ops: Vec<Op>,
-    /// The hashes of keys.
-    forgotten: BTreeSet<u64>,
+    forgotten: BTreeSet<Key>,
+    /// All keys up to this one count as forgotten, so that `forgotten` stays small.
+    horizon: Option<Key>,
+}
+
+/// A key with its length in front. Workloads number their keys, and so older keys come first.
+type Key = (usize, Option<String>);
+
+fn key(op: &Op) -> Key {
+    (op.key.as_ref().map_or(0, String::len), op.key.clone())
 }
 
 impl Window {
     fn extend(&mut self, events: impl Iterator<Item = Op>) {
-        let forgotten = &self.forgotten;
-        self.ops.extend(events.filter(|op| op.process != Process::Nemesis && !forgotten.contains(&hash(op))));
+        let is_known = |key: Key| !self.forgotten.contains(&key) && Some(key) > self.horizon;
+        self.ops.extend(events.filter(|op| op.process != Process::Nemesis && is_known(key(op))));
     }
 
     /// Forgets the keys without an event in the newer half, which have usually retired. Forgets all keys if that is not
     /// enough.
     fn forget_keys(&mut self) {
-        let recent: BTreeSet<u64> = self.ops[self.ops.len() / 2..].iter().map(hash).collect();
-        self.forgotten.extend(self.ops.iter().map(hash).filter(|key| !recent.contains(key)));
-        self.ops.retain(|op| recent.contains(&hash(op)));
-        if self.ops.len() > MOST_EVENTS * 3 / 4 {
+        let mut ops = std::mem::take(&mut self.ops);
+        let recent: BTreeSet<Key> = ops[ops.len() / 2..].iter().map(key).collect();
+        self.forgotten.extend(ops.extract_if(.., |op| !recent.contains(&key(op))).map(|op| key(&op)));
+        if ops.len() > MOST_EVENTS * 3 / 4 {
             self.forgotten.extend(recent);
-            self.ops.clear();
         }
+        while self.forgotten.len() > MOST_FORGOTTEN {
+            self.horizon = self.forgotten.pop_first();
+        }
+        self.extend(ops.into_iter());
     }
-}
-
-/// The hash of an event's key.
-fn hash(op: &Op) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    op.key.hash(&mut hasher);
-    hasher.finish()
 }
 
 #[cfg(test)]
@@ -209,7 +214,9 @@ mod tests {
             assert!(window.ops.len() <= MOST_EVENTS);
         }
         assert!(keys(&window).len() > 100, "recent keys are kept");
-        window.extend([event(0, 3)].into_iter());
+        assert_eq!(window.forgotten.len(), MOST_FORGOTTEN);
+        window.extend([event(0, 3), event(0, 1500)].into_iter());
+        assert!(!keys(&window).contains("1500"));
         assert!(!keys(&window).contains("3"), "a key that returns is not taken for a new one");
         // One key that is always in use is too long at some time.
         let mut window = Window::default();

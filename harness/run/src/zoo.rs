@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::plan::{Faults, Plan, PlanError, PlanFile};
 use crate::progress::NoObserver;
 use crate::run::{RunError, Settings, live};
-use crate::sweep::{plan_of, sweep};
+use crate::sweep::{is_vacuous, plan_of, sweep};
 
 /// How far apart the first seeds of two searches are.
 const APART: u64 = 1_000_000;
@@ -24,6 +24,8 @@ const APART: u64 = 1_000_000;
 pub struct Effort {
     /// The most seeds of one search in virtual time.
     pub seeds: u64,
+    /// The seeds of a correct system, and of allowed behaviour.
+    pub correct_seeds: u64,
     /// Searches for each bug, each from another first seed.
     pub searches: u64,
     /// Seeds at a time.
@@ -166,11 +168,12 @@ impl Examination {
     }
 }
 
-/// Whether nothing else went wrong in a run than that the system did not recover from its faults.
-fn has_only_not_recovered(verdict: &RunVerdict) -> bool {
-    let is_it = |problem: &String| problem.starts_with("not recovered");
-    verdict.problems.iter().any(is_it)
-        && verdict.problems.iter().all(|problem| is_it(problem) || problem.contains("vacuous"))
+/// Whether a run failed without a violation. Because of a bug, a system may fail to recover. A crash is always a problem.
+fn is_problem(verdict: &RunVerdict, has_bug: bool) -> bool {
+    let is_stuck = |problem: &String| problem.starts_with("not recovered");
+    let is_only_stuck = verdict.problems.iter().any(is_stuck)
+        && verdict.problems.iter().all(|problem| is_stuck(problem) || problem.contains("vacuous"));
+    verdict.valid == Validity::Unknown && !is_vacuous(verdict) && !(has_bug && is_only_stuck)
 }
 
 impl Search {
@@ -238,13 +241,14 @@ impl Subject {
         // What is wrong with the plan is wrong for every seed.
         self.plan(0)?;
         let is_faulty = self.variant.is_faulty();
-        let mut search =
-            Search { searches: if is_faulty { effort.searches } else { 1 }, ..Search::default() };
+        let (searches, most) =
+            if is_faulty { (effort.searches, effort.seeds) } else { (1, effort.correct_seeds) };
+        let mut search = Search { searches, ..Search::default() };
         let (mut seeds, mut times) = (Vec::new(), Vec::new());
         for first in (0..search.searches).map(|number| number * APART) {
             let begun = Instant::now();
             let swept = sweep(
-                first..first + effort.seeds,
+                first..first + most,
                 effort.jobs,
                 is_faulty.then_some(Validity::Invalid),
                 |seed| self.plan(seed).expect("what is right for one seed is right for all"),
@@ -264,14 +268,11 @@ impl Subject {
             let problem = |failure: crate::sweep::Failure| {
                 format!("seed {}: {}", failure.seed, failure.verdict.summary)
             };
-            // Because of a bug, a system may also fail to recover. That is a problem only if the bug is not found. A crash always is.
-            let is_expected = |failure: &crate::sweep::Failure| {
-                is_faulty && !invalid.is_empty() && has_only_not_recovered(&failure.verdict)
-            };
-            let unexpected = others.into_iter().filter(|failure| !is_expected(failure));
+            let has_bug = is_faulty && !invalid.is_empty();
+            let unexpected = others.into_iter().filter(|failure| is_problem(&failure.verdict, has_bug));
             search.problems.extend(unexpected.map(problem));
             search.is_interrupted |=
-                invalid.is_empty() && swept.ran < effort.seeds && interrupted.load(Ordering::Relaxed);
+                invalid.is_empty() && swept.ran < most && interrupted.load(Ordering::Relaxed);
         }
         Ok(search.with_medians(seeds, times))
     }
@@ -316,7 +317,9 @@ impl Subject {
                     times.push(begun.elapsed());
                     break;
                 }
-                search.problems.extend(outcome.failure.map(|failure| failure.to_string()));
+                if !interrupted.load(Ordering::Relaxed) && is_problem(verdict, self.variant.is_faulty()) {
+                    search.problems.push(format!("seed {seed}: {}", verdict.summary));
+                }
             }
         }
         Ok(Some(search.with_medians(runs, times)))
@@ -355,14 +358,16 @@ mod tests {
 
     #[test]
     fn a_crash_is_more_than_a_system_that_does_not_recover() {
-        let judge = |problems: &[&str]| {
+        let judge = |problems: &[&str], has_bug| {
             let problems = problems.iter().map(|problem| (*problem).to_owned()).collect();
             let (totals, ended) = (rashomon_results::Totals::default(), rashomon_results::Ended::TimeLimit);
-            has_only_not_recovered(&RunVerdict::new(Vec::new(), Vec::new(), problems, totals, ended))
+            is_problem(&RunVerdict::new(Vec::new(), Vec::new(), problems, totals, ended), has_bug)
         };
-        assert!(judge(&["not recovered: no final read succeeded"]));
-        assert!(!judge(&["not recovered: no final read succeeded", "n1 crashed"]));
-        assert!(!judge(&[]));
+        let stuck = "not recovered: no final read succeeded";
+        assert!(!judge(&[stuck], true));
+        assert!(judge(&[stuck], false));
+        assert!(judge(&[stuck, "n1 crashed"], true));
+        assert!(!judge(&["vacuous: a fault never took effect"], false));
     }
 
     #[test]
@@ -371,8 +376,10 @@ mod tests {
         let subject = &Subject::all([system])[1];
         let examination = Examination::new(subject, None, None);
         assert_eq!((examination.outcome, examination.outcome.valid()), (Outcome::NotRun, Validity::Unknown));
-        let interrupted =
-            subject.simulate(&Effort { seeds: 5, searches: 1, jobs: 1, live: 0 }, &AtomicBool::new(true));
+        let interrupted = subject.simulate(
+            &Effort { seeds: 5, correct_seeds: 5, searches: 1, jobs: 1, live: 0 },
+            &AtomicBool::new(true),
+        );
         let examination = Examination::new(subject, Some(interrupted.unwrap()), None);
         assert_eq!(examination.outcome, Outcome::Interrupted);
     }

@@ -43,8 +43,9 @@ pub(crate) fn run(arguments: &ZooArguments) -> Exit {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let effort = Effort {
         seeds: arguments.seeds,
+        correct_seeds: arguments.correct_seeds.unwrap_or(arguments.seeds),
         searches: arguments.searches,
-        jobs: arguments.jobs.map_or(cores, usize::from),
+        jobs: arguments.jobs.map_or(cores, usize::from).min(cores),
         live: arguments.live,
     };
     let settings = Settings {
@@ -53,7 +54,7 @@ pub(crate) fn run(arguments: &ZooArguments) -> Exit {
         command: format!("{} zoo --live {}", program(), effort.live),
         system_version: arguments.output.version(None),
         keep_packets: false,
-        keep_going: true,
+        keep_going: false,
         limits: Limits::default(),
     };
     let subjects = Subject::all(systems.iter().map(|entry| entry.info));
@@ -105,6 +106,11 @@ pub(crate) fn run(arguments: &ZooArguments) -> Exit {
     conclude(arguments, &effort, &suite, &examinations)
 }
 
+/// The flags that ask for this effort.
+fn flags(Effort { seeds, correct_seeds, searches, live, jobs: _ }: &Effort) -> String {
+    format!("--seeds {seeds} --correct-seeds {correct_seeds} --searches {searches} --live {live}")
+}
+
 fn conclude(arguments: &ZooArguments, effort: &Effort, suite: &Suite, examinations: &[Examination]) -> Exit {
     let out = &arguments.output.out;
     let kept = suite.write_beside_runs(out).and_then(|_| index::write(out));
@@ -142,7 +148,10 @@ fn suite(
         let (verb, seeds) = match (sim.seed, found) {
             (Some(seed), _) => ("sim", format!("--seed {seed}")),
             (None, Some(seed)) => ("test", format!("--seed {seed}")),
-            (None, None) => ("sim", format!("--seeds {}", effort.seeds)),
+            (None, None) => (
+                "sim",
+                format!("--seeds {}", if variant.is_faulty() { effort.seeds } else { effort.correct_seeds }),
+            ),
         };
         let info = RunInfo {
             system_version: system_version.clone(),
@@ -177,12 +186,11 @@ fn suite(
     }
     let only = arguments.system.as_ref();
     let of = only.map(|system| format!(" {system}")).unwrap_or_default();
-    let Effort { seeds, searches, live, .. } = effort;
     let info = RunInfo {
         system: only.cloned(),
         system_version: system_version.clone(),
         run: Some(arguments.output.out.display().to_string()),
-        command: Some(format!("{} zoo{of} --seeds {seeds} --searches {searches} --live {live}", program())),
+        command: Some(format!("{} zoo{of} {}", program(), flags(effort))),
         ..RunInfo::default()
     };
     let expected = examined.len() as u64;

@@ -10,9 +10,8 @@ pub(super) fn page(examinations: &[Examination], effort: &Effort) -> String {
     let bugs = count(|one| matches!(one.variant, Variant::Bug { .. }));
     let found = count(|one| matches!(one.variant, Variant::Bug { .. }) && one.outcome == Outcome::Expected);
     let controls = count(|one| matches!(one.variant, Variant::Control { .. }));
-    let Effort { seeds, searches, jobs, live } = effort;
-    let tried = if *live > 0 { format!(" --live {live}") } else { String::new() };
-    let command = format!("{} zoo --markdown --seeds {seeds} --searches {searches}{tried}", plan::program());
+    let Effort { seeds, correct_seeds, jobs, live, .. } = effort;
+    let command = format!("{} zoo --markdown {}", plan::program(), super::flags(effort));
     let processes = match live {
         0 => "the same against real processes, which `--live N` asks for; this run had none.".to_owned(),
         runs => format!(
@@ -32,7 +31,7 @@ allowed behaviour were provoked. This page is the output of
 ```
 
 A search in virtual time runs seeds until one is invalid, at most {seeds}. Each search begins with another seed. A correct
-system is run with every seed.
+system is run with {correct_seeds} seeds.
 
 - *in simulation*: how many searches found the bug. For allowed behaviour: how many runs showed it.
 - *seeds*: the median number of seeds until the bug was found.
