@@ -24,6 +24,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         complete_lists(),
         base_of_principals(),
         complete_list_at_join(),
+        becomes_ideal(),
     ]
 }
 
@@ -49,7 +50,7 @@ impl Ring {
                 self.is_judged |= is_first;
                 return is_first;
             }
-            Probe::Lookup { .. } => return false,
+            Probe::Lookup { .. } | Probe::Status { .. } => return false,
         }
         self.checks.clear();
         self.is_judged = false;
@@ -212,6 +213,25 @@ fn complete_list_at_join() -> Invariant<Probe> {
     )
 }
 
+/// The invariants of a quiet ring say nothing about a ring whose pointers change for ever.
+fn becomes_ideal() -> Invariant<Probe> {
+    Invariant::once_recovered(
+        "becomes-ideal",
+        "once the faults are over, each member has the right predecessor and r successors (Zave, Ideal)",
+        |status| {
+            let members: Vec<NodeId> = status.keys().copied().collect();
+            for (node, probe) in status {
+                let Probe::Status { pointers, length } = probe else { continue };
+                let ideal = Pointers::ideal(*node, &members, *length);
+                if members.len() > 1 && *pointers != ideal {
+                    return Err(format!("{node} has {pointers:?}, and not {ideal:?}"));
+                }
+            }
+            Ok(())
+        },
+    )
+}
+
 /// Does not hold while fingers are wrong. See the control `more-hops`.
 pub(super) fn few_hops() -> Invariant<Probe> {
     let mut nodes = BTreeSet::new();
@@ -231,7 +251,7 @@ pub(super) fn few_hops() -> Invariant<Probe> {
 mod tests {
     use super::super::ring::Position;
     use super::*;
-    use crate::chapter::violated;
+    use crate::chapter::{not_recovered, violated};
 
     /// Each node reports its successors, then all look themselves up twice. Nodes are given by their places on the circle.
     fn quiet(lists: &[(usize, &[usize])]) -> Vec<&'static str> {
@@ -310,6 +330,17 @@ mod tests {
         let join = |list| violated(all(), &[&ring[..], &checks, &[at(3, list)]].concat());
         assert_eq!(join(&[0, 1]), [""; 0]);
         assert_eq!(join(&[0]), ["complete-list-at-join"]);
+    }
+
+    #[test]
+    fn a_predecessor_that_stays_wrong() {
+        let ideal = |node| Pointers::ideal(NodeId(node), &NodeId::first(3), 2);
+        let judge = |third| {
+            let status = [ideal(1), ideal(2), third].map(|pointers| Probe::Status { pointers, length: 2 });
+            not_recovered(all(), &status)
+        };
+        assert_eq!(judge(ideal(3)), [""; 0]);
+        assert_eq!(judge(Pointers { predecessor: None, ..ideal(3) }), ["becomes-ideal"]);
     }
 
     #[test]

@@ -23,7 +23,8 @@
 //! step halves the distance (IV-D). `lookup.rs`
 //!
 //! **Joining and leaving.** A node looks up its own position, and so finds the member before it. It takes over that
-//! member's successor list (*join*). No other node changes anything for it. `membership.rs`
+//! member's successor list (*join*). No other node changes anything for it. Until the member before it learns of it, it is
+//! beside the ring, an *appendage*. A node that leaves drops its pointers, and transfers its keys. `membership.rs`
 //!
 //! **Repair.** Each member asks its successor for its pointers, again and again (*stabilize*). It takes over the list, and
 //! learns of members between the two. Then it notifies the successor, which corrects its predecessor (*rectify*). If the
@@ -42,6 +43,7 @@
 //! | `complete-lists`        | in a quiet ring, each list has the next r members                                        |
 //! | `base-of-principals`    | in a quiet ring, at least r + 1 members are skipped by no list                           |
 //! | `complete-list-at-join` | a node that joins a quiet ring has r successors at once                                  |
+//! | `becomes-ideal`         | once the faults are over, each member has the right predecessor and r successors         |
 //!
 //! The names of the properties in Zave's model stand beside the code, in `invariants.rs`. Her invariant holds in every
 //! state, since there a node always knows whether another one is alive. Here a node that does not answer may be paused, or
@@ -64,6 +66,7 @@
 //! - Virtual nodes (IV-B). Some nodes own several times as much as others.
 //! - A leaving node does not inform its neighbours (IV-E.4). They learn it from its answer to their next question.
 //! - Nodes delete nothing: they keep keys that they no longer own or replicate.
+//! - Quorums. One node acknowledges an element, and replicas get it later. Until then it is unavailable if that node is down.
 //! - A set must fit into one message.
 //!
 //! # Departures

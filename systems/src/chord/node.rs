@@ -174,6 +174,10 @@ impl Node<ChordProtocol> for ChordNode {
         }
     }
 
+    fn status(&self) -> Option<Probe> {
+        Some(Probe::Status { pointers: self.ring.clone()?, length: self.config.successors })
+    }
+
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
         match request {
             Request::Membership(change) => self.change_membership(ticket, change, cx),

@@ -91,6 +91,8 @@ pub enum Probe {
     Checked,
     /// The owner of a client's key is found, after other nodes were asked this many times.
     Lookup { hops: u32 },
+    /// The status of a member: its pointers, and r, the length of a complete successor list.
+    Status { pointers: Pointers, length: usize },
 }
 
 /// A request.

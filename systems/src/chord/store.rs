@@ -3,17 +3,19 @@
 //! Sets only grow, so copies merge into their union, in whatever order they arrive. The number of elements says which state
 //! of its own set a node has sent to another one.
 //!
-//! Exactly those nodes that took part in an addition know it, and the ring may change at any time. So every node is
+//! At first only the node that executed an addition has it, and the ring may change at any time. So every node is
 //! *responsible* for what it has until another one has taken over:
 //!
 //! - the owner of a key keeps its successors up to date;
 //! - a node that is not the owner, or no longer, looks for the owner and transfers the set. The owner is then responsible;
-//! - a replica that has the same elements as the owner has nothing to do.
+//! - a replica is not responsible for what it gets from the owner. But such a copy never ends a responsibility: it may be a
+//!   late message of a former owner, which has transferred the set to this node since.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use rashomon_core::NodeId;
+use rashomon_core::rand::RngExt;
 
 use super::bugs::KEYS_NOT_HANDED_OVER;
 use super::lookup::Purpose;
@@ -33,9 +35,9 @@ pub(super) struct Set {
     replicas: BTreeMap<NodeId, usize>,
     /// For how many elements another node is responsible.
     transferred: usize,
-    /// How often other nodes have made this one responsible. Two nodes can do that to each other at the same time; then
-    /// neither confirmation counts.
-    received: u32,
+    /// The random number of its transfer, which a confirmation must repeat. The node forgets it when it becomes responsible
+    /// again, by a transfer or a restart. So if two nodes transfer to each other at the same time, neither confirmation counts.
+    transfer: Option<u32>,
 }
 
 impl Set {
@@ -46,7 +48,7 @@ impl Set {
             elements: BTreeSet::new(),
             replicas: BTreeMap::new(),
             transferred: 0,
-            received: 0,
+            transfer: None,
         }
     }
 
@@ -133,9 +135,10 @@ impl ChordNode {
         let end = Position::of(owner);
         let belongs =
             |set: &Set| set.position == first || set.position == end || set.position.is_between(first, end);
-        let pending = self.sets.iter().filter(|(_, set)| set.is_pending() && belongs(set));
+        let pending = self.sets.iter_mut().filter(|(_, set)| set.is_pending() && belongs(set));
         for (key, set) in pending.take(MOST_SETS) {
-            let (key, elements, transfer) = (key.clone(), set.elements.clone(), Some(set.received));
+            let transfer = Some(*set.transfer.get_or_insert_with(|| cx.rng().random()));
+            let (key, elements) = (key.clone(), set.elements.clone());
             cx.send(owner, Message::Store { key, elements, transfer });
         }
     }
@@ -153,11 +156,12 @@ impl ChordNode {
             return;
         }
         let count = elements.len();
+        let is_responsible = self.sets.get(&key).is_some_and(Set::is_pending);
         let set = self.add(&key, elements.iter().copied(), cx);
         if transfer.is_some() {
-            set.received += 1;
+            set.transfer = None;
             set.transferred = 0;
-        } else if set.elements.len() == count {
+        } else if !is_responsible && set.elements.len() == count {
             set.transferred = count;
         }
         cx.send(from, Message::Stored { key, count, transfer });
@@ -168,7 +172,7 @@ impl ChordNode {
         let Some(set) = self.sets.get_mut(key) else { return };
         match transfer {
             None => drop(set.replicas.insert(from, count)),
-            Some(received) if received == set.received => set.transferred = set.transferred.max(count),
+            Some(_) if transfer == set.transfer => set.transferred = set.transferred.max(count),
             Some(_) => {}
         }
     }

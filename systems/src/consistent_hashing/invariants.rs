@@ -14,13 +14,13 @@ use crate::chapter::{all_equal, remember};
 
 /// The invariants of both systems.
 pub(super) fn of_the_ring() -> Vec<Invariant<Probe>> {
-    vec![one_ring_per_epoch(), rings_never_go_back(), few_keys_move(), balanced()]
+    vec![one_ring_per_epoch(), rings_never_go_back(), few_keys_move(), balanced(), ring_complete()]
 }
 
 /// All invariants of the strict system.
 pub(super) fn strict() -> Vec<Invariant<Probe>> {
     let mut all = of_the_ring();
-    all.extend([transfer_first(), strict_quorums(), changes_wait(), inherits_all(), ring_complete()]);
+    all.extend([transfer_first(), strict_quorums(), changes_wait(), inherits_all()]);
     all
 }
 
@@ -131,15 +131,28 @@ fn rings_never_go_back() -> Invariant<Probe> {
     )
 }
 
-/// With 64 virtual nodes each, the share of a node is rarely half above the mean.
+/// Whether chance explains that one of N nodes, each with V positions, has so many of K = 1000 keys.
+///
+/// Positions and keys are both random, so the count is beta-binomial. Relative to its mean K/N, its variance is at most
+/// (1 - 1/N)(1/V + N/K). Its cube root is about normal, with a third of the deviation (Wilson and Hilferty, 1931). The bound
+/// is six such deviations: a node exceeds it in fewer than one of 10^9 correct rings.
+fn is_plausible_share(keys: usize, nodes: usize, virtual_nodes: u64) -> bool {
+    let mean = 1000.0 / nodes as f64;
+    let variance = (1.0 - 1.0 / nodes as f64) * (1.0 / virtual_nodes as f64 + 1.0 / mean);
+    keys as f64 <= mean * (1.0 + 6.0 * variance.sqrt() / 3.0).powi(3)
+}
+
+/// The keys that move are the share of the node that joins or leaves.
 fn few_keys_move() -> Invariant<Probe> {
     Invariant::new(
         "few-keys-move",
         "when one of N nodes joins or leaves, not many more than K/N of K keys move (Karger et al., monotonicity)",
         |_, _, probe| {
-            let Probe::Change { epoch, members, before, moved, .. } = probe else { return Ok(()) };
+            let Probe::Change { epoch, members, before, moved, virtual_nodes, .. } = probe else {
+                return Ok(());
+            };
             let larger = *members.max(before);
-            if moved * larger * 2 <= 1000 * 3 {
+            if is_plausible_share(*moved, larger, *virtual_nodes) {
                 return Ok(());
             }
             Err(format!("ring {epoch} moved {moved} of 1000 keys, and has {members} nodes after {before}"))
@@ -152,8 +165,8 @@ fn balanced() -> Invariant<Probe> {
         "balanced",
         "no node is the first replica of many more than K/N of K keys (Karger et al., balance; Dynamo, 6.2)",
         |_, _, probe| {
-            let Probe::Change { epoch, members, most, .. } = probe else { return Ok(()) };
-            if most * members * 2 <= 1000 * 3 {
+            let Probe::Change { epoch, members, most, virtual_nodes, .. } = probe else { return Ok(()) };
+            if is_plausible_share(*most, *members, *virtual_nodes) {
                 return Ok(());
             }
             Err(format!("in ring {epoch} of {members} nodes, one has {most} of 1000 keys"))
@@ -225,6 +238,7 @@ pub(super) fn reads_are_fresh() -> Invariant<Probe> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::ring::Placement;
     use super::*;
     use crate::chapter::{not_recovered, violated};
 
@@ -250,11 +264,36 @@ mod tests {
     fn a_change_that_moves_too_much() {
         let change = |moved, most| {
             let (epoch, members, before) = (Epoch(2), 4, 5);
-            violated(strict(), &[(1, 1, Probe::Change { epoch, members, before, moved, most })])
+            violated(
+                strict(),
+                &[(1, 1, Probe::Change { epoch, members, before, moved, most, virtual_nodes: 64 })],
+            )
         };
-        assert_eq!(change(300, 375), [""; 0]);
-        assert_eq!(change(301, 375), ["few-keys-move"]);
-        assert_eq!(change(300, 376), ["balanced"]);
+        assert_eq!(change(397, 479), [""; 0]);
+        assert_eq!(change(398, 479), ["few-keys-move"]);
+        assert_eq!(change(397, 480), ["balanced"]);
+    }
+
+    #[test]
+    fn rings_of_any_size_are_plausible_and_modulo_is_not() {
+        for count in [3, 4, 5, 16, 32, 64] {
+            let all: Vec<u16> = (1..=count).collect();
+            let judge = |virtual_nodes, modulo| {
+                let place = |ids: &[u16]| Placement::new(&nodes(ids), virtual_nodes, modulo);
+                let (epoch, members, before) = (Epoch(2), all.len(), all.len() - 1);
+                let (moved, most) = (place(&all).moved(&place(&all[..before])), place(&all).most());
+                let change = Probe::Change { epoch, members, before, moved, most, virtual_nodes };
+                violated(strict(), &[(1, 1, change)])
+            };
+            for virtual_nodes in [1, 4, 64] {
+                assert_eq!(
+                    judge(virtual_nodes, false),
+                    [""; 0],
+                    "{count} nodes with {virtual_nodes} positions"
+                );
+            }
+            assert_eq!(judge(64, true), ["few-keys-move"], "{count} nodes");
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! An administrator adds or removes a node (Dynamo, 4.8.1). The first node is the *seed*: it numbers the rings, one
 //! change after the other. All others learn of a ring by gossip, and each contact with a node in another ring brings
-//! one of the two up to date. A node that is not in the ring stores nothing, but it serves clients.
+//! one of the two up to date. A node that is not in the ring replicates no key, but it serves clients.
 
 use std::collections::BTreeSet;
 
@@ -61,6 +61,7 @@ impl RingNode {
                 before: self.ring.before.len(),
                 moved: self.now.moved(&from),
                 most: self.now.most(),
+                virtual_nodes: self.config.virtual_nodes,
             });
         }
         self.answer_if_all_ready(cx);

@@ -9,16 +9,17 @@
 //! that have nothing to do with the change. Only the keys of the node that left had to move: one of five.
 //!
 //! David Karger et al., *Consistent Hashing and Random Trees* (1997), place keys and nodes on the same circle. A key
-//! belongs to the next node clockwise, so a change moves about K/N of K keys. Giuseppe DeCandia et al., *Dynamo:
-//! Amazon's Highly Available Key-value Store* (2007), add virtual nodes and replicas. Cassandra, Riak and Voldemort
-//! follow them. `ring.rs`
+//! belongs to the next node clockwise, so a change among N nodes moves about K/N of K keys. Giuseppe DeCandia et al.,
+//! *Dynamo: Amazon's Highly Available Key-value Store* (2007), add replicas. Each node has many positions, its *virtual
+//! nodes*, which evens out the load. Cassandra, Riak and Voldemort follow them. Section numbers are Dynamo's. `ring.rs`
 //!
 //! Measured with 1000 keys, when the fifth node leaves: 219 move on the ring, and 799 by the formula. When the 64th
 //! leaves: 13 and 979 (test `keys_that_move`). The formula is the seeded bug `modulo-placement`.
 //!
 //! # The protocol
 //!
-//! Each key has N *replicas*. The node that a client asks *coordinates* the operation in two phases. It queries the
+//! The *replicas* of a key are the first different nodes clockwise from it (4.3). Dynamo calls their number N too; the
+//! default is 3. The node that a client asks *coordinates* the operation in two phases. It queries the
 //! replicas and merges the copies of a quorum. Then it stores the result on a quorum. `coordinator.rs`
 //!
 //! The chapter has two systems, which differ in what a quorum is and what a client waits for:
@@ -47,7 +48,8 @@
 //!
 //! In `consistent_hashing` a node answers only coordinators in its own ring. A node that takes over a key reads it from
 //! a majority of the former replicas, once these have left the old ring. So the old ring has no quorum any more when
-//! the new one has its first. `transfer.rs`
+//! the new one has its first. If too few members are left to replace a replica, each of them reads all keys in this way.
+//! `transfer.rs`
 //!
 //! # What must hold
 //!
@@ -57,13 +59,13 @@
 //! | `rings-never-go-back` | a node never returns to an earlier ring, also not in a restart                             |
 //! | `few-keys-move`       | not many more than K/N keys move when a node joins or leaves (Karger, *monotonicity*)      |
 //! | `balanced`            | no node is the first replica of many more than K/N keys (Karger, *balance*; Dynamo, 6.2)   |
+//! | `ring-complete`       | once the faults are over, all nodes are in one ring, and have their keys                   |
 //! | `transfer-first`      | a node serves a key that it takes over when a majority of the former replicas has sent it  |
 //! | `strict-quorums`      | each phase ends with the answers of a majority of the key's replicas                       |
 //! | `changes-wait`        | the ring changes only when all its members have their keys                                 |
 //! | `inherits-all`        | a node that takes over a key has everything that was acknowledged in earlier rings          |
-//! | `ring-complete`       | once the faults are over, all nodes are in one ring, and have their keys                   |
 //!
-//! The last five are only of `consistent_hashing`, whose clients see linearizable registers. Clients of `dynamo` may
+//! The last four are only of `consistent_hashing`, whose clients see linearizable registers. Clients of `dynamo` may
 //! read old copies. But once the faults are over, every node shows every acknowledged addition, and no element whose
 //! removal was acknowledged.
 //!
@@ -79,6 +81,7 @@
 //!   2002) agrees on it by consensus.
 //! - The ring changes only when all its members have their keys. So a member that is lost for good during a change
 //!   blocks the next one.
+//! - Session guarantees. A client of `dynamo` may miss its own change, or read an older copy than before.
 //! - Merkle trees (4.7), which find differences among many keys without naming each.
 //! - Nodes delete nothing: they keep keys that they no longer replicate, as Cassandra does until its operator runs
 //!   `cleanup`.

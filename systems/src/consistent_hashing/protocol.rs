@@ -97,8 +97,8 @@ pub enum Probe {
     /// The status of a node: its ring, whether it has its keys, and how many operations it coordinates.
     Status { epoch: Epoch, ready: bool, operations: usize },
     /// The seed has changed the ring, which had `before` members. Of 1000 keys, `moved` have another first replica, and
-    /// the busiest node is the first replica of `most`.
-    Change { epoch: Epoch, members: usize, before: usize, moved: usize, most: usize },
+    /// the busiest node is the first replica of `most`. Each node has `virtual_nodes` positions.
+    Change { epoch: Epoch, members: usize, before: usize, moved: usize, most: usize, virtual_nodes: u64 },
     /// A node has its keys of this ring. Of the members of the ring before, `silent` have not sent theirs, and
     /// `may_be_silent` is how many may be missing.
     Ready { epoch: Epoch, silent: usize, may_be_silent: usize },

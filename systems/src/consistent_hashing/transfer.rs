@@ -7,6 +7,9 @@
 //!
 //! It follows that any quorum of the new ring stops the old one: it contains a new replica, which has waited for that
 //! majority, or only former ones, which are a majority of both rings' replicas, as these differ by one node at most.
+//!
+//! In a ring of fewer than N members, no node replaces one that leaves. A write on three of five replicas could then be
+//! on two of four, and next on one of three. So in such a ring all members read all keys before the next change.
 
 use std::collections::BTreeMap;
 
@@ -66,14 +69,16 @@ impl RingNode {
         cx.set_timer(Timer::Transfer, self.config.retry);
     }
 
-    /// Sends the next keys that `from` takes over.
+    /// Sends the next keys that `from` takes over. If keys have fewer replicas than before, it gets all of them.
     pub(super) fn on_fetch(&mut self, from: NodeId, epoch: Epoch, after: Option<String>, cx: &mut Cx<'_>) {
         if !self.is_same_ring(from, epoch, cx) {
             return;
         }
         let replicas = self.config.replicas;
+        let has_fewer_replicas = self.ring.members.len() < replicas.min(self.ring.before.len());
         let takes_over = |key: &str| {
-            self.now.nodes(key, replicas).contains(&from) && !self.before.nodes(key, replicas).contains(&from)
+            self.now.nodes(key, replicas).contains(&from)
+                && (has_fewer_replicas || !self.before.nodes(key, replicas).contains(&from))
         };
         let (mut objects, mut bytes, mut more) = (Vec::new(), 0, false);
         for (key, object) in &self.objects {

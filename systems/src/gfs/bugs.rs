@@ -10,6 +10,7 @@ pub(super) const BUGS: &[BugInfo] = &[
     FRESH_REPLICA_COLLECTED,
     LATE_MUTATION_APPLIED,
     LEASE_BEFORE_LOG,
+    LEASE_KEEPS_VERSION,
     RECORD_AT_OWN_END,
     STALE_REPLICA_COUNTS,
     WRITES_DURING_COPY,
@@ -51,6 +52,16 @@ pub(super) const LEASE_BEFORE_LOG: BugInfo = BugInfo {
     anomaly: "after a restart of the master, replicas count as up to date that have missed writes",
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/lost-versions.json")),
+};
+
+/// The master relies on clocks alone to end a lease.
+pub(super) const LEASE_KEEPS_VERSION: BugInfo = BugInfo {
+    name: "lease-keeps-version",
+    summary: "if no replica is missing, the master grants the next lease in the same version, so only its own clock stops \
+              the former primary (3.1, 4.5)",
+    anomaly: "a version has two primaries; if the clock of the first is slow, both order mutations at the same time",
+    found_in: FoundIn::Sim,
+    plan: Some(include_str!("plans/slow-clocks.json")),
 };
 
 /// A secondary appends a record to its own replica, wherever that ends.

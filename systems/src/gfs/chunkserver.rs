@@ -312,7 +312,7 @@ impl Chunkserver {
         }
     }
 
-    /// Deletes stale replicas. One that has got a new version since its report is none.
+    /// Deletes stale replicas. One that has got a new version since its report is kept.
     fn on_collect(&mut self, garbage: Vec<(Handle, Version)>, cx: &mut Cx<'_>) {
         for (chunk, latest) in garbage {
             let version = self.replicas.get(&chunk).map(|replica| replica.version);
@@ -372,6 +372,11 @@ impl Node<GfsProtocol> for Chunkserver {
             Message::Collect { chunks } => self.on_collect(chunks, cx),
             _ => {}
         }
+    }
+
+    fn status(&self) -> Option<Probe> {
+        let versions = self.replicas.iter().map(|(chunk, replica)| (*chunk, replica.version)).collect();
+        Some(Probe::Replicas { versions })
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {

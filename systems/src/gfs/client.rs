@@ -121,6 +121,11 @@ impl Client {
     fn on_located(&mut self, attempt: Attempt, locations: Vec<Location>, cx: &mut Cx<'_>) {
         let Some(operation) = self.operation(attempt) else { return };
         let file = operation.file.clone();
+        // Only the first location of a file starts the timer. Later ones must not keep it in the cache for longer.
+        if !self.files.contains_key(&file) && !self.changed.keys().any(|(other, _)| *other == file) {
+            cx.set_timer(Timer::Forget(file.clone()), self.config.cache);
+        }
+        let Some(operation) = self.operation(attempt) else { return };
         if let Task::Read { locations: known, .. } = &mut operation.task {
             let (count, expected) = (locations.len(), known.len() as u32);
             known.extend(locations.into_iter().skip_while(|location| location.index < expected));
@@ -130,13 +135,12 @@ impl Client {
                     .send(self.config.master, Message::Locate { attempt, file, index, to_change: false });
             }
             let locations = std::mem::take(known);
-            self.files.insert(file.clone(), locations.clone());
+            self.files.insert(file, locations.clone());
             self.contact(attempt, locations, cx);
         } else if let (false, [location]) = (operation.has_location(), locations.as_slice()) {
-            self.changed.insert((file.clone(), location.index), location.clone());
+            self.changed.insert((file, location.index), location.clone());
             self.contact(attempt, locations, cx);
         }
-        cx.set_timer(Timer::Forget(file), self.config.cache);
     }
 
     /// Reads one replica of each chunk, or sends data to all replicas of one, in any order: a pipeline (3.2).

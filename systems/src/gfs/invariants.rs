@@ -11,7 +11,14 @@ use crate::chapter::{Claims, remember};
 
 /// All invariants of the file system.
 pub(super) fn all() -> Vec<Invariant<Probe>> {
-    vec![one_primary(), one_order(), versions_rise(), on_every_replica(), only_stale_collected()]
+    vec![
+        one_primary(),
+        one_order(),
+        versions_rise(),
+        on_every_replica(),
+        only_stale_collected(),
+        replicas_restored(),
+    ]
 }
 
 fn one_primary() -> Invariant<Probe> {
@@ -112,6 +119,43 @@ fn only_stale_collected() -> Invariant<Probe> {
     )
 }
 
+/// Compares versions, not contents: replicas may differ where a mutation has failed (2.7.1).
+fn replicas_restored() -> Invariant<Probe> {
+    Invariant::once_recovered(
+        "replicas-restored",
+        "after the faults, every chunk has enough replicas, and none is stale (4.3, 4.4)",
+        |status| {
+            let mut master = None;
+            let mut servers: BTreeMap<NodeId, BTreeMap<Handle, Version>> = BTreeMap::new();
+            for (node, probe) in status {
+                match probe {
+                    Probe::Chunks { copies, versions } => master = Some((*copies, versions)),
+                    Probe::Replicas { versions } => {
+                        drop(servers.insert(*node, versions.iter().copied().collect()))
+                    }
+                    _ => {}
+                }
+            }
+            let Some((copies, versions)) = master else { return Ok(()) };
+            let needed = copies.min(servers.len());
+            for (chunk, latest) in versions {
+                let replicas =
+                    servers.iter().filter_map(|(node, versions)| Some((node, versions.get(chunk)?)));
+                if let Some((node, version)) = replicas.clone().find(|(_, version)| *version < latest) {
+                    return Err(format!(
+                        "{node} has chunk {chunk} in version {version}, and the latest is {latest}"
+                    ));
+                }
+                let count = replicas.count();
+                if count < needed {
+                    return Err(format!("chunk {chunk} has {count} of {needed} replicas"));
+                }
+            }
+            Ok(())
+        },
+    )
+}
+
 /// Does not hold. See the control `record-appended-twice`.
 pub(super) fn record_once() -> Invariant<Probe> {
     let mut places: BTreeMap<OpId, (Handle, u32)> = BTreeMap::new();
@@ -184,6 +228,20 @@ mod tests {
             |number| (1, 5, Probe::Collect { chunk: CHUNK, version: Version(1, number), latest: VERSION });
         assert_eq!(violated(&[collect(4)]), [""; 0]);
         assert_eq!(violated(&[collect(5)]), ["only-stale-collected"]);
+    }
+
+    #[test]
+    fn a_replica_stays_stale_or_missing() {
+        let broken = |numbers: [Option<u64>; 3]| {
+            let mut status = vec![Probe::Chunks { copies: 2, versions: vec![(CHUNK, VERSION)] }];
+            status.extend(numbers.map(|number| Probe::Replicas {
+                versions: number.into_iter().map(|number| (CHUNK, Version(1, number))).collect(),
+            }));
+            chapter::not_recovered(all(), &status)
+        };
+        assert_eq!(broken([Some(5), Some(6), None]), [""; 0]);
+        assert_eq!(broken([Some(5), Some(5), Some(4)]), ["replicas-restored"]);
+        assert_eq!(broken([Some(5), None, None]), ["replicas-restored"]);
     }
 
     #[test]

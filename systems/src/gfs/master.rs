@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::seq::IteratorRandom;
 use rashomon_core::{BootError, Node, NodeId};
 
-use super::bugs::{LEASE_BEFORE_LOG, STALE_REPLICA_COUNTS, WRITES_DURING_COPY};
+use super::bugs::{LEASE_BEFORE_LOG, LEASE_KEEPS_VERSION, STALE_REPLICA_COUNTS, WRITES_DURING_COPY};
 use super::protocol::{
     Attempt, GfsProtocol, Handle, Location, Message, Probe, Record, Round, Timer, Version,
 };
@@ -22,7 +22,7 @@ pub(super) const LOCATED_AT_ONCE: usize = 32;
 /// The most clients that wait for a lease of one chunk.
 const MOST_WAITING: usize = 64;
 /// The most chunks whose repair begins at a time (4.3).
-const REPAIRED_AT_ONCE: usize = 4;
+const REPAIRED_AT_ONCE: usize = 16;
 
 /// The master.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ struct Chunk {
     state: State,
     /// Whether a replica was copied, or could not be, since the last lease.
     was_repaired: bool,
-    /// Those who want to change the chunk and wait for a lease, with its index in the file.
+    /// The clients that want to change the chunk and wait for a lease, with its index in the file.
     waiting: Vec<(NodeId, Attempt, u32)>,
 }
 
@@ -167,7 +167,7 @@ impl Master {
         Location { index, chunk: handle, version: *version, replicas, primary }
     }
 
-    /// Begins the way to a lease, unless there is one: the up-to-date replicas get a new version.
+    /// Prepares a lease, unless there is one: the up-to-date replicas get a new version.
     fn raise_version(&mut self, handle: Handle, cx: &mut Cx<'_>) {
         let chunk = &self.chunks[handle.0 as usize];
         if !matches!(chunk.state, State::Idle) {
@@ -180,7 +180,10 @@ impl Master {
             return;
         }
         self.raised += 1;
-        let version = Version(self.process, self.raised);
+        let keeps_version = cx.has(LEASE_KEEPS_VERSION)
+            && chunk.version != Version::default()
+            && waiting.len() >= self.config.copies;
+        let version = if keeps_version { chunk.version } else { Version(self.process, self.raised) };
         self.chunk(handle).state = State::Raising { version, asked: 0, waiting, confirmed: BTreeMap::new() };
         self.ask_for_version(handle, cx);
     }
@@ -231,6 +234,9 @@ impl Master {
             return;
         }
         let confirmed = std::mem::take(confirmed);
+        if cx.has(LEASE_KEEPS_VERSION) && chunk.version == raised {
+            return self.grant_lease(handle, &confirmed, cx);
+        }
         chunk.version = raised;
         chunk.replicas = confirmed.keys().copied().collect();
         let (replicas, was_repaired) = (chunk.replicas.clone(), chunk.was_repaired);
@@ -301,7 +307,7 @@ impl Master {
         }
     }
 
-    /// Takes note of the replicas of a chunkserver, and names those that have missed mutations (4.4, 4.5).
+    /// Records the replicas of a chunkserver, and names those that have missed mutations (4.4, 4.5).
     fn on_heartbeat(&mut self, from: NodeId, reported: Vec<(Handle, Version)>, cx: &mut Cx<'_>) {
         self.alive.insert(from);
         cx.set_timer(Timer::Dead(from), self.config.server_timeout);
@@ -354,6 +360,12 @@ impl Node<GfsProtocol> for Master {
             Message::Copied { chunk, version } => self.end_copy(chunk, Some((from, version)), cx),
             _ => {}
         }
+    }
+
+    fn status(&self) -> Option<Probe> {
+        let versions = (0..).map(Handle).zip(self.chunks.iter().map(|chunk| chunk.version));
+        let versions = versions.filter(|(_, version)| *version != Version::default()).collect();
+        Some(Probe::Chunks { copies: self.config.copies, versions })
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {

@@ -3,8 +3,8 @@
 //! # The problem
 //!
 //! Programs write files of many gigabytes and read them in one go. Most of them append: many producers add records to one file,
-//! and few overwrite anything. The files have to survive machines that fail every day. And one machine must not be in
-//! the way of the data, although one machine that knows everything makes the rest simple.
+//! and few overwrite anything. The files have to survive machines that fail every day. A single master keeps the
+//! design simple, but it would be a bottleneck if data passed through it.
 //!
 //! This chapter follows Sanjay Ghemawat, Howard Gobioff and Shun-Tak Leung, *The Google File System* (SOSP 2003). The numbers in
 //! brackets are its sections.
@@ -13,7 +13,8 @@
 //!
 //! Files consist of *chunks* of the same size, and each chunk has replicas on several *chunkservers*. The *master* knows which
 //! chunks a file has, and where they are. It never touches their contents: *clients* ask it where a chunk is, remember that for
-//! a while, and then talk to chunkservers (2.3, 2.4).
+//! a while, and then talk to chunkservers (2.3, 2.4). The master writes files and chunks to its *operation log*, and replaces a
+//! long log by a checkpoint. The locations are not in the log: chunkservers report them in heartbeats (2.6).
 //!
 //! **To write**, a client first sends its data to all replicas, along a pipeline in which each passes it on (3.2). They only
 //! keep it in memory. Then the client asks the *primary* to write it. The primary gives each mutation a serial number,
@@ -25,9 +26,11 @@
 //! not fit into the last chunk goes into the next one. A client that tries again appends the record again: it is in the file
 //! *at least once* (3.3).
 //!
-//! **A lease** makes a replica the primary, for as long as the master does not hear of failures (3.1). Before it grants one, the
-//! master gives the chunk a new *version*, which all replicas that it can reach write to their disks. A replica that was away
-//! has an old version, by which the master recognises it when the chunkserver reports what it has. It is garbage (4.4, 4.5).
+//! **A lease** makes a replica the primary for a limited time. The master extends it while clients write and no replica is
+//! missing (3.1).
+//!
+//! **Versions** identify stale replicas. Before it grants a lease, the master gives the chunk a new *version*. All replicas that
+//! it can reach write that to their disks. A replica that was away reports an old version, and is deleted (4.4, 4.5).
 //! If a chunk has too few replicas, another chunkserver copies it before the next lease (4.3). `master.rs`
 //!
 //! # What clients can rely on
@@ -54,6 +57,9 @@
 //! | `versions-rise`        | no version of a chunk is used twice                                           | 4.5      |
 //! | `on-every-replica`     | when a client gets its answer, every replica has the mutation                 | 3.1      |
 //! | `only-stale-collected` | a replica is only deleted if the chunk has a later version                    | 4.4, 4.5 |
+//! | `replicas-restored`    | after the faults, every chunk has enough replicas, and none is stale          | 4.3, 4.4 |
+//!
+//! Replicas stay different where a mutation has failed. Everywhere else they are equal, which `files` checks with final reads.
 //!
 //! # Why acknowledged writes survive
 //!
@@ -64,13 +70,15 @@
 //! version, so they are as good as the others.
 //!
 //! A replica that does not confirm a new version may have it on its disk all the same. So the master never uses this version,
-//! and asks the others for the next one. For the same reason its process is a part of each version.
+//! and asks the others for the next one. Each version also contains the number of the master's starts, so a restarted
+//! master cannot repeat one that it has not logged.
 //!
 //! # What is left out
 //!
 //! - There is one master, and no shadow masters; while it is down, clients only reach chunks that they remember (5.1.3).
 //! - Snapshots, directories, permissions and the deletion of files (3.4, 4.1, 4.4).
 //! - Checksums (5.2), and the placement of replicas in racks (4.2).
+//! - Rebalancing, the deletion of surplus replicas, and priorities in re-replication (4.3).
 //!
 //! # Departures
 //!
@@ -78,7 +86,8 @@
 //! - The network may repeat and delay messages, unlike the paper's connections. So a primary ignores attempts that are older
 //!   than the last one of their operation. It counts its lease from the moment at which it reported to the master that it is
 //!   ready, which is before the master begins to count.
-//! - No padding is written when a record does not fit into a chunk, since no later record goes there.
+//! - No padding is written when a record does not fit into a chunk. A later, shorter record may still go there.
+//! - A restarted master does not wait for earlier leases to end, since the next version stops their primaries.
 
 mod protocol;
 

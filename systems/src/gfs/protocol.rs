@@ -212,6 +212,10 @@ pub enum Probe {
     Acknowledge { chunk: Handle, version: Version, serial: u64, secondaries: Vec<NodeId> },
     /// A chunkserver deletes its replica, since the master has a later version.
     Collect { chunk: Handle, version: Version, latest: Version },
+    /// The status of the master: how many replicas a chunk needs, and the version of each chunk that has one.
+    Chunks { copies: usize, versions: Vec<(Handle, Version)> },
+    /// The status of a chunkserver: the version of each replica.
+    Replicas { versions: Vec<(Handle, Version)> },
 }
 
 /// A client's request.

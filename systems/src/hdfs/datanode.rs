@@ -15,6 +15,8 @@ use crate::chapter::storage::{Journal, next_report};
 pub(super) struct DataNode {
     pub(super) config: Config,
     pub(super) replicas: BTreeMap<BlockId, Replica>,
+    /// The stamp that each block had when its replica was deleted here.
+    deleted: BTreeMap<BlockId, Stamp>,
     /// The recoveries of which this DataNode is the primary.
     pub(super) recoveries: BTreeMap<BlockId, Recovery>,
     /// The last replica that a heartbeat has named.
@@ -22,7 +24,7 @@ pub(super) struct DataNode {
     journal: Journal,
 }
 
-/// A replica. What it has beside its record is forgotten in a restart.
+/// A replica. What it has beside its records is forgotten in a restart.
 #[derive(Debug, Default)]
 pub(super) struct Replica {
     pub(super) stamp: Stamp,
@@ -53,28 +55,47 @@ impl DataNode {
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<DataNode, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
         let mut replicas: BTreeMap<BlockId, Replica> = BTreeMap::new();
+        let mut deleted = BTreeMap::new();
         for record in records {
             match record {
                 Record::Replica { block, stamp, values, is_final } => {
                     replicas.insert(block, Replica { stamp, values, is_final, ..Replica::default() });
                 }
                 Record::Values { block, values } => replicas.entry(block).or_default().values.extend(values),
-                Record::Delete(block) => drop(replicas.remove(&block)),
+                Record::Stop { block, stamp } => replicas.entry(block).or_default().stopped = Some(stamp),
+                Record::Delete { block, latest } => {
+                    replicas.remove(&block);
+                    deleted.insert(block, latest);
+                }
                 Record::Stamp(_) | Record::Lease { .. } | Record::Block { .. } => {
                     return Err(BootError("a DataNode's disk has a record of the NameNode".to_owned()));
                 }
             }
         }
-        Ok(DataNode { config, replicas, recoveries: BTreeMap::new(), reported: None, journal })
+        Ok(DataNode { config, replicas, deleted, recoveries: BTreeMap::new(), reported: None, journal })
     }
 
     /// Logs a change that the replicas already have.
-    fn log(&mut self, record: Record, cx: &mut Cx<'_>) {
+    pub(super) fn log(&mut self, record: Record, cx: &mut Cx<'_>) {
         let whole = |(block, replica): (&BlockId, &Replica)| {
             let Replica { stamp, values, is_final, .. } = replica;
             Record::Replica { block: *block, stamp: *stamp, values: values.clone(), is_final: *is_final }
         };
-        self.journal.log(record, || self.replicas.iter().map(whole).collect(), cx);
+        let state = || {
+            let deleted = self.deleted.iter().map(|(&block, &latest)| Record::Delete { block, latest });
+            let stopped = self
+                .replicas
+                .iter()
+                .filter_map(|(&block, replica)| Some(Record::Stop { block, stamp: replica.stopped? }));
+            deleted.chain(self.replicas.iter().map(whole)).chain(stopped).collect()
+        };
+        self.journal.log(record, state, cx);
+    }
+
+    /// Whether a deletion has shown that this stamp is stale. A late message must not create such a replica again: a delayed
+    /// read would miss flushed values in it.
+    fn is_stale(&self, block: BlockId, stamp: Stamp) -> bool {
+        self.deleted.get(&block).is_some_and(|latest| stamp < *latest)
     }
 
     /// Replaces a replica, or adds it.
@@ -101,7 +122,7 @@ impl DataNode {
         is_new: bool,
         cx: &mut Cx<'_>,
     ) {
-        if is_new {
+        if is_new && !self.is_stale(block, stamp) {
             self.replicas.entry(block).or_default();
         }
         let Some(replica) = self.replicas.get_mut(&block) else { return };
@@ -176,20 +197,23 @@ impl DataNode {
             .get(&block)
             .and_then(|replica| if replica.is_final { Some(replica.length()) } else { replica.visible });
         let Some(length) = length else { return cx.send(client, Message::Refused { call }) };
-        // If a pipeline has confirmed more than this replica has, that is what the reader gets to see.
+        // A replica that is shorter than its visible length shows what it has.
         let values: Vec<i64> = self.replicas[&block].values.iter().take(length as usize).copied().collect();
         cx.probe(Probe::Read { block, length: values.len() as u32 });
         cx.send(client, Message::Contents { call, block, values });
     }
 
-    /// Gets a copy of a finalized replica.
+    /// Gets a copy of a finalized replica. Reports it at once, so that the NameNode continues with other blocks.
     fn on_replica(&mut self, block: BlockId, stamp: Stamp, values: Vec<i64>, cx: &mut Cx<'_>) {
-        if self.replicas.get(&block).is_none_or(|replica| replica.stamp < stamp) {
+        if !self.is_stale(block, stamp)
+            && self.replicas.get(&block).is_none_or(|replica| replica.stamp < stamp)
+        {
             self.store(block, Replica::finalized(stamp, values), cx);
+            cx.send(self.config.namenode, Message::Heartbeat { replicas: vec![(block, stamp)] });
         }
     }
 
-    /// Deletes stale replicas. One that has got a new stamp since its report is none.
+    /// Deletes stale replicas. One that has got a new stamp since its report is kept.
     fn on_delete(&mut self, stale: Vec<(BlockId, Stamp)>, cx: &mut Cx<'_>) {
         for (block, latest) in stale {
             if let Some(replica) = self.replicas.get(&block)
@@ -197,7 +221,8 @@ impl DataNode {
             {
                 let stamp = replica.stamp;
                 self.replicas.remove(&block);
-                self.log(Record::Delete(block), cx);
+                self.deleted.insert(block, latest);
+                self.log(Record::Delete { block, latest }, cx);
                 cx.probe(Probe::Deleted { block, stamp });
             }
         }
@@ -235,6 +260,11 @@ impl Node<HdfsProtocol> for DataNode {
             Message::Finalized { block, stamp } => self.on_finalized(from, block, stamp, cx),
             _ => {}
         }
+    }
+
+    fn status(&self) -> Option<Probe> {
+        let finalized = self.replicas.iter().filter(|(_, replica)| replica.is_final);
+        Some(Probe::Replicas { stamps: finalized.map(|(block, replica)| (*block, replica.stamp)).collect() })
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {

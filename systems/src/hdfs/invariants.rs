@@ -6,12 +6,25 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{Invariant, NodeId, Time};
 
+use super::namenode::COPIED_AT_ONCE;
 use super::protocol::{BlockId, Probe, Stamp};
 use crate::chapter::{Claims, remember};
 
+/// The most missing replicas that `replicas-restored` judges. The NameNode limits the rate of copies, so more may take longer
+/// than a run waits.
+const RESTORED_IN_TIME: usize = 8 * COPIED_AT_ONCE;
+
 /// All invariants of the file system.
 pub(super) fn all() -> Vec<Invariant<Probe>> {
-    vec![one_writer(), stamps_rise(), equal_replicas(), on_every_replica(), recovery_keeps_flushed()]
+    vec![
+        one_writer(),
+        stamps_rise(),
+        equal_replicas(),
+        on_every_replica(),
+        recovery_keeps_flushed(),
+        leases_end(),
+        replicas_restored(),
+    ]
 }
 
 fn one_writer() -> Invariant<Probe> {
@@ -150,6 +163,51 @@ fn recovery_keeps_flushed() -> Invariant<Probe> {
     )
 }
 
+fn leases_end() -> Invariant<Probe> {
+    Invariant::once_recovered(
+        "leases-end",
+        "after the faults and the last write, every lease ends",
+        |status| {
+            let leased = status.values().find_map(|probe| match probe {
+                Probe::Namespace { leased, .. } => leased.first(),
+                _ => None,
+            });
+            leased.map_or(Ok(()), |file| Err(format!("file {file} still has a lease")))
+        },
+    )
+}
+
+fn replicas_restored() -> Invariant<Probe> {
+    Invariant::once_recovered(
+        "replicas-restored",
+        "after the faults, every block has enough finalized replicas with its stamp",
+        |status| {
+            let mut namenode = None;
+            let mut datanodes: Vec<BTreeMap<BlockId, Stamp>> = Vec::new();
+            for probe in status.values() {
+                match probe {
+                    Probe::Namespace { copies, stamps, .. } => namenode = Some((*copies, stamps)),
+                    Probe::Replicas { stamps } => datanodes.push(stamps.iter().copied().collect()),
+                    _ => {}
+                }
+            }
+            let Some((copies, stamps)) = namenode else { return Ok(()) };
+            let needed = copies.min(datanodes.len());
+            let counts = stamps.iter().map(|(block, stamp)| {
+                (block, datanodes.iter().filter(|stamps| stamps.get(block) == Some(stamp)).count())
+            });
+            let lacking: Vec<_> = counts.filter(|(_, count)| *count < needed).collect();
+            let missing: usize = lacking.iter().map(|(_, count)| needed - count).sum();
+            match lacking.first() {
+                Some((block, count)) if missing <= RESTORED_IN_TIME => {
+                    Err(format!("block {block} has {count} of {needed} replicas"))
+                }
+                _ => Ok(()),
+            }
+        },
+    )
+}
+
 /// Does not hold. See the control `unflushed-values-disappear`.
 pub(super) fn reads_never_shrink() -> Invariant<Probe> {
     // The longest read of each block, and when it was.
@@ -237,6 +295,18 @@ mod tests {
         assert_eq!(violated(&[flushed(1, 7, 2), recovered(2), flushed(4, 9, 3)]), [""; 0]);
         assert_eq!(violated(&[flushed(1, 7, 2), recovered(1)]), ["recovery-keeps-flushed"]);
         assert_eq!(violated(&[recovered(1), flushed(1, 7, 2)]), ["recovery-keeps-flushed"]);
+    }
+
+    #[test]
+    fn a_lease_stays_or_a_replica_is_not_restored() {
+        let broken = |leased, stamps: [u64; 3]| {
+            let mut status = vec![Probe::Namespace { copies: 2, stamps: vec![(BLOCK, Stamp(5))], leased }];
+            status.extend(stamps.map(|stamp| Probe::Replicas { stamps: vec![(BLOCK, Stamp(stamp))] }));
+            chapter::not_recovered(all(), &status)
+        };
+        assert_eq!(broken(Vec::new(), [5, 5, 4]), [""; 0]);
+        assert_eq!(broken(Vec::new(), [5, 4, 4]), ["replicas-restored"]);
+        assert_eq!(broken(vec!["f".to_owned()], [5, 5, 4]), ["leases-end"]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ const PATIENCE: u32 = 8;
 /// The right to write a file.
 #[derive(Debug)]
 pub(super) struct Lease {
-    /// The stamp with which it began.
+    /// The stamp with which it began, or that of its last recovery, which no client has.
     pub(super) stamp: Stamp,
     /// The question that it answered. Not known after a restart.
     call: Option<CallId>,
@@ -94,8 +94,11 @@ impl NameNode {
         };
         let stamp = self.next_stamp(cx);
         if let Some(lease) = self.files.get_mut(file).and_then(|file| file.lease.as_mut()) {
-            lease.recovery = Some(stamp);
+            (lease.stamp, lease.recovery) = (stamp, Some(stamp));
         }
+        // A restart must not return the lease to the client. It could then log a pipeline with an earlier stamp than this one,
+        // and a recovered replica outside that pipeline would count as up to date.
+        self.log(Record::Lease { file: file.to_owned(), lease: Some(stamp) }, cx);
         let replicas = self.choose(&self.blocks[&block].replicas, cx);
         if let Some(primary) = replicas.first() {
             cx.send(*primary, Message::Recover { block, stamp, replicas: replicas.clone() });

@@ -8,31 +8,32 @@
 //!
 //! This chapter follows Konstantin Shvachko, Hairong Kuang, Sanjay Radia and Robert Chansler, *The Hadoop Distributed File
 //! System* (MSST 2010). What happens when something fails is in a design by the same authors and others, *Append/Hflush/Read
-//! Design* (2009, with HDFS-265).
+//! Design* (2009, with HDFS-265). The paper describes the roles in section II, and leases, the pipeline and `hflush` in III.A.
 //!
 //! # The protocol
 //!
 //! Files consist of *blocks*, and each block has replicas on several *DataNodes*. The *NameNode* knows which blocks a file has,
 //! and logs every change to that; a checkpoint of its state replaces a long log. Where the replicas are is not in the log:
-//! DataNodes report it in their heartbeats. `namenode.rs`
+//! DataNodes report it in their heartbeats (II.A, II.B, II.D). `namenode.rs`
 //!
 //! **One writer.** To write a file, a client needs its *lease*. It renews the lease while the file is open. If it does not do so
 //! until the *soft limit*, another client can get the lease. At the *hard limit*, the NameNode closes the file by itself. `leases.rs`
 //!
 //! **The pipeline.** The client sends packets to the first DataNode of the block, which passes them on to the next one. The
 //! acknowledgement comes from the last one and goes back the same way. So when it reaches the client, every replica has the
-//! packet. When a block is full, the client asks for the next one. `writer.rs`, `datanode.rs`
+//! packet. When a block is full, the client closes it and asks for the next one. `writer.rs`, `datanode.rs`
 //!
 //! **Generation stamps** distinguish replicas that have everything from those that missed something. Each pipeline has a stamp of
 //! its own, which its replicas write to their disks. The NameNode logs it before the client sends data. Replicas with an earlier
 //! stamp are stale, and are deleted. DataNodes refuse packets with another stamp than theirs.
 //!
 //! **Pipeline recovery.** If a DataNode does not answer, the client gets a new stamp, and continues with the others. It sends
-//! everything again that was not acknowledged. Later, the NameNode has a complete block copied to other DataNodes.
+//! everything again that was not acknowledged. Later, the NameNode has a complete block copied to other DataNodes (III.C).
 //!
-//! **Lease recovery.** If the writer is gone, the replicas of its last block may have different lengths. The NameNode chooses a new
-//! stamp and a *primary* DataNode. The primary stops the writer at all replicas, asks for their lengths, and gives them the
-//! shortest one with the new stamp. Then the NameNode closes the file. `recovery.rs`
+//! **Lease recovery.** If the writer is gone, the replicas of its last block may have different lengths. The NameNode logs that
+//! the writer has lost its lease, and chooses a new stamp and a *primary* DataNode. The primary stops the writer at the replicas
+//! that it can reach. It truncates them to the shortest length, and *finalizes* them with the new stamp: they accept no more
+//! values. Then the NameNode closes the file. `recovery.rs`
 //!
 //! **Reading.** The client asks the NameNode where the blocks are, and reads one replica of each. Of a block that is being
 //! written, a DataNode shows what all DataNodes behind it have acknowledged. `reader.rs`
@@ -45,13 +46,17 @@
 //!
 //! # What must hold
 //!
-//! | invariant                | says                                                                         |
-//! |--------------------------|------------------------------------------------------------------------------|
-//! | `one-writer`             | only the client that got the last lease of a file writes it                  |
-//! | `stamps-rise`            | no block or replica gets an earlier stamp again                              |
-//! | `equal-replicas`         | all finalized replicas of a block with the same stamp are equal              |
-//! | `on-every-replica`       | when a client learns that a value is flushed, every DataNode of the pipeline has it |
-//! | `recovery-keeps-flushed` | the length on which replicas agree in a recovery includes all flushed values |
+//! | invariant                | says                                                                                | section       |
+//! |--------------------------|-------------------------------------------------------------------------------------|---------------|
+//! | `one-writer`             | only the client that got the last lease of a file writes it                         | III.A         |
+//! | `stamps-rise`            | no block or replica gets an earlier stamp again                                     | Append design |
+//! | `equal-replicas`         | all finalized replicas of a block with the same stamp are equal                     | Append design |
+//! | `on-every-replica`       | when a client learns that a value is flushed, every DataNode of the pipeline has it | III.A         |
+//! | `recovery-keeps-flushed` | the length on which replicas agree in a recovery includes all flushed values        | Append design |
+//! | `leases-end`             | after the faults and the last write, every lease ends                               | III.A         |
+//! | `replicas-restored`      | after the faults, every block has enough finalized replicas with its stamp          | III.C         |
+//!
+//! The rate of copies is limited, so `replicas-restored` does not judge a run that ends with very many missing replicas.
 //!
 //! # Why flushed values survive
 //!
@@ -77,7 +82,8 @@
 //!   replica is as good after a restart as before, and a recovery treats all alike.
 //! - The network may lose, repeat and reorder messages, unlike the connections of HDFS. So a packet contains everything that is not
 //!   acknowledged. And the client itself asks each DataNode for the stamp, which shows it the one that has failed.
-//! - A file gets a block when its first pipeline stands. A client that dies before leaves replicas that belong to no file.
+//! - A DataNode remembers which replicas it has deleted, so that a late message cannot create a stale one again.
+//! - A file gets a block when its first pipeline is logged. A client that dies earlier leaves replicas that belong to no file.
 //! - A pipeline gets no new DataNode in place of one that failed.
 
 mod protocol;

@@ -17,7 +17,7 @@ use crate::chapter::storage::Journal;
 /// The most blocks of a file, as a message has to be small. HDFS has such a limit, too.
 const MOST_BLOCKS: usize = 64;
 /// The most blocks that get another replica at a time.
-const COPIED_AT_ONCE: usize = 16;
+pub(super) const COPIED_AT_ONCE: usize = 16;
 
 /// The NameNode.
 #[derive(Debug)]
@@ -67,7 +67,10 @@ impl NameNode {
                     let known = node.block(&file, block);
                     (known.stamp, known.length, known.is_open) = (stamp, length, is_open);
                 }
-                Record::Replica { .. } | Record::Values { .. } | Record::Delete(_) => {
+                Record::Replica { .. }
+                | Record::Values { .. }
+                | Record::Stop { .. }
+                | Record::Delete { .. } => {
                     return Err(BootError("the NameNode's disk has a record of a DataNode".to_owned()));
                 }
             }
@@ -189,7 +192,7 @@ impl NameNode {
         }
     }
 
-    /// Takes note of the replicas of a DataNode, and names the stale ones.
+    /// Records the replicas of a DataNode, and names the stale ones.
     fn on_heartbeat(&mut self, from: NodeId, reported: Vec<(BlockId, Stamp)>, cx: &mut Cx<'_>) {
         self.alive.insert(from);
         cx.set_timer(Timer::Dead(from), self.config.server_timeout);
@@ -291,6 +294,12 @@ impl Node<HdfsProtocol> for NameNode {
             }
             _ => {}
         }
+    }
+
+    fn status(&self) -> Option<Probe> {
+        let stamps = self.blocks.iter().map(|(block, state)| (*block, state.stamp)).collect();
+        let leased = self.files.keys().filter(|file| self.files[*file].lease.is_some()).cloned().collect();
+        Some(Probe::Namespace { copies: self.config.copies, stamps, leased })
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {

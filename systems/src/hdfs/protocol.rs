@@ -185,8 +185,10 @@ pub enum Record {
     Replica { block: BlockId, stamp: Stamp, values: Vec<i64>, is_final: bool },
     /// DataNode: more values of a replica.
     Values { block: BlockId, values: Vec<i64> },
-    /// DataNode: the replica was stale.
-    Delete(BlockId),
+    /// DataNode: the recovery with this stamp has stopped the writer of a replica.
+    Stop { block: BlockId, stamp: Stamp },
+    /// DataNode: the replica was stale, since the block has this stamp.
+    Delete { block: BlockId, latest: Stamp },
 }
 
 /// What nodes report about themselves.
@@ -212,6 +214,10 @@ pub enum Probe {
     Read { block: BlockId, length: u32 },
     /// A client learns that all these DataNodes have this many values.
     Flushed { block: BlockId, stamp: Stamp, length: u32, replicas: Vec<NodeId> },
+    /// The status of the NameNode: how many replicas a block needs, the stamps of all blocks, and the files with a lease.
+    Namespace { copies: usize, stamps: Vec<(BlockId, Stamp)>, leased: Vec<String> },
+    /// The status of a DataNode: its finalized replicas.
+    Replicas { stamps: Vec<(BlockId, Stamp)> },
 }
 
 /// A client's request.

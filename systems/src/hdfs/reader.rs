@@ -65,6 +65,7 @@ impl Reader {
         }
         self.tries += 1;
         self.call = CallId(cx.rng().random());
+        self.blocks.clear();
         self.contents.clear();
         cx.send(self.config.namenode, Message::Locate { call: self.call, file: self.file.clone() });
         cx.set_timer(Timer::Read(self.call), self.config.retry * 2_u32.pow(self.tries));
@@ -72,6 +73,10 @@ impl Reader {
 
     /// Reads one replica of each block.
     pub(super) fn on_located(&mut self, blocks: Vec<(BlockId, Vec<NodeId>)>, cx: &mut Cx<'_>) {
+        // A second answer may name more blocks. Their values must not follow a block that was read before it was complete.
+        if !self.blocks.is_empty() {
+            return;
+        }
         for (block, replicas) in &blocks {
             let first = self.replica.unwrap_or_else(|| cx.rng().random_range(0..replicas.len()));
             // The next try reads another one.

@@ -2,7 +2,8 @@
 //!
 //! The primary stops the writer at its own replica first. As an acknowledgement has to pass all replicas of the pipeline, none
 //! reaches the client from then on. So each replica has everything that was acknowledged, and the shortest one is long enough.
-//! That the others are stopped, too, need not survive a restart: without the primary, the recovery has no effect.
+//! Each DataNode logs that it has stopped the writer. Otherwise its replica could grow after a restart, and a late message with
+//! the old length would truncate flushed values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use rashomon_core::NodeId;
 
 use super::bugs::REPLICAS_NOT_TRUNCATED;
 use super::datanode::{DataNode, Replica};
-use super::protocol::{BlockId, Message, Stamp, Timer};
+use super::protocol::{BlockId, Message, Record, Stamp, Timer};
 use super::system::Cx;
 
 /// What the primary knows.
@@ -29,17 +30,19 @@ pub(super) struct Recovery {
 
 impl DataNode {
     /// Stops the writer of a replica, unless the replica has a later stamp. Returns its length.
-    fn stop_writer(&mut self, block: BlockId, stamp: Stamp) -> Option<u32> {
+    fn stop_writer(&mut self, block: BlockId, stamp: Stamp, cx: &mut Cx<'_>) -> Option<u32> {
         let replica = self.replicas.get_mut(&block)?;
         if stamp <= replica.stamp || replica.stopped.is_some_and(|stopped| stopped > stamp) {
             return None;
         }
         replica.stopped = Some(stamp);
-        Some(replica.length())
+        let length = replica.length();
+        self.log(Record::Stop { block, stamp }, cx);
+        Some(length)
     }
 
     pub(super) fn on_stop(&mut self, primary: NodeId, block: BlockId, stamp: Stamp, cx: &mut Cx<'_>) {
-        if let Some(length) = self.stop_writer(block, stamp) {
+        if let Some(length) = self.stop_writer(block, stamp, cx) {
             cx.send(primary, Message::Stopped { block, stamp, length });
         }
     }
@@ -66,7 +69,7 @@ impl DataNode {
         cx: &mut Cx<'_>,
     ) {
         let me = cx.me();
-        let Some(length) = self.stop_writer(block, stamp) else { return };
+        let Some(length) = self.stop_writer(block, stamp, cx) else { return };
         let waiting: BTreeSet<NodeId> = replicas.into_iter().filter(|node| *node != me).collect();
         for other in &waiting {
             cx.send(*other, Message::Stop { block, stamp });

@@ -54,7 +54,7 @@ impl Log {
     pub(super) fn range(&self, from: Offset, to: Offset) -> impl Iterator<Item = (Offset, &Entry)> {
         let end = (to.0 as usize).min(self.entries.len());
         let start = usize::try_from(from.0).unwrap_or(usize::MAX).min(end);
-        (from.0..).map(Offset).zip(&self.entries[start..end])
+        (start as u64..).map(Offset).zip(&self.entries[start..end])
     }
 
     /// As many records from `from` on as fit into a message.

@@ -1,29 +1,31 @@
-//! A message queue in the tradition of Kafka: a partitioned and replicated log, producers that never repeat themselves, and
+//! A message queue in the tradition of Kafka: a partitioned and replicated log, producers that can retry safely, and
 //! consumers that share the work.
 //!
 //! # The problem
 //!
 //! Programs pass messages to each other, and none of them may wait for another. A queue stores the messages in between. It
 //! must keep what it has confirmed, and keep it in order, while machines fail. It must also be fast, so it does not track
-//! which consumer has which message. It is a *log*: a message gets the next *offset* of its partition, and a consumer says
+//! which consumer has which message. It is a set of *logs*, the *partitions*. The key of a message selects its partition,
+//! where it becomes the *record* at the next *offset*. Only the records of one partition have an order. A consumer says
 //! from which offset on it wants to read. Whatever a consumer does, the log stays the same. So the consumer alone can know
 //! what it has processed, and it stores this, too, in the queue.
 //!
 //! The log and its consumers are by Jay Kreps, Neha Narkhede and Jun Rao, *Kafka: a Distributed Messaging System for Log
 //! Processing* (2011). That paper leaves replication for later. Kafka's protocols are described since by its improvement
-//! proposals, cited here as KIP, and the mistakes that they correct are the seeded bugs of this chapter.
+//! proposals, cited here as KIP, and many seeded bugs of this chapter are mistakes that they correct.
 //!
 //! # The protocol
 //!
 //! The first node is the *controller*, and the others are *brokers*, each with a replica of every partition. One replica is
 //! the *leader*. It accepts messages, and the others fetch its log. The controller numbers the leaders of a partition: the
 //! *leader epoch*. It elects the next leader from the *in-sync replicas* (ISR), a set that only the controller changes, mostly
-//! because the leader asks for it (KIP-497). `controller.rs`
+//! because the leader asks for it (KIP-497). A broker that sends no heartbeats leaves the set. If no in-sync replica is alive,
+//! the partition waits for one. `controller.rs`
 //!
 //! A record is *committed* when every in-sync replica has it. The end of the committed records is the *high watermark*.
 //! Producers get their answer, and consumers see a message, only when it is committed. A follower names the end of its log in
 //! each fetch: the offset, and the epoch of its last record. If the leader's log does not have that, it answers with the end of
-//! its own records of that epoch, and the follower removes what is behind (KIP-101, KIP-279). A follower that does not
+//! its own records of that epoch, and the follower removes what comes after (KIP-101, KIP-279). A follower that does not
 //! keep up leaves the in-sync replicas. It returns when it has reached both the high watermark and the offset at which the
 //! leader began to lead. `replica.rs`, `log.rs`
 //!
@@ -35,8 +37,9 @@
 //! Consumers form a *group* that shares the partitions. Each change of its members begins a new *generation* with another
 //! assignment. A member polls its partitions from the committed offsets on, and commits what it has processed. Only members of
 //! the latest generation can commit. So if the effects of a member are part of its commit, as in a transaction, every message is
-//! processed exactly once (KIP-447). If they are not, it is processed at least once. The *coordinator* of the group keeps all
-//! this in a partition of its own: it is the leader of that. `coordinator.rs`, `broker.rs`
+//! processed exactly once (KIP-447). If they are not, it is processed at least once. An extra partition stores members,
+//! offsets and the epochs of producers. Its leader is the *coordinator*, which also removes silent members.
+//! `coordinator.rs`, `broker.rs`
 //!
 //! # What must hold
 //!
@@ -58,6 +61,11 @@
 //! Clients see most violations, too: the workload `kafka` has logs with lost, repeated or reordered messages, and
 //! `consumer-group` messages that the group processes twice or never.
 //!
+//! The offsets of a client's sends and polls only rise, which `kafka` checks. *Committed* offsets can fall, as in Kafka: the
+//! last commit counts, so a consumer can go back. A coordinator that does not know of its successor also answers
+//! `list_committed_offsets` with old offsets. In both cases a consumer on its own reads messages again, which is allowed.
+//! Members of the group get their offsets through the coordinator's log, so these are never old.
+//!
 //! # Why committed records survive
 //!
 //! The leader knows a set of in-sync replicas that may be out of date. So it waits for all that the controller may have in its
@@ -73,7 +81,9 @@
 //! # Disk
 //!
 //! A broker persists records before it sends or acknowledges them, and the controller a state before it publishes it. By the
-//! [law of effects](rashomon_core::Effect) this is the order of lines. Kafka leaves it to the operating system to write
+//! [law of effects](rashomon_core::Effect) a message waits for what the code has persisted before it.
+//!
+//! Kafka leaves it to the operating system to write
 //! records to the disk, and relies on other replicas in the meantime. Then a power failure of all brokers loses messages: the
 //! seeded bug `ack-before-flush`. The high watermark is stored beside the records. It may be too low after a restart, which
 //! delays answers and breaks nothing.

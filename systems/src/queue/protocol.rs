@@ -5,7 +5,7 @@ use std::fmt;
 
 use rashomon_core::rpc::RequestId;
 use rashomon_core::{NodeId, Protocol};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::chapter::{debug_as_display, display_inner};
 use crate::kv::{Digest, key};
@@ -258,7 +258,7 @@ pub enum Record {
         /// The high watermark at that time.
         high_watermark: Offset,
     },
-    /// Broker: a log ends here, and the records behind this are gone.
+    /// Broker: a log ends here, and the records after this are gone.
     Truncate {
         /// The partition.
         partition: PartitionId,
@@ -325,7 +325,7 @@ pub enum Ask {
         /// The message.
         msg: i64,
         /// The name and epoch that the producer got from `init_producer`.
-        #[serde(default)]
+        #[serde(default, deserialize_with = "producer")]
         producer: Option<(String, u64)>,
     },
     /// Return committed messages.
@@ -357,6 +357,13 @@ pub enum Ask {
         #[serde(deserialize_with = "key")]
         producer: String,
     },
+}
+
+/// Reads a producer's name and epoch. The name is at most as long as a key, since each record has to fit into a message.
+fn producer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<(String, u64)>, D::Error> {
+    #[derive(Deserialize)]
+    struct Producer(#[serde(deserialize_with = "key")] String, u64);
+    Ok(Option::deserialize(deserializer)?.map(|Producer(name, epoch)| (name, epoch)))
 }
 
 /// The answer to a request that succeeded.

@@ -157,7 +157,7 @@ impl Replica {
         cx.send(follower, Message::Fetched { partition, epoch, end, high_watermark, records });
     }
 
-    /// Leader: takes note of what a follower has, and answers when there is something new for it.
+    /// Leader: records what a follower has, and answers when there is something new for it.
     pub(super) fn on_fetch(
         &mut self,
         from: NodeId,
@@ -188,6 +188,9 @@ impl Replica {
                 start: leadership.start,
                 high_watermark: self.high_watermark,
             });
+            if !leadership.proposed.contains(&from) {
+                cx.set_timer(Timer::Lagging(self.partition, from), self.config.replica_lag);
+            }
             self.propose(self.state.isr.iter().copied().chain([from]).collect(), cx);
         }
         self.advance(cx);
@@ -206,14 +209,19 @@ impl Replica {
     }
 
     /// Leader: no longer waits for a replica that does not catch up.
+    ///
+    /// The replica may be only proposed, if the proposal was lost or refused. Then the leader proposes the unchanged set. That
+    /// gets a new version, so the controller can no longer accept the earlier proposal.
     pub(super) fn on_lagging(&mut self, replica: NodeId, cx: &mut Cx<'_>) {
-        if self.leadership.is_some() && replica != cx.me() && self.state.isr.contains(&replica) {
+        let Some(leadership) = &self.leadership else { return };
+        let is_needed = self.state.isr.contains(&replica) || leadership.proposed.contains(&replica);
+        if is_needed && replica != cx.me() {
             self.propose(self.state.isr.iter().copied().filter(|other| *other != replica).collect(), cx);
             cx.set_timer(Timer::Lagging(self.partition, replica), self.config.replica_lag);
         }
     }
 
-    /// Leader: what every in-sync replica has is committed, also those that the controller may have added meanwhile.
+    /// Leader: commits what every in-sync replica has. Proposed replicas count, since the controller may have added them.
     fn advance(&mut self, cx: &mut Cx<'_>) {
         let Some(leadership) = &self.leadership else { return };
         let needed = self.state.isr.union(&leadership.proposed).filter(|replica| **replica != cx.me());
@@ -253,8 +261,8 @@ impl Replica {
         cx.set_timer(Timer::Fetch(partition), self.config.fetch_wait);
     }
 
-    /// Follower: appends the next records, or removes those that the leader does not have. It does not ask the leader twice
-    /// with the same end, so an answer to an earlier fetch is ignored.
+    /// Follower: appends the next records, or removes those that the leader does not have. Ignores an answer for another
+    /// epoch, or for another end of its log.
     pub(super) fn on_fetched(
         &mut self,
         epoch: LeaderEpoch,
@@ -268,8 +276,10 @@ impl Replica {
         }
         match records {
             Records::Diverging(leader) => {
-                if cx.has(DIVERGING_LOG_EXPOSED) {
+                if cx.has(DIVERGING_LOG_EXPOSED) && high_watermark.min(end.offset) > self.high_watermark {
+                    // In Kafka another thread serves polls in between. Here the truncation waits for the next answer.
                     self.commit(high_watermark, cx);
+                    return self.fetch(cx);
                 }
                 self.truncate(self.log.end_of(leader.epoch).offset.min(leader.offset), cx);
                 self.fetch(cx);

@@ -11,7 +11,7 @@ use rashomon_core::{BootError, Node, NodeId};
 use super::bugs::CONFIGURATION_OVERWRITTEN;
 use super::config::{Config, Cx};
 use super::configuration::{CONTROLLERS, Configuration, Epoch, Group};
-use super::protocol::{ControllerMessage, Message, Record, ServerMessage, ShardingProtocol, Timer};
+use super::protocol::{ControllerMessage, Message, Probe, Record, ServerMessage, ShardingProtocol, Timer};
 use super::replica::Replica;
 use crate::kv::{Command, Machine, Proposal, Query, Reply};
 use crate::raft;
@@ -109,5 +109,9 @@ impl Node<ShardingProtocol> for Controller {
             Timer::Rebalance => self.rebalance(cx),
             Timer::Repeat => {}
         }
+    }
+
+    fn status(&self) -> Option<Probe> {
+        self.replica.status(None)
     }
 }

@@ -2,7 +2,11 @@
 //!
 //! The invariants of `raft` must hold in each group, and those of this chapter between groups. All servers of a group
 //! report the same, and report it again when they apply their log after a restart.
+//!
+//! Shards keep moving after the faults, so there may be no moment at which all nodes agree. The invariants about recovery
+//! therefore take a goal from the first status that they see, and hold when every node has reached it.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use rashomon_core::{Invariant, NodeId};
@@ -15,7 +19,7 @@ use crate::raft;
 
 /// All invariants of the system.
 pub(super) fn all() -> Vec<Invariant<Probe>> {
-    let own = [epochs_rise(), one_configuration(), one_owner(), moved_intact()];
+    let own = [epochs_rise(), one_configuration(), one_owner(), moved_intact(), moves_end(), all_caught_up()];
     own.into_iter().chain(of_raft()).collect()
 }
 
@@ -81,7 +85,55 @@ fn moved_intact() -> Invariant<Probe> {
     )
 }
 
-/// The invariants of Raft, in each group. Those about recovery need the status of each group.
+/// A group leaves an epoch only when its moves have ended. The next configuration may exist already, so only the one after it
+/// shows that the controllers work.
+fn moves_end() -> Invariant<Probe> {
+    let goal: OnceCell<Epoch> = OnceCell::new();
+    Invariant::once_recovered(
+        "moves-end",
+        "once the faults are over, every move ends, and all servers enter new epochs",
+        move |status| {
+            let epochs = status.iter().filter_map(|(node, probe)| match probe {
+                Probe::Status { group, epoch: Some(epoch), .. } => Some((*epoch, *node, *group)),
+                _ => None,
+            });
+            let Some((latest, ..)) = epochs.clone().max() else { return Ok(()) };
+            let goal = *goal.get_or_init(|| latest.next().next());
+            match epochs.min() {
+                Some((epoch, node, group)) if epoch < goal => Err(format!(
+                    "{node} of group {group} is in epoch {epoch}, and does not reach epoch {goal}"
+                )),
+                _ => Ok(()),
+            }
+        },
+    )
+}
+
+fn all_caught_up() -> Invariant<Probe> {
+    let first: OnceCell<Vec<(NodeId, Group, raft::Index)>> = OnceCell::new();
+    Invariant::once_recovered(
+        "all-caught-up",
+        "once the faults are over, every node applies what others of its group have applied",
+        move |status| {
+            let nodes = status.iter().filter_map(|(node, probe)| match probe {
+                Probe::Status { group, applied, .. } => Some((*node, *group, *applied)),
+                _ => None,
+            });
+            let first = first.get_or_init(|| nodes.clone().collect());
+            for (node, group, applied) in nodes {
+                let ahead = first.iter().find(|(_, its_group, goal)| *its_group == group && *goal > applied);
+                if let Some((other, _, goal)) = ahead {
+                    return Err(format!(
+                        "in group {group}, {node} has applied the log up to {applied}, and {other} had reached {goal}"
+                    ));
+                }
+            }
+            Ok(())
+        },
+    )
+}
+
+/// The invariants of Raft, in each group. Its own `all-caught-up` is left out: it needs a log that stops growing.
 fn of_raft() -> impl Iterator<Item = Invariant<Probe>> {
     let all = raft::invariants::all().into_iter().enumerate();
     all.filter(|(_, invariant)| !invariant.needs_recovery()).map(|(position, invariant)| {
@@ -144,6 +196,30 @@ mod tests {
         assert_eq!(judge(&[(4, freeze.clone()), (7, install(7))]), [""; 0]);
         assert_eq!(judge(&[(4, freeze.clone()), (7, install(8))]), ["moved-intact"]);
         assert_eq!(judge(&[(7, install(8)), (4, freeze)]), ["moved-intact"], "in any order");
+    }
+
+    #[test]
+    fn a_group_or_a_node_that_stays_behind() {
+        // Two controllers and a server of each group, each with its last applied entry and its epoch.
+        let status = |applied, epoch| {
+            [(0, 9, None), (0, applied, None), (1, 30, Some(epoch + 1)), (2, 20, Some(epoch))].map(
+                |(group, applied, epoch)| Probe::Status {
+                    group: Group(group),
+                    applied: raft::Index(applied),
+                    epoch: epoch.map(Epoch),
+                },
+            )
+        };
+        let invariants = all();
+        let broken = |status: [Probe; 4]| {
+            let status = (1..).map(NodeId).zip(&status).collect();
+            let broken = invariants.iter().filter(|invariant| invariant.judge_recovery(&status).is_err());
+            broken.map(|invariant| invariant.name).collect::<Vec<_>>()
+        };
+        assert_eq!(broken(status(8, 4)), ["moves-end", "all-caught-up"]);
+        assert_eq!(broken(status(9, 6)), ["moves-end"]);
+        assert_eq!(broken(status(8, 7)), ["all-caught-up"]);
+        assert_eq!(broken(status(10, 7)), [""; 0], "the nodes never have to agree");
     }
 
     #[test]

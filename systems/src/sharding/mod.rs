@@ -31,6 +31,8 @@
 //! | new owner    | `Receive`   | The state arrives, in one or more parts. With the last, the group serves the shard. |
 //! | former owner | `Discard`   | The new owner has confirmed the shard, and the former one deletes it.      |
 //!
+//! The former owner sends all parts again and again. The new owner confirms the shard when a part arrives after it has all.
+//!
 //! A group enters an epoch only when all its moves of the one before are finished. So it never has to hand over a shard that
 //! it does not have. The controllers make a configuration only when every group is in the latest one, so no group falls far
 //! behind.
@@ -46,6 +48,8 @@
 //! | `one-configuration` | all groups see the same owners in an epoch                                      |
 //! | `one-owner`         | in an epoch, one group runs commands on a shard                                 |
 //! | `moved-intact`      | the new owner of a shard begins with the state in which the former one left it  |
+//! | `moves-end`         | once the faults are over, every move ends, and all servers enter new epochs     |
+//! | `all-caught-up`     | once the faults are over, every node applies what others of its group have      |
 //!
 //! Those of [`raft`](crate::raft) must hold in each group. Clients see registers and sets that are linearizable. After all
 //! faults, every key must be served again: the final reads of a run check that.
@@ -64,8 +68,9 @@
 //! # Deadlock
 //!
 //! A group stays in an epoch until its new shards have arrived, and until others have confirmed those that it gave up. Take a
-//! group in the earliest epoch. All others have entered this epoch too. Those with which it exchanges shards are still in
-//! it, by the same rule. So each of its moves can finish.
+//! group in the earliest epoch. All others have entered this epoch too. A group that must send it a shard is still in this
+//! epoch, and has the shard. A group that gets a shard from it may be further, but confirms moves of earlier epochs too. So
+//! each of its moves can finish.
 //!
 //! # What is left out
 //!
@@ -76,7 +81,7 @@
 //!
 //! # Departures
 //!
-//! - In the lab, clients fetch configurations. Here they ask any server, which sends them on.
+//! - In the lab, clients fetch configurations. Here they ask any server, and follow the hint in its refusal.
 //! - In the lab, the controller has groups freeze, install and delete shards. Here the groups do this by themselves.
 
 mod configuration;

@@ -148,4 +148,6 @@ pub enum Probe {
     Freeze { group: Group, shard: Shard, epoch: Epoch, digest: Digest },
     /// A group has received the whole state of a shard, and begins to serve it.
     Install { group: Group, shard: Shard, epoch: Epoch, digest: Digest },
+    /// The status of a node: the last entry of its group's log that it has applied, and its epoch if it is a server.
+    Status { group: Group, applied: raft::Index, epoch: Option<Epoch> },
 }

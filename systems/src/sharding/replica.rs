@@ -1,9 +1,9 @@
 //! A node of Raft inside a node of this chapter.
 
-use rashomon_core::{BootError, Effect};
+use rashomon_core::{BootError, Effect, Node};
 
 use super::config::Cx;
-use super::configuration::Group;
+use super::configuration::{Epoch, Group};
 use super::protocol::{Message, Probe, Record, Timer};
 use crate::raft::{self, RaftNode, StateMachine};
 
@@ -26,6 +26,12 @@ where
         records: Vec<raft::Record<M>>,
     ) -> Result<Replica<M>, BootError> {
         Ok(Replica { group, raft: RaftNode::boot(config, records)? })
+    }
+
+    /// The status of the whole node. Only a server is in an epoch.
+    pub(super) fn status(&self, epoch: Option<Epoch>) -> Option<Probe> {
+        let raft::Probe::Status { applied, .. } = self.raft.status()? else { return None };
+        Some(Probe::Status { group: self.group, applied, epoch })
     }
 
     /// Lets Raft handle an input. Its effects become those of the whole node.

@@ -130,6 +130,10 @@ impl Node<ShardingProtocol> for Server {
         }
     }
 
+    fn status(&self) -> Option<Probe> {
+        self.replica.status(Some(self.replica.raft.machine.epoch()))
+    }
+
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
         if let Some(owner) = self.replica.raft.machine.elsewhere(request.key()) {
             let servers = self.config.servers(owner);

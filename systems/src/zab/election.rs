@@ -29,7 +29,7 @@ impl Election {
 
     /// Whether a quorum votes as this server does.
     fn is_decided(&self, config: &Config) -> bool {
-        config.is_quorum(self.votes.values().filter(|vote| **vote == self.vote).count())
+        config.is_quorum(|node| self.votes.get(node) == Some(&self.vote))
     }
 }
 
@@ -38,7 +38,7 @@ impl Server {
         Vote { epoch: self.current, last: self.log.last(), candidate: self.config.me }
     }
 
-    /// Leaves its leader, or stops to lead, and starts a round of the election.
+    /// Leaves its leader, or stops leading, and starts a round of the election.
     pub(super) fn look(&mut self, cx: &mut Cx<'_>) {
         self.role = Role::Looking;
         self.clients.disconnect(cx);
@@ -66,9 +66,9 @@ impl Server {
         self.send_vote(cx);
     }
 
-    /// Sends the vote to all, in case it was lost before.
+    /// Sends the vote to all voters, in case it was lost before. An observer's vote only asks for the leader.
     pub(super) fn send_vote(&self, cx: &mut Cx<'_>) {
-        cx.broadcast(&self.config.nodes, &self.vote_message(true));
+        cx.broadcast(&self.config.voters, &self.vote_message(true));
     }
 
     fn vote_message(&self, is_looking: bool) -> Message {
@@ -85,6 +85,7 @@ impl Server {
     ) {
         match self.role {
             Role::Leading(_) if is_looking => return cx.send(from, Message::Leading),
+            _ if !self.config.is_voter(from) => return,
             // The candidate may need this vote to find out that it has won.
             Role::Following(_) if is_looking => return cx.send(from, self.vote_message(false)),
             Role::Leading(_) | Role::Following(_) => return,

@@ -1,4 +1,6 @@
 //! A follower: it takes over the history of its leader, and then stores what the leader proposes.
+//!
+//! An observer does the same. The leader does not count its answers.
 
 use rand::RngExt;
 use rashomon_core::NodeId;

@@ -11,7 +11,7 @@ use super::node::{Role, Server};
 use super::protocol::{
     Ask, Change, Epoch, Message, Packet, Probe, Record, Refusal, SessionId, Timer, Transaction, Zxid,
 };
-use super::system::Cx;
+use super::system::{Config, Cx};
 use super::tree::Tree;
 use crate::chapter::{Channel, Frame};
 
@@ -20,7 +20,7 @@ use crate::chapter::{Channel, Frame};
 pub(super) struct Leadership {
     phase: Phase,
     followers: BTreeMap<NodeId, Follower>,
-    /// The servers that have accepted the epoch. The leader is one of them.
+    /// The followers that have accepted the epoch from this leader.
     accepted: BTreeSet<NodeId>,
     /// The state after all that was proposed.
     ahead: Tree,
@@ -68,6 +68,11 @@ impl Leadership {
     /// Whether it serves clients.
     pub(super) fn is_active(&self) -> bool {
         self.phase == Phase::Broadcast
+    }
+
+    /// Whether the leader and the followers that fulfil a condition are a quorum.
+    fn has_quorum(&self, config: &Config, condition: impl Fn(&Follower) -> bool) -> bool {
+        config.is_quorum(|node| self.followers.get(node).is_some_and(&condition))
     }
 
     fn send(&mut self, to: NodeId, packet: Packet, cx: &mut Cx<'_>) {
@@ -127,8 +132,9 @@ impl Server {
             Packet::AckEpoch { counts, current, ends } => {
                 let last = ends.last().copied().unwrap_or_default();
                 follower.ends = Some(ends);
-                if leadership.phase == Phase::Discovery && (current, last) > (self.current, self.log.last()) {
-                    // The leader must have the latest history of a quorum.
+                let is_later = (current, last) > (self.current, self.log.last());
+                if leadership.phase == Phase::Discovery && is_later && self.config.is_voter(from) {
+                    // The leader must have the latest history of a quorum. What only an observer has is not committed.
                     return self.look(cx);
                 }
                 if counts {
@@ -160,13 +166,11 @@ impl Server {
     fn propose_epoch(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
         let accepted = leadership.followers.values().filter_map(|follower| follower.accepted);
-        let accepted: Vec<Epoch> = accepted.chain([self.accepted]).collect();
-        let latest = accepted.iter().max().copied().unwrap_or_default();
-        if self.config.is_quorum(accepted.len()) {
+        let latest = accepted.fold(self.accepted, Epoch::max);
+        if leadership.has_quorum(&self.config, |follower| follower.accepted.is_some()) {
             self.accepted = Epoch(latest.0 + 1);
             cx.persist(Record::Accepted(self.accepted));
             leadership.phase = Phase::Discovery;
-            leadership.accepted.insert(self.config.me);
             leadership.send_if(|follower| follower.accepted.is_some(), &Packet::NewEpoch(self.accepted), cx);
             self.synchronise(cx);
         }
@@ -177,7 +181,7 @@ impl Server {
     fn synchronise(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
         if leadership.phase == Phase::Discovery {
-            if !self.config.is_quorum(leadership.accepted.len()) {
+            if !self.config.is_quorum(|node| leadership.accepted.contains(node)) {
                 return;
             }
             leadership.phase = Phase::Synchronisation;
@@ -204,8 +208,8 @@ impl Server {
     /// Broadcast: once a quorum has the leader's history, all of that is committed, and clients can be served.
     fn begin_broadcast(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
-        let synchronised = leadership.followers.values().filter(|follower| follower.acknowledged.is_some());
-        let is_quorum = self.config.is_quorum(synchronised.count() + 1) || cx.has(ACTIVE_BEFORE_QUORUM);
+        let is_quorum = leadership.has_quorum(&self.config, |follower| follower.acknowledged.is_some())
+            || cx.has(ACTIVE_BEFORE_QUORUM);
         if leadership.phase != Phase::Synchronisation || !is_quorum {
             return;
         }
@@ -272,12 +276,12 @@ impl Server {
     /// durable.
     fn commit(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
-        let followers = leadership.followers.iter();
+        let followers = leadership.followers.iter().filter(|(node, _)| self.config.is_voter(**node));
         let mut copies: Vec<(Zxid, NodeId)> =
             followers.filter_map(|(node, follower)| Some((follower.acknowledged?, *node))).collect();
         copies.push((self.log.last(), self.config.me));
         copies.sort_unstable_by(|one, two| two.cmp(one));
-        let Some((zxid, _)) = copies.get(self.config.nodes.len() / 2).copied() else { return };
+        let Some((zxid, _)) = copies.get(self.config.voters.len() / 2).copied() else { return };
         if !leadership.is_active() || zxid <= self.clients.zxid() {
             return;
         }
@@ -332,13 +336,13 @@ impl Server {
         }
     }
 
-    /// Stops to lead if no quorum follows any longer, or if none has accepted the epoch. Perhaps some servers had accepted it from
+    /// Stops leading if no quorum follows any longer, or if none has accepted the epoch. Perhaps some servers had accepted it from
     /// another leader.
     pub(super) fn check_quorum(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
         leadership.followers.retain(|_, follower| std::mem::take(&mut follower.is_alive));
         let is_accepted = leadership.phase >= Phase::Synchronisation;
-        if is_accepted && self.config.is_quorum(leadership.followers.len() + 1) {
+        if is_accepted && leadership.has_quorum(&self.config, |_| true) {
             cx.set_timer(Timer::Quorum, self.config.timing.election_max);
         } else {
             self.look(cx);

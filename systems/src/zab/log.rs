@@ -35,7 +35,7 @@ impl Log {
         self.0.extend(transactions);
     }
 
-    /// Removes everything behind `to`.
+    /// Removes everything after `to`.
     pub(super) fn truncate(&mut self, to: Zxid) {
         self.0.truncate(self.place(to));
     }

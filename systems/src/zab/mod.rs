@@ -16,21 +16,28 @@
 //! One server is the *leader*. It executes all writes, and broadcasts only the changes, its *transactions* (III). A transaction
 //! has a *zxid*: the number of the leader's *epoch*, and its place in that. Since it says what is true afterwards, and not what
 //! to do, it makes sense only after exactly those before it. So a new leader must first settle what the leader before it left
-//! behind. That takes three phases (IV), after an election. `election.rs`
+//! behind. A server's *history* is the transactions on its disk, and a *quorum* is a majority of the servers that vote.
 //!
-//! 1. *Discovery*: each follower names the latest epoch that it has accepted (CEPOCH). The leader proposes a later one
-//!    (NEWEPOCH). A follower that accepts it (ACK-E) follows no earlier leader any longer.
-//! 2. *Synchronisation*: the leader gives its own history to its followers, which remove what it does not have (NEWLEADER). When a
-//!    quorum has this history (ACK-LD), all of it is committed, and the followers serve clients (COMMIT-LD).
+//! Servers without a leader vote for the latest history that they know of, until a quorum agrees (`election.rs`). The others
+//! become *followers* of the winner, which goes through three phases (IV):
+//!
+//! 1. *Discovery*: each follower names the latest epoch that it has accepted (CEPOCH). The leader proposes one that is later
+//!    than those of a quorum (NEWEPOCH). A follower that accepts it (ACK-E) no longer follows an earlier leader.
+//! 2. *Synchronisation*: when a quorum has accepted the epoch, the followers replace their histories with the leader's
+//!    (NEWLEADER). When a quorum has that on disk (ACK-LD), all of it is committed, and the servers serve clients (COMMIT-LD).
 //! 3. *Broadcast*: the leader proposes transactions (PROPOSE). A follower writes each to disk, and acknowledges it (ACK). What a
-//!    quorum has is committed (COMMIT). All servers deliver it in the order of zxids.
+//!    quorum has is committed (COMMIT). All servers *deliver* it: they apply it to their trees, in the order of zxids.
 //!
-//! `leader.rs`, `follower.rs`, `log.rs`
+//! A follower whose leader is silent returns to the election, and so does a leader without a quorum. An *observer* is a follower
+//! that neither votes nor counts in a quorum. It serves more reads, and no write waits for it. `leader.rs`, `follower.rs`, `log.rs`
+//!
+//! The files are *znodes*. Each has a value and a *version*, which counts its changes. A write can require a version (ATC 2.2).
 //!
 //! A client has a *session* at one server, and moves to another one if it must. Its writes go to the leader. Its reads are
 //! answered by its server alone, and so may be old. Every answer has the zxid of the state that it shows. A server that is behind
 //! what the client has seen does not accept the client. So each client sees states that follow each other (ATC 2.3, 4.4). A
-//! client that needs the latest state sends a `sync` first. `clients.rs`
+//! `sync` waits until the server has all that its leader has committed. A read after it can still be old if that leader was
+//! replaced without noticing: the control `stale-sync`. `clients.rs`
 //!
 //! A read can leave a *watch*. The next change of that path is announced once, before the client sees any later state. A client
 //! that loses its connection brings its watches to its next server. *Ephemeral* nodes end with the session that created them. The
@@ -59,12 +66,15 @@
 //! longer one includes the other.
 //!
 //! This relies on the order of two writes to disk. A server may name an epoch as its *current* one only when it has the history with which
-//! that epoch began. By the [law of effects](rashomon_core::Effect) this is the order of lines.
+//! that epoch began. By the [law of effects](rashomon_core::Effect) the disk gets them in the order in which the code
+//! persists them.
 //!
 //! # What is left out
 //!
 //! - Snapshots: a server that starts reads its whole log. A plan bounds its length.
-//! - Observers, and changes of the servers while they run.
+//! - Changes of the servers while they run.
+//! - Several outstanding requests of a client. A write that timed out may take effect after the client's later requests, which
+//!   ZooKeeper's FIFO client order forbids (ATC 2.3).
 //! - Children, access rights, and several operations in one transaction. Paths are only names.
 //!
 //! # Departures
@@ -73,6 +83,8 @@
 //!   leader and followers have channels of their own that repeat and sort messages.
 //! - The paper lets the leader take over the latest history of a quorum. As in ZooKeeper, the election finds the server that has it.
 //! - A server that has accepted a later epoch than the present one makes the leader start again. Otherwise it could not join.
+//! - An observer gets proposals and commits like a follower. ZooKeeper sends it only committed transactions (INFORM).
+//! - The event of a watch arrives with the client's next answer, and requests replace the client's heartbeats.
 //! - A follower names the ends of all epochs in its history, so that the leader finds the common part in one step.
 //! - `write`, `read` and `cas` serve registers for comparisons with other systems. Such a `read` goes through the leader like a
 //!   write, so it is linearizable.

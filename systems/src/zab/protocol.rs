@@ -199,7 +199,7 @@ pub enum Packet {
         /// The last transaction of each epoch in its history, the latest epochs only.
         ends: Vec<Zxid>,
     },
-    /// Synchronisation, to a follower: everything behind this transaction must go.
+    /// Synchronisation, to a follower: everything after this transaction must go.
     Truncate(Zxid),
     /// Synchronisation, to a follower: the next transactions of the leader's history.
     History(Vec<Transaction>),
@@ -256,7 +256,7 @@ pub enum Record {
     Current(Epoch),
     /// Transactions at the end of its history.
     Append(Vec<Transaction>),
-    /// Its history ends with this transaction. Those behind it are gone.
+    /// Its history ends with this transaction. Those after it are gone.
     Truncate(Zxid),
 }
 
@@ -275,7 +275,7 @@ pub enum Probe {
     Commit { zxid: Zxid, copies: BTreeSet<NodeId> },
     /// A server applies a transaction, the one at this place of its history.
     Deliver { place: u64, zxid: Zxid, origin: Option<RequestId>, change: Change },
-    /// A server removes what is behind `to`.
+    /// A server removes what is after `to`.
     Truncate { to: Zxid, committed: Zxid },
     /// A server answers a client's read of a znode from this state.
     Read { zxid: Zxid },
@@ -349,7 +349,7 @@ pub enum Ask {
     },
     /// Create a znode.
     Create {
-        /// Its path. A sequential node gets a number behind it.
+        /// Its path. A sequential node gets a number as a suffix.
         #[serde(deserialize_with = "key")]
         path: String,
         /// Its data.

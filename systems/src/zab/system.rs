@@ -22,20 +22,34 @@ const SESSION_TIMEOUT: OptionInfo = OptionInfo {
     default: 1000,
     range: (300, 3000),
 };
+const OBSERVERS: OptionInfo = OptionInfo {
+    name: "observers",
+    summary: "how many of the last servers are observers, which serve clients and count in no quorum",
+    unit: Unit::Count,
+    default: 0,
+    // Observers change how many failures a cluster survives, so only a plan sets them.
+    range: (0, 0),
+};
 
 /// What a server knows from its start.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) me: NodeId,
-    pub(super) nodes: Vec<NodeId>,
+    /// All servers but the observers.
+    pub(super) voters: Vec<NodeId>,
     pub(super) timing: Timing,
     pub(super) session_timeout: Duration,
 }
 
 impl Config {
-    /// Whether so many servers are a majority.
-    pub(super) fn is_quorum(&self, count: usize) -> bool {
-        count > self.nodes.len() / 2
+    /// Whether the server votes, and counts in quorums.
+    pub(super) fn is_voter(&self, node: NodeId) -> bool {
+        self.voters.contains(&node)
+    }
+
+    /// Whether a majority of the voters agrees. This server always does.
+    pub(super) fn is_quorum(&self, agrees: impl Fn(&NodeId) -> bool) -> bool {
+        self.voters.iter().filter(|node| **node == self.me || agrees(node)).count() > self.voters.len() / 2
     }
 }
 
@@ -59,7 +73,7 @@ impl System for Zab {
             }),
             // A follower receives commits with the next message, or when that is repeated.
             settle: Duration::from_secs(1),
-            options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SESSION_TIMEOUT],
+            options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SESSION_TIMEOUT, OBSERVERS],
             bugs: BUGS,
             controls: CONTROLS,
             ..SystemInfo::DEFAULT
@@ -67,9 +81,13 @@ impl System for Zab {
     }
 
     fn boot(setup: &Setup, records: Vec<Record>) -> Result<Box<dyn Node<ZabProtocol>>, BootError> {
+        let voters = setup.nodes.len().saturating_sub(setup.option(&OBSERVERS)? as usize);
+        if voters == 0 {
+            return Err(BootError("option `observers` must be below the number of nodes".to_owned()));
+        }
         let config = Config {
             me: setup.me,
-            nodes: setup.nodes.clone(),
+            voters: setup.nodes[..voters].to_vec(),
             timing: Timing::new(setup)?,
             session_timeout: setup.milliseconds(&SESSION_TIMEOUT)?,
         };

@@ -133,6 +133,32 @@ fn keys_not_handed_over_are_lost() {
     assert_snapshot!(owner_returns(&["keys-not-handed-over"]).transcript(&[]));
 }
 
+/// A replica has become the owner. A late copy from the former owner must not end its responsibility for the key.
+#[test]
+fn a_late_copy_does_not_stop_a_transfer() {
+    let circle = circle(4);
+    let [other, owner, second, third] = circle[..] else { panic!("four nodes") };
+    let key = key_of(owner, 4);
+    let mut ring = Scenario::ring(4, &[]);
+    ring.membership("remove", owner);
+    ring.rounds(4, &circle, |_, _, _| true);
+    ring.request(other, &format!(r#"{{"type":"add","key":"{key}","element":7}}"#));
+    ring.deliver_all();
+    ring.quietly_fire(second, Timer::Stabilize);
+    ring.duplicate(|_, to, message| to == third && matches!(message, Message::Store { .. }));
+    ring.deliver_all();
+    ring.membership("remove", second);
+    ring.rounds(8, &circle, |_, _, _| true);
+    ring.release();
+    ring.membership("add", owner);
+    ring.rounds(3, &[owner], |_, _, _| true);
+    ring.rounds(8, &circle, |_, _, _| true);
+    ring.request(owner, &format!(r#"{{"type":"read_set","key":"{key}"}}"#));
+    ring.deliver_all();
+    let transcript = ring.transcript(&[]);
+    assert!(transcript.contains(r#""value":[7]"#), "{transcript}");
+}
+
 /// How often 32 lookups through each node ask other nodes: on average, and at most.
 fn hops(nodes: u16, rounds: usize) -> (f64, u32) {
     let mut ring = Scenario::<Chord>::new(nodes, &[], &[])
@@ -166,4 +192,32 @@ fn hops_of_lookups() {
             .unwrap();
     }
     assert_snapshot!(table);
+}
+
+/// After a restart, a node does not know whether the receiver of a set has transferred it back.
+#[test]
+fn a_confirmation_from_before_a_restart_does_not_end_a_transfer() {
+    let circle = circle(4);
+    let (owner, key) = (circle[1], key_of(circle[1], 4));
+    let is_stored = |_: u16, _: u16, message: &Message| matches!(message, Message::Stored { .. });
+    let leave = |ring: &mut Scenario<Chord>| {
+        ring.request(owner, &format!(r#"{{"type":"membership","remove":"n{owner}"}}"#));
+        ring.deliver(|from, to, message| !is_stored(from, to, message));
+    };
+    let mut ring = Scenario::ring(4, &[]).with_messages(|message| matches!(message, Message::Stored { .. }));
+    ring.request(owner, &format!(r#"{{"type":"add","key":"{key}","element":7}}"#));
+    ring.deliver_all();
+    leave(&mut ring);
+    ring.delay(is_stored);
+    ring.restart(owner);
+    leave(&mut ring);
+    ring.drop_messages(is_stored);
+    ring.release();
+    assert!(ring.deliver_one(is_stored));
+    ring.quietly_fire(owner, Timer::Stabilize);
+    ring.comment("New confirmations arrive");
+    ring.rounds(4, &circle, |_, _, _| true);
+    let transcript = ring.transcript(&[]);
+    let (before, after) = transcript.split_once("New confirmations").unwrap();
+    assert!(!before.contains("membership_ok") && after.contains("membership_ok"), "{transcript}");
 }

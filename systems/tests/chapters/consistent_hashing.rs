@@ -7,7 +7,7 @@ use std::fmt::Write;
 use insta::assert_snapshot;
 use rashomon_core::{NodeId, System};
 use rashomon_systems::consistent_hashing::{
-    ConsistentHashing, Dynamo, Message, OpId, Placement, Probe, RingProtocol, Timer,
+    ConsistentHashing, Dynamo, Message, OpId, Placement, Probe, Record, RingProtocol, Timer,
 };
 
 use crate::scenario::Scenario;
@@ -164,4 +164,43 @@ fn keys_that_move() {
         writeln!(table, "{nodes:>5}  {:>4}  {:>4}  {:>6}", 1000 / nodes, moved(false), moved(true)).unwrap();
     }
     assert_snapshot!(table);
+}
+
+/// No node replaces those that leave, and the last one has missed the write.
+#[test]
+fn a_write_survives_when_the_ring_has_fewer_members_than_replicas() {
+    let mut ring = Scenario::<ConsistentHashing>::new(3, &[], &[]);
+    ring.request(2, r#"{"type":"write","key":"x","value":7}"#);
+    ring.deliver_among(&[2, 3]);
+    for node in [3, 2] {
+        ring.request(1, &format!(r#"{{"type":"membership","remove":"n{node}"}}"#));
+        ring.deliver_all();
+    }
+    ring.request(1, r#"{"type":"read","key":"x"}"#);
+    let transcript = ring.transcript(&[]);
+    assert!(transcript.contains(r#"{"type":"read_ok","value":7}"#), "{transcript}");
+}
+
+/// Dynamo, 4.7. A run cannot show this, since its final reads repair the copies, too.
+#[test]
+fn anti_entropy_makes_replicas_equal_without_a_read() {
+    let are_equal = |cluster: &Scenario<Dynamo>| {
+        let copy = |record: &Record| match record {
+            Record::Object { object, .. } => Some(object.clone()),
+            _ => None,
+        };
+        let copies: Vec<_> = cluster.disks().map(|(_, disk)| disk.iter().rev().find_map(copy)).collect();
+        copies.iter().all(|copy| *copy == copies[0])
+    };
+    let mut cluster = Scenario::<Dynamo>::new(3, &[], &[]);
+    for change in ["add", "remove"] {
+        cluster.ask(1, change, "x", r#","element":7"#);
+        cluster.deliver_among(&[1, 2]);
+        assert!(!are_equal(&cluster), "{change}");
+        for _ in 0..3 {
+            cluster.fire(2, Timer::Gossip);
+            cluster.deliver_all();
+        }
+        assert!(are_equal(&cluster), "{change}");
+    }
 }

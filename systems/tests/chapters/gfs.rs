@@ -129,3 +129,66 @@ fn a_lease_that_is_over_does_not_begin_again() {
     cluster.deliver_all();
     assert_snapshot!(cluster.transcript(&[]));
 }
+
+/// The clocks of the chunkservers are so slow that leases only end for the master.
+#[test]
+fn lease_keeps_version_makes_two_primaries() {
+    let run = |bugs: &[&str]| {
+        let mut cluster = Scenario::gfs(3, bugs);
+        // The master chooses each primary at random.
+        for _ in 0..8 {
+            cluster.request(CLIENT, r#"{"type":"write_file","key":"f","offset":0,"length":1,"value":7}"#);
+            cluster.deliver_all();
+            cluster.fire(1, Timer::Lease(Handle(0)));
+            cluster.fire(CLIENT, Timer::Forget("f".to_owned()));
+        }
+        cluster
+    };
+    run(&[]).transcript(&[]);
+    run(&["lease-keeps-version"]).transcript(&["one-primary"]);
+}
+
+#[test]
+fn a_later_location_does_not_keep_an_earlier_one_in_the_cache() {
+    let mut cluster = Scenario::gfs(3, &[]);
+    let forget = Timer::Forget("f".to_owned());
+    for round in 1..=2 {
+        cluster.read();
+        cluster.deliver_all();
+        cluster.append(7, 1);
+        cluster.deliver_all();
+        assert_eq!(cluster.times_set(CLIENT, &forget), round);
+        cluster.fire(CLIENT, forget.clone());
+    }
+}
+
+#[test]
+fn a_chunk_survives_the_loss_of_all_replicas_but_one() {
+    let mut cluster = Scenario::gfs(5, &[]);
+    cluster.append(7, 1);
+    cluster.deliver_all();
+    for chunkserver in [4, 5] {
+        cluster.crash(chunkserver);
+        cluster.declare_dead(chunkserver);
+    }
+    cluster.read();
+    cluster.deliver_all();
+    cluster.comment("The chunk gets one more replica before each lease");
+    for _ in 0..2 {
+        cluster.fire(1, Timer::Lease(Handle(0)));
+        cluster.fire(1, Timer::Repair);
+        cluster.deliver_all();
+    }
+    cluster.comment("So it survives two more failures");
+    for chunkserver in [6, 7] {
+        cluster.crash(chunkserver);
+        cluster.declare_dead(chunkserver);
+    }
+    cluster.fire(CLIENT, Timer::Forget("f".to_owned()));
+    cluster.read();
+    cluster.deliver_all();
+    let transcript = cluster.transcript(&[]);
+    assert!(transcript.contains("replicas: {n4, n5, n6}"), "{transcript}");
+    assert!(transcript.contains("replicas: {n6, n7, n8}"), "{transcript}");
+    assert_eq!(transcript.matches(r#""blocks":[7]"#).count(), 2, "{transcript}");
+}

@@ -1,6 +1,7 @@
 //! What the HDFS paper and the design of append describe.
 
 use insta::assert_snapshot;
+use rashomon_core::NodeId;
 use rashomon_systems::hdfs::{Hdfs, Message, Probe, Timer};
 
 use crate::scenario::Scenario;
@@ -112,4 +113,83 @@ fn replicas_agree_on_a_length_in_a_lease_recovery() {
 #[test]
 fn replicas_not_truncated_differ_after_a_lease_recovery() {
     assert_snapshot!(lease_recovery(&["replicas-not-truncated"]).transcript(&["equal-replicas"]));
+}
+
+#[test]
+fn a_restart_does_not_return_a_lease_that_is_being_recovered() {
+    let mut cluster = Scenario::hdfs(&[]);
+    cluster.append_to_file(WRITER, 7);
+    cluster.deliver_all();
+    cluster.fire(1, Timer::HardLimit("f".to_owned()));
+    cluster.restart(1);
+    cluster.request(WRITER, r#"{"type":"close_file","key":"f"}"#);
+    cluster.deliver_all();
+    let transcript = cluster.transcript(&[]);
+    assert!(transcript.contains("n1 -> n2: Refused"), "{transcript}");
+}
+
+#[test]
+fn a_late_prepare_does_not_recreate_a_deleted_replica() {
+    let mut cluster = Scenario::hdfs(&[]);
+    cluster.append_to_file(WRITER, 7);
+    cluster.deliver(|_, to, _| to != 5);
+    cluster.duplicate(|_, _, message| matches!(message, Message::Prepare { .. }));
+    cluster.deliver_all();
+    cluster.request(OTHER, r#"{"type":"read_file","key":"f","replica":1}"#);
+    cluster.deliver(|_, to, _| to != 5);
+    cluster.delay(|_, _, message| matches!(message, Message::Read { .. }));
+    cluster.comment("n5 misses a pipeline, and deletes its replica");
+    cluster.crash(5);
+    cluster.append_to_file(WRITER, 8);
+    for _ in 0..2 {
+        cluster.wait_for_nothing();
+        cluster.deliver_all();
+    }
+    cluster.start(5);
+    cluster.deliver_all();
+    cluster.restart(5);
+    cluster.release();
+    cluster.deliver_all();
+    let transcript = cluster.transcript(&[]);
+    assert!(transcript.contains(r#""values":[7,8]"#), "{transcript}");
+}
+
+#[test]
+fn a_writer_stays_stopped_when_datanodes_restart() {
+    let mut cluster = Scenario::hdfs(&[]);
+    cluster.append_to_file(WRITER, 7);
+    cluster.deliver_all();
+    cluster.fire(1, Timer::HardLimit("f".to_owned()));
+    cluster.duplicate(|_, _, message| matches!(message, Message::Recover { .. }));
+    cluster.deliver(|_, _, message| !matches!(message, Message::Stopped { .. }));
+    cluster.delay(|_, _, _| true);
+    for datanode in 4..=6 {
+        cluster.restart(datanode);
+    }
+    cluster.append_to_file(WRITER, 8);
+    cluster.deliver_all();
+    cluster.release();
+    cluster.deliver_all();
+    let transcript = cluster.transcript(&[]);
+    assert!(transcript.contains("n1 reports Recovered"), "{transcript}");
+    assert_eq!(transcript.matches("append_file_ok").count(), 1, "{transcript}");
+}
+
+#[test]
+fn a_copy_counts_before_the_next_heartbeat() {
+    let mut cluster = Scenario::hdfs(&[]);
+    cluster.append_to_file(WRITER, 7);
+    cluster.deliver_all();
+    cluster.comment("One DataNode misses the recovery");
+    cluster.fire(1, Timer::Dead(NodeId(5)));
+    cluster.fire(1, Timer::HardLimit("f".to_owned()));
+    cluster.deliver_all();
+    cluster.restart(5);
+    cluster.deliver_all();
+    for _ in 0..2 {
+        cluster.fire(1, Timer::Replicate);
+        cluster.deliver_all();
+    }
+    let transcript = cluster.transcript(&[]);
+    assert_eq!(transcript.matches("Transfer").count(), 1, "{transcript}");
 }

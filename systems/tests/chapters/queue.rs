@@ -2,7 +2,7 @@
 
 use insta::assert_snapshot;
 use rashomon_core::NodeId;
-use rashomon_systems::queue::{Message, PartitionId, Probe, Queue, Records, Timer};
+use rashomon_systems::queue::{Message, PartitionId, Probe, Queue, Records, Request, Timer};
 
 use crate::scenario::Scenario;
 
@@ -86,7 +86,9 @@ fn a_former_leader_removes_what_was_not_committed() {
 #[test]
 fn diverging_log_exposed_returns_a_message_that_was_not_committed() {
     let cluster = former_leader(&["diverging-log-exposed"]);
-    assert_snapshot!(cluster.transcript(&["committed-stays", "same-log"]));
+    let transcript = cluster.transcript(&["committed-stays", "same-log"]);
+    assert!(transcript.contains("[[0,7]]") && transcript.contains("[[0,8]]"), "{transcript}");
+    assert_snapshot!(transcript);
 }
 
 #[test]
@@ -135,4 +137,57 @@ fn a_member_of_an_earlier_generation_cannot_commit() {
 fn rebalance_delivers_twice_accepts_the_commit() {
     let cluster = rebalance(&["rebalance-delivers-twice"]);
     assert_snapshot!(cluster.transcript(&["generations-are-fenced"]));
+}
+
+#[test]
+fn a_refused_proposal_does_not_block_the_partition() {
+    let mut cluster = Scenario::queue(&[]);
+    cluster.declare_dead(4);
+    cluster.deliver_all();
+    cluster.comment("n2 proposes n4, which the controller takes for dead");
+    cluster.fire(4, Timer::Fetch(PartitionId(0)));
+    cluster.deliver_all();
+    cluster.crash(4);
+    cluster.send(2, 7, 1);
+    cluster.deliver_all();
+    cluster.fire(2, Timer::Lagging(PartitionId(0), NodeId(4)));
+    cluster.deliver_all();
+    let transcript = cluster.transcript(&[]);
+    let (before, after) = transcript.split_once("timer Lagging").unwrap();
+    assert!(!before.contains("send_ok") && after.contains("send_ok"), "{transcript}");
+}
+
+/// A record that does not fit into a message would never reach a follower.
+#[test]
+fn a_long_name_of_a_producer_is_refused() {
+    let send = |name: &str| {
+        let body = r#""type":"send","key":"0","msg":7,"session":1,"sequence":1"#;
+        serde_json::from_str::<Request>(&format!(r#"{{{body},"producer":["{name}",1]}}"#))
+    };
+    assert!(send("p").is_ok());
+    assert!(send(&"p".repeat(7000)).is_err());
+}
+
+#[test]
+fn committed_offsets_may_fall_and_a_former_coordinator_lists_old_ones() {
+    let commit = |offset: u64, sequence: u64| {
+        format!(r#"{{"type":"commit_offsets","offsets":{{"0":{offset}}},"session":1,"sequence":{sequence}}}"#)
+    };
+    let mut cluster = Scenario::queue(&[]);
+    cluster.request(3, &commit(5, 1));
+    cluster.deliver_all();
+    cluster.declare_dead(3);
+    cluster.deliver_among(&[1, 2, 4]);
+    for broker in [2, 4] {
+        cluster.request(broker, &commit(2, 2));
+        cluster.deliver_among(&[1, 2, 4]);
+    }
+    for broker in [2, 3, 4] {
+        cluster.request(broker, r#"{"type":"list_committed_offsets","keys":["0"],"session":2,"sequence":1}"#);
+    }
+    let transcript = cluster.transcript(&[]);
+    for offset in [2, 5] {
+        let reply = format!(r#""list_committed_offsets_ok","offsets":{{"0":{offset}}}"#);
+        assert!(transcript.contains(&reply), "{transcript}");
+    }
 }

@@ -33,6 +33,8 @@ pub(crate) struct Scenario<S: System> {
     network: Vec<InFlight<S>>,
     /// Messages that will arrive late.
     delayed: Vec<InFlight<S>>,
+    /// Every timer that a node has set.
+    timers: Vec<(NodeId, Timer<S>)>,
     invariants: Vec<Invariant<Probe<S>>>,
     /// The number of steps, which also serves as the time.
     steps: u64,
@@ -66,6 +68,7 @@ impl<S: System> Scenario<S> {
             setup: Setup::new(&S::info(), nodes.clone(), bugs, options).unwrap(),
             network: Vec::new(),
             delayed: Vec::new(),
+            timers: Vec::new(),
             // Timers fire by hand here, at any time.
             invariants: S::invariants()
                 .into_iter()
@@ -152,7 +155,8 @@ impl<S: System> Scenario<S> {
                     self.log(format_args!("{me} replies with error: {error}{hint}"));
                 }
                 Effect::Probe(probe) => self.observe(me, &probe),
-                Effect::SetTimer(..) | Effect::CancelTimer(_) => {}
+                Effect::SetTimer(timer, _) => self.timers.push((me, timer)),
+                Effect::CancelTimer(_) => {}
             }
         }
     }
@@ -192,6 +196,11 @@ impl<S: System> Scenario<S> {
     pub(crate) fn restart(&mut self, node: u16) {
         self.crash(node);
         self.start(node);
+    }
+
+    /// How often a node has set this timer.
+    pub(crate) fn times_set(&self, node: u16, timer: &Timer<S>) -> usize {
+        self.timers.iter().filter(|(other, set)| other.0 == node && set == timer).count()
     }
 
     /// Fires a timer.

@@ -121,3 +121,17 @@ fn an_answer_that_nobody_waits_for_announces_nothing() {
     cluster.deliver_all();
     assert_snapshot!(cluster.transcript(&[]));
 }
+
+#[test]
+fn an_observer_serves_clients_and_counts_in_no_quorum() {
+    let mut cluster = Scenario::<Zab>::new(4, &[], &[("observers", 1)]);
+    cluster.elect(&[1, 2, 3]);
+    cluster.deliver_all();
+    cluster.request(4, r#"{"type":"write","key":"x","value":7,"session":1,"sequence":1}"#);
+    cluster.deliver(|from, to, _| from >= 3 && to >= 3);
+    cluster.comment("A second voter");
+    cluster.deliver_among(&[2, 3, 4]);
+    let transcript = cluster.transcript(&[]);
+    let (before, after) = transcript.split_once("A second voter").unwrap();
+    assert!(!before.contains("write_ok") && after.contains("write_ok"), "{transcript}");
+}
