@@ -73,6 +73,14 @@ impl Register {
         ..Register::INFO
     };
 
+    /// The same with so many keys that a lost write is read before the next one hides it.
+    pub const MANY: WorkloadInfo = WorkloadInfo {
+        name: "many-registers",
+        summary: "read and write 200 registers, so that a value must last for a long time",
+        make: || Box::new(Register { keys: Keys::new(200), has_cas: false, ..Register::new() }),
+        ..Register::READ_WRITE
+    };
+
     /// The same for replicas that may be behind, as long as no client notices that from its own operations.
     pub const SESSIONS: WorkloadInfo = WorkloadInfo {
         name: "session-register",

@@ -91,6 +91,7 @@ pub fn all() -> &'static [WorkloadInfo] {
     const ALL: &[WorkloadInfo] = &[
         Register::INFO,
         Register::READ_WRITE,
+        Register::MANY,
         Register::SESSIONS,
         Set::INFO,
         RemovalSet::INFO,

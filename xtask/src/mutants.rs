@@ -23,7 +23,7 @@ use judge::{Correct, Judgement, Outcome, Sweeps};
 use source::{Effects, Mistake};
 
 /// The systems, and the folders of `systems/src` with their protocols.
-const SYSTEMS: [(&str, &[&str]); 10] = [
+const SYSTEMS: [(&str, &[&str]); 13] = [
     ("raft", &["raft", "kv"]),
     ("paxos", &["paxos", "kv"]),
     ("synod", &["synod"]),
@@ -34,6 +34,9 @@ const SYSTEMS: [(&str, &[&str]); 10] = [
     ("consistent_hashing", &["consistent_hashing"]),
     ("sharding", &["sharding"]),
     ("hdfs", &["hdfs"]),
+    ("gfs", &["gfs"]),
+    ("chord", &["chord"]),
+    ("zab", &["zab"]),
 ];
 
 /// Files that describe a system, judge it, or parse requests.

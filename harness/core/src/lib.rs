@@ -66,7 +66,7 @@ pub use seed::{Rng, Seed};
 pub use state_view::{Lane, LaneState, Lanes, RecordedView, StateView};
 pub use suggestion::unknown;
 pub use system::{
-    BootError, BugInfo, Control, FoundIn, KnownFlaw, OptionInfo, Setup, System, SystemInfo, Unit,
+    BootError, BugInfo, Control, FoundIn, KnownFlaw, OptionInfo, Setup, System, SystemInfo, Tolerance, Unit,
 };
 pub use time::{DurationRange, Time};
 pub use timers::Timers;

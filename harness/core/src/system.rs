@@ -91,6 +91,30 @@ pub enum Unit {
     Milliseconds,
 }
 
+/// A group of nodes, and how many of them can fail at once while clients can still read everything.
+#[derive(Clone, Debug)]
+pub struct Tolerance {
+    /// The group.
+    pub nodes: Vec<NodeId>,
+    /// How many of them can fail.
+    pub failures: usize,
+}
+
+impl Tolerance {
+    /// So many of the nodes can fail, but never all.
+    pub fn up_to(failures: usize, nodes: &[NodeId]) -> Tolerance {
+        Tolerance { nodes: nodes.to_vec(), failures: failures.min(nodes.len().saturating_sub(1)) }
+    }
+
+    /// Less than half of the nodes can fail.
+    pub fn minority(nodes: &[NodeId]) -> Tolerance {
+        Tolerance::up_to(nodes.len().saturating_sub(1) / 2, nodes)
+    }
+}
+
+/// The failures that a cluster tolerates, in all its groups at once.
+type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
+
 /// What the harness needs to know about a system before it runs.
 ///
 /// Start from [`SystemInfo::DEFAULT`] and name only what differs.
@@ -118,6 +142,9 @@ pub struct SystemInfo {
     /// The term that a node leads from now on, if this probe reports that. `None` for a system without leaders.
     #[serde(skip)]
     pub leads: Option<fn(&AnyProbe) -> Option<u64>>,
+    /// The failures that it tolerates once it has recovered from earlier ones. A run with a failover tests this.
+    #[serde(skip)]
+    pub tolerates: Option<Tolerates>,
     /// Whether it accepts a [`MembershipChange`](crate::MembershipChange). Otherwise its nodes are fixed.
     pub membership: bool,
     /// How long an eventually consistent system needs to converge once all faults are healed. The final reads wait for it.
@@ -148,6 +175,7 @@ impl SystemInfo {
         sessions: false,
         durable: true,
         leads: None,
+        tolerates: None,
         membership: false,
         settle: Duration::ZERO,
         promised: None,

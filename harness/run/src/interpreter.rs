@@ -26,7 +26,7 @@ use rashomon_results::{Ended, StoreError};
 use rashomon_workloads::Workload;
 use thiserror::Error;
 
-use crate::nemesis::FaultScheduler;
+use crate::nemesis::{FaultCommand, FaultScheduler};
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
 pub use faults::Faults;
@@ -187,10 +187,13 @@ impl<'a> Interpreter<'a> {
         self.drain()?;
         self.observer.event(&Event::Phase(Phase::Healing));
         if self.heal()? && ended != Ended::Interrupted {
-            self.settle()?;
+            self.idle(self.plan.system.settle)?;
             self.observer.event(&Event::Phase(Phase::FinalReads));
-            self.final_reads()?;
+            self.record.final_reads = self.final_reads(&[])?;
             self.judge_recovery()?;
+            if self.plan.failover && ended != Ended::Violation && self.record.problems.is_empty() {
+                self.failover()?;
+            }
         }
         self.sink.flush()?;
         Ok(ended)
@@ -266,13 +269,17 @@ impl<'a> Interpreter<'a> {
         if self.faults.next_due().is_none_or(|due| due > now) {
             return Ok(());
         }
-        for order in self.faults.due(now, self.world) {
-            let ops = self.faults.carry_out(order, self.world, self.sink, self.observer, &mut self.record)?;
-            for op in ops {
-                self.write(op)?;
-            }
+        for command in self.faults.due(now, self.world) {
+            self.carry_out(command)?;
         }
         self.faults.administer(self.world);
+        Ok(())
+    }
+
+    fn carry_out(&mut self, command: FaultCommand) -> Result<(), InterpreterError> {
+        for op in self.faults.carry_out(command, self.world, self.sink, self.observer, &mut self.record)? {
+            self.write(op)?;
+        }
         Ok(())
     }
 

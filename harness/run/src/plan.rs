@@ -14,7 +14,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
-use rashomon_core::{Fault, FaultKind, FoundIn, Map, NodeId, Roles, Seed, SystemInfo, Value};
+use rashomon_core::{
+    Fault, FaultKind, FoundIn, Map, NodeId, Roles, Seed, Setup, SystemInfo, Tolerance, Value,
+};
 
 use rashomon_live::FabricKind;
 
@@ -124,6 +126,8 @@ pub struct Plan {
     pub simulation: Simulation,
     /// Which faults, and when.
     pub nemesis: Nemesis,
+    /// Whether the final reads are repeated after as many nodes were killed as the system tolerates.
+    pub failover: bool,
 }
 
 /// Overrides the fields of `base` with those of `over`.
@@ -146,6 +150,7 @@ fn overlay(base: PlanFile, over: PlanFile) -> PlanFile {
         options,
         simulation: over.simulation.or(base.simulation),
         nemesis: over.nemesis.or(base.nemesis),
+        failover: over.failover.or(base.failover),
         command: None,
     }
 }
@@ -159,9 +164,46 @@ fn onto_mixture(mut mixture: PlanFile, asked: PlanFile) -> PlanFile {
     }
     // A bug or a control is described with the workload that shows it, and an isolation level belongs to one.
     if has_script || !asked.bugs.is_empty() || asked.control.is_some() || asked.promised.is_some() {
-        mixture.workload = None;
+        (mixture.workload, mixture.failover) = (None, None);
     }
     overlay(mixture, asked)
+}
+
+/// Fills in what a plan leaves open from the plans of its bugs, its control and the system's known flaw. `mixed` says whether a
+/// mixture follows.
+fn onto_own_plans(
+    mut asked: PlanFile,
+    system: &SystemInfo,
+    mixed: bool,
+    wrong: impl Fn(&str, String) -> PlanError,
+) -> Result<PlanFile, PlanError> {
+    for name in asked.bugs.clone() {
+        let bug = system.bugs.iter().find(|bug| bug.name == name.as_str()).ok_or_else(|| {
+            let known = system.bugs.iter().map(|bug| bug.name);
+            wrong(&name, registry::unknown(&format!("bug of {}", system.name), &name, known))
+        })?;
+        if let Some(own) = bug.plan {
+            let own = parse(&format!("the plan of bug {name}"), own)?;
+            // A mixture replaces the plan of a bug, unless the bug can be found only in simulation, by exact timing. The
+            // workload stays: others may not use what is broken.
+            let is_replaced = mixed && bug.found_in != FoundIn::Sim;
+            let workload = PlanFile { version: 1, workload: own.workload.clone(), ..PlanFile::default() };
+            asked = overlay(if is_replaced { workload } else { own }, asked);
+        }
+    }
+    if let Some(name) = asked.control.clone() {
+        let control = system.controls.iter().find(|control| control.name == name).ok_or_else(|| {
+            let known = system.controls.iter().map(|control| control.name);
+            wrong(&name, registry::unknown(&format!("control of {}", system.name), &name, known))
+        })?;
+        if let Some(own) = control.plan {
+            asked = overlay(parse(&format!("the plan of control {name}"), own)?, asked);
+        }
+    }
+    if let Some(own) = system.flaw.and_then(|weak| weak.plan) {
+        asked = overlay(parse(&format!("the plan of {}", system.name), own)?, asked);
+    }
+    Ok(asked)
 }
 
 impl Plan {
@@ -188,38 +230,13 @@ impl Plan {
             Some((file, ..)) => overlay(file, flags),
             None => overlay(PlanFile::default(), flags),
         };
-        let mixed = base.is_some();
+        let needs_failover = asked.failover == Some(true);
         let Some(name) = asked.system.clone() else {
             let names = registry::names().join(", ");
             return Err(wrong("{", format!("no system is named; there are: {names}")));
         };
         let system = find_system(&name, wrong)?;
-        for name in asked.bugs.clone() {
-            let bug = system.bugs.iter().find(|bug| bug.name == name.as_str()).ok_or_else(|| {
-                let known = system.bugs.iter().map(|bug| bug.name);
-                wrong(&name, registry::unknown(&format!("bug of {}", system.name), &name, known))
-            })?;
-            if let Some(own) = bug.plan {
-                let own = parse(&format!("the plan of bug {name}"), own)?;
-                // `base` replaces the plan of a bug, unless the bug can be found only in simulation, by exact timing. The
-                // workload stays: others may not use what is broken.
-                let is_replaced = mixed && bug.found_in != FoundIn::Sim;
-                let workload = PlanFile { version: 1, workload: own.workload.clone(), ..PlanFile::default() };
-                asked = overlay(if is_replaced { workload } else { own }, asked);
-            }
-        }
-        if let Some(name) = asked.control.clone() {
-            let control = system.controls.iter().find(|control| control.name == name).ok_or_else(|| {
-                let known = system.controls.iter().map(|control| control.name);
-                wrong(&name, registry::unknown(&format!("control of {}", system.name), &name, known))
-            })?;
-            if let Some(own) = control.plan {
-                asked = overlay(parse(&format!("the plan of control {name}"), own)?, asked);
-            }
-        }
-        if let Some(own) = system.flaw.and_then(|weak| weak.plan) {
-            asked = overlay(parse(&format!("the plan of {}", system.name), own)?, asked);
-        }
+        asked = onto_own_plans(asked, &system, base.is_some(), wrong)?;
         let bugs: BTreeSet<&String> = asked.bugs.iter().collect();
         if bugs.len() < asked.bugs.len() {
             return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
@@ -260,7 +277,7 @@ impl Plan {
         check::nemesis(&nemesis, &system, nodes, &world).map_err(|(token, reason)| wrong(&token, reason))?;
         let simulation = asked.simulation.unwrap_or_default();
         simulation.timing.validate().map_err(|reason| wrong("\"timing\"", reason))?;
-        Ok(Plan {
+        let plan = Plan {
             system,
             nodes,
             workload,
@@ -275,7 +292,21 @@ impl Plan {
             options: asked.options,
             simulation,
             nemesis,
-        })
+            failover: asked.failover.unwrap_or(false),
+        };
+        // A failover needs a node that can fail. Without one, it is left out if the mixture drew it.
+        let failover = plan.failover && plan.tolerances().iter().any(|group| group.failures > 0);
+        if needs_failover && !failover {
+            let reason = format!("{name} promises no failover with {nodes} nodes and these options");
+            return Err(wrong("\"failover\"", reason));
+        }
+        Ok(Plan { failover, ..plan })
+    }
+
+    /// The failures that the cluster tolerates; none if it cannot start.
+    pub(crate) fn tolerances(&self) -> Vec<Tolerance> {
+        let setup = Setup::new(&self.system, NodeId::first(self.nodes), Vec::new(), self.options.clone());
+        self.system.tolerates.and_then(|tolerates| tolerates(&setup.ok()?).ok()).unwrap_or_default()
     }
 
     /// The kinds of fault in the plan.
@@ -312,6 +343,7 @@ impl Plan {
             options: self.options.clone(),
             simulation: Some(self.simulation).filter(|simulation| *simulation != Simulation::default()),
             nemesis: Some(self.nemesis.clone()),
+            failover: self.failover.then_some(true),
             command: None,
         }
     }

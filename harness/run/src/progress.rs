@@ -15,6 +15,8 @@ pub enum Phase {
     Healing,
     /// Every key is read through every node.
     FinalReads,
+    /// Some nodes are killed, and every key is read through the others.
+    Failover,
     /// The nodes stop.
     Stopping,
     /// The checkers judge the history.
@@ -32,6 +34,7 @@ impl Phase {
             Phase::Draining => "waiting for open ops",
             Phase::Healing => "healing",
             Phase::FinalReads => "final reads",
+            Phase::Failover => "failover",
             Phase::Stopping => "stopping nodes",
             Phase::Checking => "checking",
             Phase::Reporting => "writing the report",

@@ -21,7 +21,10 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
         .schedule()
         .map_err(|error| wrong(error.to_string()))?
         .ok_or_else(|| wrong("the run has no schedule to replay".to_owned()))?;
-    Ok(PlanFile { nemesis: Some(Nemesis::Recorded(recorded(&schedule.entries))), ..file })
+    // The plan repeats a failover by itself, and no other fault begins after the time limit.
+    let mut faults = recorded(&schedule.entries);
+    faults.pop_if(|last| file.failover == Some(true) && Some(last.at) > file.time_limit);
+    Ok(PlanFile { nemesis: Some(Nemesis::Recorded(faults)), ..file })
 }
 
 /// The faults that a schedule records as injected.

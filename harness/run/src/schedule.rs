@@ -52,7 +52,7 @@ pub struct ScheduledOp {
 }
 
 impl Schedule {
-    /// The schedule of a finished run of `plan`. Final reads are operations like the others.
+    /// The schedule of a finished run of `plan`. Final reads are operations like the others, and a failover is a fault.
     pub fn of(plan: &Plan, history: &History, entries: &[ScheduleEntry]) -> Schedule {
         let names = crate::registry::workload(plan.workload).map_or(&[][..], |workload| workload.ops);
         let invokes = history.ops().iter().filter(|op| op.kind == Kind::Invoke);
@@ -67,7 +67,12 @@ impl Schedule {
             .collect();
         let end = history.ops().iter().map(|op| op.time).max().unwrap_or(Time::ZERO);
         let time_limit = end.since(Time::ZERO).max(plan.time_limit) + MARGIN;
-        let plan = Plan { nemesis: Nemesis::Recorded(recorded(entries)), time_limit, ..plan.clone() };
+        let plan = Plan {
+            nemesis: Nemesis::Recorded(recorded(entries)),
+            time_limit,
+            failover: false,
+            ..plan.clone()
+        };
         Schedule { plan, ops, messages: BTreeMap::new(), shrunk: None }
     }
 

@@ -57,7 +57,12 @@ pub fn shrink(
 ) -> Result<Schedule, NotShrunk> {
     let begun = Instant::now();
     let limits = Limits::default();
-    let original = simulate(Source::Plan(plan), limits, None, &mut NoObserver, interrupted)?;
+    let run = |plan: &Plan| simulate(Source::Plan(plan), limits, None, &mut NoObserver, interrupted);
+    // A schedule judges recovery after its last fault. The restarts of a failover could repair what was wrong before.
+    let mut original = run(&Plan { failover: false, ..plan.clone() })?;
+    if plan.failover && original.verdict.valid != Validity::Invalid {
+        original = run(plan)?;
+    }
     let finding = Finding::first(&original.verdict.checkers)
         .filter(|_| original.verdict.valid == Validity::Invalid)
         .ok_or(NotShrunk::NotInvalid(original.verdict.valid))?;

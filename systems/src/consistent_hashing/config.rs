@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{BootError, Context, NodeId, OptionInfo, Setup, Unit};
+use rashomon_core::{BootError, Context, NodeId, OptionInfo, Setup, Tolerance, Unit};
 
 use super::bugs::MODULO_PLACEMENT;
 use super::protocol::RingProtocol;
@@ -83,6 +83,16 @@ impl Promise {
             return Err(BootError("a quorum is larger than the number of replicas".to_owned()));
         }
         Ok(Promise::Eventual { reads, writes })
+    }
+
+    /// As many nodes can fail as a read does not need of a key's replicas.
+    pub(super) fn tolerates(self, setup: &Setup) -> Result<Vec<Tolerance>, BootError> {
+        let replicas = setup.nodes.len().min(setup.positive(&REPLICAS)? as usize);
+        let needed = match self {
+            Promise::Strict => replicas / 2 + 1,
+            Promise::Eventual { reads, .. } => reads,
+        };
+        Ok(vec![Tolerance::up_to(replicas.saturating_sub(needed), &setup.nodes)])
     }
 }
 

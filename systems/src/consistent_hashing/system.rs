@@ -24,8 +24,9 @@ impl System for ConsistentHashing {
             summary: "a ring of nodes that each store a part of the keys: registers, linearizable",
             paper: "Karger et al., Consistent Hashing and Random Trees, 1997; Attiya, Bar-Noy and Dolev, Sharing \
                     Memory Robustly in Message-Passing Systems, 1995",
-            workloads: &["read-write"],
+            workloads: &["read-write", "many-registers"],
             membership: true,
+            tolerates: Some(|setup| Promise::Strict.tolerates(setup)),
             options: OPTIONS,
             bugs: BUGS,
             ..SystemInfo::DEFAULT
@@ -59,6 +60,7 @@ impl System for Dynamo {
             paper: "DeCandia et al., Dynamo: Amazon's Highly Available Key-value Store, 2007",
             workloads: &["or-set", "set"],
             settle: Duration::from_secs(2),
+            tolerates: Some(|setup| Promise::eventual(setup)?.tolerates(setup)),
             options: DYNAMO_OPTIONS,
             bugs: DYNAMO_BUGS,
             controls: DYNAMO_CONTROLS,

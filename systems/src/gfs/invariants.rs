@@ -131,7 +131,7 @@ fn replicas_restored() -> Invariant<Probe> {
                 match probe {
                     Probe::Chunks { copies, versions } => master = Some((*copies, versions)),
                     Probe::Replicas { versions } => {
-                        drop(servers.insert(*node, versions.iter().copied().collect()))
+                        servers.insert(*node, versions.iter().copied().collect());
                     }
                     _ => {}
                 }

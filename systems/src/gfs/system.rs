@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{
     BootError, Context, Invariant, Node, NodeId, OptionInfo, RoleInfo, Serves, Setup, StateView, System,
-    SystemInfo, Unit,
+    SystemInfo, Tolerance, Unit,
 };
 
 use super::bugs::{BUGS, CONTROLS};
@@ -99,6 +99,10 @@ impl System for Gfs {
             workloads: &["files"],
             // Leases end, chunks get new replicas, and clients forget where the old ones were.
             settle: Duration::from_secs(3),
+            tolerates: Some(|setup| {
+                let copies = setup.positive(&COPIES)? as usize;
+                Ok(vec![Tolerance::up_to(copies - 1, setup.roles.nodes(CHUNKSERVER.name))])
+            }),
             options: &[COPIES, CHUNK_SIZE, LEASE, HEARTBEAT, SERVER_TIMEOUT, RETRY, CACHE, CHECKPOINT_EVERY],
             bugs: BUGS,
             controls: CONTROLS,

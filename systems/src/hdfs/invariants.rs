@@ -6,13 +6,8 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{Invariant, NodeId, Time};
 
-use super::namenode::COPIED_AT_ONCE;
 use super::protocol::{BlockId, Probe, Stamp};
 use crate::chapter::{Claims, remember};
-
-/// The most missing replicas that `replicas-restored` judges. The NameNode limits the rate of copies, so more may take longer
-/// than a run waits.
-const RESTORED_IN_TIME: usize = 8 * COPIED_AT_ONCE;
 
 /// All invariants of the file system.
 pub(super) fn all() -> Vec<Invariant<Probe>> {
@@ -193,17 +188,13 @@ fn replicas_restored() -> Invariant<Probe> {
             }
             let Some((copies, stamps)) = namenode else { return Ok(()) };
             let needed = copies.min(datanodes.len());
-            let counts = stamps.iter().map(|(block, stamp)| {
+            let mut counts = stamps.iter().map(|(block, stamp)| {
                 (block, datanodes.iter().filter(|stamps| stamps.get(block) == Some(stamp)).count())
             });
-            let lacking: Vec<_> = counts.filter(|(_, count)| *count < needed).collect();
-            let missing: usize = lacking.iter().map(|(_, count)| needed - count).sum();
-            match lacking.first() {
-                Some((block, count)) if missing <= RESTORED_IN_TIME => {
-                    Err(format!("block {block} has {count} of {needed} replicas"))
-                }
-                _ => Ok(()),
-            }
+            let lacking = counts.find(|(_, count)| *count < needed);
+            lacking.map_or(Ok(()), |(block, count)| {
+                Err(format!("block {block} has {count} of {needed} replicas"))
+            })
         },
     )
 }

@@ -56,8 +56,6 @@
 //! | `leases-end`             | after the faults and the last write, every lease ends                               | III.A         |
 //! | `replicas-restored`      | after the faults, every block has enough finalized replicas with its stamp          | III.C         |
 //!
-//! The rate of copies is limited, so `replicas-restored` does not judge a run that ends with very many missing replicas.
-//!
 //! # Why flushed values survive
 //!
 //! Every replica with the stamp that the NameNode has logged, or a later one, has all flushed values of its block. This holds when

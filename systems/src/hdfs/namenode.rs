@@ -17,7 +17,7 @@ use crate::chapter::storage::Journal;
 /// The most blocks of a file, as a message has to be small. HDFS has such a limit, too.
 const MOST_BLOCKS: usize = 64;
 /// The most blocks that get another replica at a time.
-pub(super) const COPIED_AT_ONCE: usize = 16;
+const COPIED_AT_ONCE: usize = 64;
 
 /// The NameNode.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{
     BootError, Context, Invariant, Node, NodeId, OptionInfo, RoleInfo, Serves, Setup, StateView, System,
-    SystemInfo, Unit,
+    SystemInfo, Tolerance, Unit,
 };
 
 use super::bugs::{BUGS, CONTROLS};
@@ -101,6 +101,10 @@ impl System for Hdfs {
             workloads: &["append-only"],
             // Leases end, blocks are recovered, and get new replicas.
             settle: Duration::from_secs(4),
+            tolerates: Some(|setup| {
+                let copies = setup.positive(&COPIES)? as usize;
+                Ok(vec![Tolerance::up_to(copies - 1, setup.roles.nodes(DATANODE.name))])
+            }),
             options: &[
                 COPIES,
                 BLOCK_SIZE,

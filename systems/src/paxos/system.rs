@@ -1,7 +1,7 @@
 //! Multi-Paxos as a system: options, and how nodes boot.
 
 use rashomon_core::{
-    BootError, Context, Invariant, Node, NodeId, OptionInfo, Setup, System, SystemInfo, Unit,
+    BootError, Context, Invariant, Node, NodeId, OptionInfo, Setup, System, SystemInfo, Tolerance, Unit,
 };
 
 use super::bugs::{BUGS, QUORUM_OF_HALF};
@@ -79,6 +79,7 @@ impl System for Paxos {
                 Some(Probe::Leader { ballot, .. }) => Some(ballot.number()),
                 _ => None,
             }),
+            tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, WINDOW],
             bugs: BUGS,
             ..SystemInfo::DEFAULT

@@ -1,6 +1,6 @@
 //! The system `primary_backup`: what the harness knows about it, and how its nodes boot.
 
-use rashomon_core::{BootError, Invariant, Node, Setup, System, SystemInfo};
+use rashomon_core::{BootError, Invariant, Node, Setup, System, SystemInfo, Tolerance};
 
 use super::bugs::{BUGS, CONTROLS};
 use super::config::{Config, OPTIONS, SERVER, VIEW_SERVICE};
@@ -29,6 +29,7 @@ impl System for PrimaryBackup {
                 Some(Probe::Primary { view, .. }) => Some(view.0),
                 _ => None,
             }),
+            tolerates: Some(|setup| Ok(vec![Tolerance::up_to(1, setup.roles.nodes(SERVER.name))])),
             options: OPTIONS,
             bugs: BUGS,
             controls: CONTROLS,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{
     BootError, Context, Invariant, Node, NodeId, OptionInfo, RoleInfo, Serves, Setup, StateView, System,
-    SystemInfo, Unit,
+    SystemInfo, Tolerance, Unit,
 };
 
 use super::broker::Broker;
@@ -139,6 +139,7 @@ impl System for Queue {
             }),
             // A follower learns from its next fetch what is committed, and serves polls from that.
             settle: Duration::from_secs(1),
+            tolerates: Some(|setup| Ok(vec![Tolerance::up_to(usize::MAX, setup.roles.nodes(BROKER.name))])),
             options: &[
                 PARTITIONS,
                 HEARTBEAT,

@@ -1,7 +1,7 @@
 //! Raft as a system: options, and how nodes boot.
 
 use rashomon_core::{
-    BootError, Context, Invariant, Node, NodeId, OptionInfo, Setup, System, SystemInfo, Unit,
+    BootError, Context, Invariant, Node, NodeId, OptionInfo, Setup, System, SystemInfo, Tolerance, Unit,
 };
 
 use super::bugs::BUGS;
@@ -72,6 +72,7 @@ impl System for Raft {
                 _ => None,
             }),
             membership: true,
+            tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, BATCH],
             bugs: BUGS,
             ..SystemInfo::DEFAULT

@@ -51,7 +51,7 @@ pub(super) const OPTIONS: &[OptionInfo] =
 pub(super) struct Config {
     pub(super) controllers: Vec<NodeId>,
     /// The servers of each group, from group 1.
-    groups: Vec<Vec<NodeId>>,
+    pub(super) groups: Vec<Vec<NodeId>>,
     pub(super) shards: usize,
     pub(super) rebalance_every: Duration,
     /// The time after which a message without an answer is repeated.

@@ -1,6 +1,6 @@
 //! The system `sharding`, and how its nodes boot.
 
-use rashomon_core::{BootError, Invariant, Node, Setup, StateView, System, SystemInfo};
+use rashomon_core::{BootError, Invariant, Node, Setup, StateView, System, SystemInfo, Tolerance};
 
 use super::bugs::BUGS;
 use super::config::{CONTROLLER, Config, OPTIONS, SERVER};
@@ -35,6 +35,10 @@ impl System for Sharding {
                     (*group != CONTROLLERS).then_some(term.0)
                 }
                 _ => None,
+            }),
+            tolerates: Some(|setup| {
+                let Config { controllers, groups, .. } = Config::new(setup)?;
+                Ok(groups.iter().chain([&controllers]).map(|nodes| Tolerance::minority(nodes)).collect())
             }),
             options: OPTIONS,
             bugs: BUGS,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rashomon_core::{BootError, Invariant, Node, NodeId, Setup, System, SystemInfo, Ticket};
+use rashomon_core::{BootError, Invariant, Node, NodeId, Setup, System, SystemInfo, Ticket, Tolerance};
 
 use super::bugs::BUGS;
 use super::config::{Config, Cx, OPTIONS};
@@ -25,6 +25,7 @@ impl System for Synod {
             paper: "Lamport, The Part-Time Parliament, 1998; Paxos Made Simple, 2001, section 2",
             workloads: &["consensus"],
             sessions: true,
+            tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             options: OPTIONS,
             bugs: BUGS,
             ..SystemInfo::DEFAULT

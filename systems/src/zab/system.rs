@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{
-    BootError, Context, Invariant, Node, NodeId, OptionInfo, Setup, StateView, System, SystemInfo, Unit,
+    BootError, Context, Invariant, Node, NodeId, OptionInfo, Setup, StateView, System, SystemInfo, Tolerance,
+    Unit,
 };
 
 use super::bugs::{BUGS, CONTROLS};
@@ -27,8 +28,7 @@ const OBSERVERS: OptionInfo = OptionInfo {
     summary: "how many of the last servers are observers, which serve clients and count in no quorum",
     unit: Unit::Count,
     default: 0,
-    // Observers change how many failures a cluster survives, so only a plan sets them.
-    range: (0, 0),
+    range: (0, 1),
 };
 
 /// What a server knows from its start.
@@ -39,6 +39,14 @@ pub(super) struct Config {
     pub(super) voters: Vec<NodeId>,
     pub(super) timing: Timing,
     pub(super) session_timeout: Duration,
+}
+
+/// All servers but the observers.
+fn voters(setup: &Setup) -> Result<&[NodeId], BootError> {
+    match setup.nodes.len().saturating_sub(setup.option(&OBSERVERS)? as usize) {
+        0 => Err(BootError("option `observers` must be below the number of nodes".to_owned())),
+        count => Ok(&setup.nodes[..count]),
+    }
 }
 
 impl Config {
@@ -73,6 +81,7 @@ impl System for Zab {
             }),
             // A follower receives commits with the next message, or when that is repeated.
             settle: Duration::from_secs(1),
+            tolerates: Some(|setup| Ok(vec![Tolerance::minority(voters(setup)?)])),
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SESSION_TIMEOUT, OBSERVERS],
             bugs: BUGS,
             controls: CONTROLS,
@@ -81,13 +90,9 @@ impl System for Zab {
     }
 
     fn boot(setup: &Setup, records: Vec<Record>) -> Result<Box<dyn Node<ZabProtocol>>, BootError> {
-        let voters = setup.nodes.len().saturating_sub(setup.option(&OBSERVERS)? as usize);
-        if voters == 0 {
-            return Err(BootError("option `observers` must be below the number of nodes".to_owned()));
-        }
         let config = Config {
             me: setup.me,
-            voters: setup.nodes[..voters].to_vec(),
+            voters: voters(setup)?.to_vec(),
             timing: Timing::new(setup)?,
             session_timeout: setup.milliseconds(&SESSION_TIMEOUT)?,
         };

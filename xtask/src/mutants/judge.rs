@@ -31,7 +31,7 @@ pub(super) struct Judgement {
 pub(super) enum Outcome {
     /// The history of the clients shows a violation.
     History { seed: u64, anomaly: String },
-    /// A node crashed or ran forever, the system did not recover, or some kind of operation succeeded in no run.
+    /// A node crashed or ran forever, the system did not recover, or most runs proved nothing.
     Stopped { seed: u64, why: String },
     /// Only invariants are violated.
     Invariant { seed: u64, anomaly: String },
@@ -67,10 +67,7 @@ impl Sweeps<'_> {
         let runs = self.run(switch)?;
         let findings: Vec<Outcome> = runs.iter().filter_map(found).collect();
         let by_clients = findings.iter().find(|finding| !matches!(finding, Outcome::Invariant { .. }));
-        // Some kind of operation may fail in a run by chance, but not in all of them.
-        let idle = runs.iter().all(|run| run["idle"].is_string());
-        let idle =
-            idle.then(|| Outcome::Stopped { seed: 0, why: format!("in every run, {}", runs[0]["idle"]) });
+        let idle = proves_nothing(&runs);
         if let Some(finding) = by_clients.or(idle.as_ref()).or(findings.first()) {
             return Ok(finding.clone());
         }
@@ -95,8 +92,8 @@ impl Sweeps<'_> {
 
     fn correct(&self) -> Result<Vec<Value>> {
         let runs = self.run(0)?;
-        if let Some(run) = runs.iter().find(|run| found(run).is_some()) {
-            bail!("the correct {} is accused: {run}", self.system);
+        if let Some(outcome) = runs.iter().find_map(found).or_else(|| proves_nothing(&runs)) {
+            bail!("the correct {} is accused: {outcome:?}", self.system);
         }
         Ok(runs.into_iter().map(|run| run["totals"].clone()).collect())
     }
@@ -127,6 +124,13 @@ impl Sweeps<'_> {
         }
         Ok(runs)
     }
+}
+
+/// A sweep fails if most of its runs prove nothing, as when some kind of operation never succeeds in them.
+fn proves_nothing(runs: &[Value]) -> Option<Outcome> {
+    let causes: Vec<&str> = runs.iter().filter_map(|run| run["vacuous"].as_str()).collect();
+    (causes.len() * 2 > runs.len())
+        .then(|| Outcome::Stopped { seed: 0, why: format!("in most runs, {}", causes[0]) })
 }
 
 /// What one run shows.

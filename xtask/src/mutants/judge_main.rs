@@ -40,7 +40,7 @@ fn main() -> ExitCode {
         let is_unknown = verdict.valid == Validity::Unknown && !is_vacuous(&verdict);
         let stopped = is_unknown.then(|| verdict.summary.clone());
         let mut causes = verdict.problems.iter().chain(verdict.checkers.iter().flat_map(|checker| &checker.unknown));
-        let idle = causes.find(|cause| cause.contains("succeeded"));
+        let vacuous = causes.find(|cause| cause.contains("vacuous"));
         let ends = stopped.is_some() || !histories.is_empty();
         println!(
             "{}",
@@ -49,7 +49,7 @@ fn main() -> ExitCode {
                 "histories": histories,
                 "invariants": anomalies(invariants),
                 "stopped": stopped,
-                "idle": idle,
+                "vacuous": vacuous,
                 "totals": verdict.totals,
                 "reached": rashomon_systems::mutants::reached(),
             })

@@ -57,6 +57,7 @@ impl Request {
             options,
             simulation: None,
             nemesis: None,
+            failover: arguments.failover,
             command: None,
         };
         let file = read.or(replayed).map(|(file, text)| (file, origin, text));
@@ -157,6 +158,7 @@ pub(super) fn flags(arguments: &PlanArguments) -> Vec<(&'static str, String)> {
         ("--time-limit", time(time_limit)),
         ("--rate", rate.map(|rate| rate.to_string())),
         ("--concurrency", concurrency.map(|clients| clients.to_string())),
+        ("--failover", arguments.failover.map(|failover| failover.to_string())),
         ("--seed", seed.map(|seed| seed.to_string())),
     ];
     let bugs = bug.iter().map(|bug| ("--bug", bug.clone()));

@@ -4,16 +4,21 @@
 //! and gives the system its settle time. Then new processes read every key through every node that serves it, with retries.
 //! If no read succeeds, the system has not recovered. At last it judges the invariants that must hold again once the faults
 //! are over.
+//!
+//! A system that has left a replica behind passes the final reads, and stops at the next failure. A *failover* shows this to
+//! clients: it kills as many nodes as the system tolerates, and repeats the final reads through the others.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rand::seq::SliceRandom;
 use rashomon_core::generator::Invocation;
-use rashomon_core::{AnyProbe, Invariant, Kind, Outcome, Time};
+use rashomon_core::{AnyProbe, Disruption, Fault, Invariant, Kind, NodeId, Outcome, Target, Time, Tolerance};
 
 use super::{Completed, Interpreter, InterpreterError, TICK, Thread};
 use crate::nemesis::FaultCommand;
+use crate::progress::{Event, Phase};
 
 /// How long the final reads may take.
 const FINAL_READS: Duration = Duration::from_secs(10);
@@ -21,6 +26,8 @@ const FINAL_READS: Duration = Duration::from_secs(10);
 const RECOVERY: Duration = Duration::from_secs(10);
 /// A final read that fails for this long will always fail.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// The time that a system gets to restore its replicas before a failover.
+const BEFORE_FAILOVER: Duration = Duration::from_secs(5);
 /// The pause before a failed final read is repeated.
 const RETRY: Duration = Duration::from_millis(50);
 
@@ -41,11 +48,7 @@ impl Interpreter<'_> {
     /// Heals every fault and verifies that.
     pub(super) fn heal(&mut self) -> Result<bool, InterpreterError> {
         for id in self.faults.in_force() {
-            let order = FaultCommand::Heal { id };
-            let ops = self.faults.carry_out(order, self.world, self.sink, self.observer, &mut self.record)?;
-            for op in ops {
-                self.write(op)?;
-            }
+            self.carry_out(FaultCommand::Heal { id })?;
         }
         if let Err(error) = self.world.verify_healed() {
             self.problem(error.to_string());
@@ -75,23 +78,27 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Gives an eventually consistent system the time that it needs to converge.
-    pub(super) fn settle(&mut self) -> Result<(), InterpreterError> {
-        let end = self.world.now() + self.plan.system.settle;
+    /// Leaves the system alone for a while.
+    pub(super) fn idle(&mut self, duration: Duration) -> Result<(), InterpreterError> {
+        let end = self.world.now() + duration;
         while self.world.now() < end && !self.interrupted.load(Ordering::Relaxed) {
             self.wait(end.min(self.world.now() + TICK))?;
         }
         Ok(())
     }
 
-    /// Reads every key through every node that serves it, with one new process for each node.
+    /// Reads every key through every node that serves it and was not `killed`, with one new process for each node. Returns
+    /// how many reads succeeded, and how many there were.
     ///
     /// Those of an external program are read twice. If its nodes differ, the first reads may still be explained: a write of
     /// unknown outcome seems to take effect between them.
-    pub(super) fn final_reads(&mut self) -> Result<(), InterpreterError> {
+    pub(super) fn final_reads(
+        &mut self,
+        killed: &[NodeId],
+    ) -> Result<Option<(usize, usize)>, InterpreterError> {
         let mut reads = self.clients.inner().final_reads();
         if reads.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         if self.plan.system.file.is_some() {
             reads.extend_from_within(..);
@@ -99,7 +106,7 @@ impl Interpreter<'_> {
         let end = self.world.now() + FINAL_READS;
         let (mut wanted, mut done) = (0, 0);
         let mut left: BTreeMap<usize, VecDeque<Invocation>> = BTreeMap::new();
-        for home in self.nodes.clone() {
+        for home in self.nodes.clone().into_iter().filter(|node| !killed.contains(node)) {
             let through_home = |read: &Invocation| Invocation { node: Some(home), ..read.clone() };
             let served = |read: &Invocation| {
                 let body = self.clients.inner().request(read).body;
@@ -154,12 +161,15 @@ impl Interpreter<'_> {
             self.tick()?;
         }
         self.drain()?;
-        self.record.final_reads = Some((done, wanted));
+        let killed: Vec<String> = killed.iter().map(NodeId::to_string).collect();
+        let after = if killed.is_empty() {
+            "all faults were healed".to_owned()
+        } else {
+            format!("the failover killed {}", killed.join(" "))
+        };
         if done == 0 {
             let seconds = FINAL_READS.as_secs();
-            self.problem(format!(
-                "not recovered: no final read succeeded within {seconds} s after all faults were healed"
-            ));
+            self.problem(format!("not recovered: no final read succeeded within {seconds} s after {after}"));
         } else if let Some((thread, since)) = failing.iter().find(|(_, since)| end.since(**since) >= PATIENCE)
             && let Some(Invocation { f, key, .. }) = left[thread].front()
             // An external program may need longer, for example until a session expires.
@@ -167,10 +177,42 @@ impl Interpreter<'_> {
         {
             let (key, home) = (key.as_deref().unwrap_or_default(), self.threads[*thread].home);
             self.problem(format!(
-                "not recovered: the final `{f}` of key {key} through {home} always failed from {since} on, after all faults \
-                 were healed"
+                "not recovered: the final `{f}` of key {key} through {home} always failed from {since} on, after {after}"
             ));
         }
+        Ok(Some((done, wanted)))
+    }
+
+    /// Kills the leader and as many other nodes as the system tolerates, and repeats the final reads.
+    pub(super) fn failover(&mut self) -> Result<(), InterpreterError> {
+        self.observer.event(&Event::Phase(Phase::Failover));
+        self.idle(BEFORE_FAILOVER)?;
+        if self.interrupted.load(Ordering::Relaxed) {
+            self.problem("interrupted before the failover".to_owned());
+            return Ok(());
+        }
+        let mut rng = self.plan.seed.split("failover").rng();
+        let mut killed = Vec::new();
+        for Tolerance { mut nodes, failures } in self.plan.tolerances() {
+            let leader = self.faults.leader(&nodes);
+            nodes.shuffle(&mut rng);
+            nodes.sort_by_key(|node| Some(*node) != leader);
+            killed.extend(nodes.into_iter().take(failures));
+        }
+        killed.sort_unstable();
+        // Whether the faults of the plan took effect does not depend on this one.
+        let coverage = self.record.coverage.clone();
+        let (id, fault) = (self.faults.unused_id(), Fault::Kill { target: Target::Nodes(killed.clone()) });
+        self.carry_out(FaultCommand::Inject {
+            id,
+            fault,
+            disruption: Disruption::Kill { nodes: killed.clone() },
+        })?;
+        if self.final_reads(&killed)?.is_none() {
+            self.problem("vacuous: a failover needs final reads, and the workload has none".to_owned());
+        }
+        self.heal()?;
+        self.record.coverage = coverage;
         Ok(())
     }
 

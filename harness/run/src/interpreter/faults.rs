@@ -28,6 +28,8 @@ pub struct Faults {
     /// Every term that had a leader.
     terms: BTreeSet<u64>,
     in_force: BTreeMap<FaultId, Disruption>,
+    /// The highest number of a fault so far.
+    last_id: Option<FaultId>,
     membership: Membership,
 }
 
@@ -48,6 +50,7 @@ impl Faults {
             leaders: BTreeMap::new(),
             terms: BTreeSet::new(),
             in_force: BTreeMap::new(),
+            last_id: None,
         }
     }
 
@@ -77,14 +80,20 @@ impl Faults {
         self.leads.map(|_| (self.terms.len() as u64).saturating_sub(1))
     }
 
+    /// The node that leads the latest term, among these.
+    pub(super) fn leader(&self, nodes: &[NodeId]) -> Option<NodeId> {
+        nodes.iter().filter_map(|node| Some((self.leaders.get(node)?, *node))).max().map(|(_, node)| node)
+    }
+
+    /// A number that no fault of the run had.
+    pub(super) fn unused_id(&self) -> FaultId {
+        FaultId(self.last_id.map_or(0, |id| id.0.wrapping_add(1)))
+    }
+
     /// The nemesis's commands for now.
     pub(super) fn due(&mut self, now: Time, world: &mut dyn World) -> Vec<FaultCommand> {
         let running = world.running();
-        let leader = running
-            .iter()
-            .filter_map(|node| self.leaders.get(node).map(|term| (*term, *node)))
-            .max()
-            .map(|(_, node)| node);
+        let leader = self.leader(&running);
         let cluster =
             Cluster { nodes: &self.nodes, roles: &self.roles, running: &running, leader, source: None };
         self.scheduler.due(now, &cluster)
@@ -125,6 +134,9 @@ impl Faults {
         observer: &mut dyn Observer,
         record: &mut Record,
     ) -> Result<Vec<Op>, InterpreterError> {
+        let (FaultCommand::Skip { id, .. } | FaultCommand::Inject { id, .. } | FaultCommand::Heal { id }) =
+            order;
+        self.last_id = self.last_id.max(Some(id));
         match order {
             FaultCommand::Skip { id, fault } => {
                 let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Skipped);

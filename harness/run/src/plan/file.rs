@@ -60,6 +60,9 @@ pub struct PlanFile {
     /// Which faults, and when.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nemesis: Option<Nemesis>,
+    /// Whether the run ends with a failover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover: Option<bool>,
     /// The command that repeats the run. It is for people and ignored when the file is read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use rashomon_core::{AnyProbe, SystemInfo, WorldError};
+use rashomon_core::{AnyProbe, SystemInfo, Tolerance, WorldError};
 use rashomon_live::node::NodeError;
 use rashomon_live::program::{Program, ProgramError, WorkloadRequests, host};
 use rashomon_systems::programs::systems as shipped;
@@ -95,6 +95,7 @@ fn read(file: &str) -> Result<SystemEntry, ProgramError> {
             durable: program.durable,
             promised: program.promised.as_deref(),
             settle: program.settle,
+            tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             ..SystemInfo::DEFAULT
         },
         simulate: |_| {

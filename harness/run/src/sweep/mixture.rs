@@ -67,6 +67,7 @@ pub fn mixture(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> 
         nemesis: Some(Nemesis::Random(random)),
         options: options(system.options, &mut rng),
         workload: workload(seed, system),
+        failover: Some(Seed(seed).split("has failover").rng().random_ratio(1, 3)),
         ..PlanFile::default()
     }
 }
@@ -144,6 +145,7 @@ pub fn describe(plan: &Plan) -> String {
         Nemesis::Script(_) => text.push_str("; faults by script"),
         Nemesis::Recorded(_) => text.push_str("; recorded faults"),
     }
+    text.push_str(if plan.failover { ", then a failover" } else { "" });
     let Timing { message, sync, .. } = plan.simulation.timing;
     let _ = write!(text, "; messages up to {:?}, syncs up to {:?}", message.at_most, sync.at_most);
     for (name, value) in &plan.options {
