@@ -118,6 +118,38 @@ mod tests {
         assert_eq!(plan_of(1, &flags).unwrap().workload, "lookup");
     }
 
+    fn with_failover(system: &str, nodes: u16) -> Result<Plan, PlanError> {
+        let flags = PlanFile {
+            system: Some(system.to_owned()),
+            nodes: Some(nodes),
+            time_limit: Some(Duration::from_secs(2)),
+            failover: Some(true),
+            ..PlanFile::default()
+        };
+        Plan::assemble(flags, None, None, Faults::default(), 1)
+    }
+
+    #[test]
+    fn a_failover_shows_a_system_that_tolerates_less_than_it_promises() {
+        let mut plan = with_failover("raft", 5).unwrap();
+        let (with, without) = (judge(&plan), judge(&Plan { failover: false, ..plan.clone() }));
+        assert_eq!(with.valid, Validity::Valid, "{}", with.summary);
+        assert!(with.totals.ok > without.totals.ok, "the keys are read again");
+        assert!(with.totals.leader_changes > without.totals.leader_changes, "the leader is killed");
+
+        plan.system.tolerates = Some(|setup| Ok(vec![rashomon_core::Tolerance::up_to(3, &setup.nodes)]));
+        let verdict = judge(&plan);
+        assert!(verdict.valid == Validity::Unknown && !is_vacuous(&verdict));
+        assert!(verdict.problems[0].contains("after the failover killed"), "{:?}", verdict.problems);
+    }
+
+    #[test]
+    fn a_failover_needs_a_node_that_can_fail() {
+        for (system, nodes) in [("raft", 2), ("two_phase_commit", 5)] {
+            assert!(with_failover(system, nodes).unwrap_err().reason.contains("promises no failover"));
+        }
+    }
+
     #[test]
     fn short_runs_with_the_default_faults_are_valid() {
         for system in registry::systems().iter().map(|entry| entry.info).filter(|info| info.flaw.is_none()) {

@@ -175,7 +175,8 @@ pub(super) fn write(results: &Results, explanations: &Explanations, exists: impl
 
 const MEANING: &str = "\n\nA mistake is *harmless* if the system keeps its promises all the same: no run differed from that of the correct system, or
 `systems/mutants.toml` says why. It is *only slower* if less than 98% of the usual operations succeeded, and nothing was wrong.
-*Stopped* means that a node crashed, that the system did not recover, or that some kind of operation never succeeded. Everything
+*Stopped* means that a node crashed, that the system did not recover or survive a failover, or that most runs proved nothing.
+Such a sweep ends with exit code 2, and needs no invariant for that. Everything
 else that was not found counts as missed. The command fails if a correct system is accused of anything.
 
 ";
