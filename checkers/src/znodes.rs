@@ -119,6 +119,8 @@ struct State<'c, 'h> {
 struct Facts<'c, 'h> {
     /// What each path had from a zxid on.
     paths: BTreeMap<&'c str, BTreeMap<u64, State<'c, 'h>>>,
+    /// The reads that show no node at a path, by their zxids.
+    absences: BTreeMap<(&'c str, u64), &'c Call<'h>>,
     /// By the value that is written.
     writers: BTreeMap<i64, &'c Call<'h>>,
     /// The first write of each path whose outcome is unknown.
@@ -182,6 +184,15 @@ impl<'c, 'h> Facts<'c, 'h> {
         states.range(since + 1..=to).next().map(|(zxid, state)| (*zxid, *state))
     }
 
+    /// What proves that the ephemeral node which a read showed is gone at the zxid `to`: the end of its session, or a later read.
+    fn expiry(&self, read: &'c Call<'h>, to: u64) -> Option<(u64, &'c Call<'h>)> {
+        let (answer, path) =
+            (read.answer.as_ref().filter(|answer| answer.zxid < to)?, read.asked.path.as_str());
+        let ended = self.ended.get(&answer.node?.owner?).filter(|(end, _)| answer.zxid < *end && *end <= to);
+        let absent = self.absences.range((path, answer.zxid + 1)..=(path, to)).next();
+        ended.copied().or(absent.map(|((_, zxid), call)| (*zxid, *call)))
+    }
+
     /// Whether the last known node may have ended with its session, up to this zxid.
     fn may_have_expired(&self, path: &str, zxid: u64) -> bool {
         let owner = |state: &State<'_, '_>| match state.call.pair.invoke.f.as_str() {
@@ -206,7 +217,10 @@ impl<'c, 'h> Facts<'c, 'h> {
     fn check_read(&mut self, call: &'c Call<'h>, anomalies: &mut Anomalies) {
         let (Some(answer), path) = (&call.answer, call.asked.path.as_str()) else { return };
         let op = call.index();
-        let Some(node) = answer.node else { return };
+        let Some(node) = answer.node else {
+            self.absences.entry((path, answer.zxid)).or_insert(call);
+            return;
+        };
         let writer = self.writers.get(&node.value).copied().filter(|writer| {
             let has_answer = writer.answer.as_ref().is_none_or(|write| {
                 (write.zxid, write.version.unwrap_or_default()) == (node.modified, node.version)
@@ -318,14 +332,15 @@ impl<'c, 'h> Facts<'c, 'h> {
                 }
             }
             watches.retain(|path, (since, watch)| {
-                let Some((zxid, state)) = self.change(path, *since, answer.zxid) else { return true };
-                anomalies.report("lost-event", [watch.pair, state.call.pair, call.pair], || {
+                let written = self.change(path, *since, answer.zxid).map(|(zxid, state)| (zxid, state.call));
+                let Some((zxid, proof)) = written.or_else(|| self.expiry(watch, answer.zxid)) else { return true };
+                anomalies.report("lost-event", [watch.pair, proof.pair, call.pair], || {
                     format!(
-                        "op {} shows the state {}, and the client was not notified that {path} changed at {zxid} (op {}), \
+                        "op {} shows the state {}, and the client was not notified that {path} had changed by {zxid} (op {}), \
                          although op {} watches it",
                         call.index(),
                         answer.zxid,
-                        state.call.index(),
+                        proof.index(),
                         watch.index()
                     )
                 });

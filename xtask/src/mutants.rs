@@ -48,10 +48,10 @@ pub(crate) struct Arguments {
     /// Only these systems [default: all].
     systems: Vec<String>,
     /// The number of mistakes for each system.
-    #[arg(long, default_value_t = 40)]
+    #[arg(long, default_value_t = 10)]
     sample: usize,
-    /// Draws the mistakes.
-    #[arg(long, default_value_t = 1)]
+    /// Draws the mistakes. Take a new one after the search was improved with the results of this one.
+    #[arg(long, default_value_t = 3)]
     seed: u64,
     /// The seeds of each sweep.
     #[arg(long, default_value_t = 300)]

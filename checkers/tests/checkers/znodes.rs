@@ -153,6 +153,17 @@ fn a_watch_is_announced_once_and_in_time() {
 }
 
 #[test]
+fn a_watch_is_announced_when_its_node_ends_with_a_session() {
+    let watch = get(2, "/e", 5, Some((7, 0, 5))).replace("\"modified\"", "\"owner\":1,\"modified\"");
+    let sync = |zxid, events: &str| op(2, "sync", "", zxid, &format!(",\"events\":[{events}]"));
+    for proof in [connect(1, 1, 8), get(3, "/e", 8, None)] {
+        let before = create(1, "/e", 7, "ephemeral", 5) + &watch + &proof;
+        assert_valid(ZNODES, &(before.clone() + &sync(7, "") + &sync(8, "\"/e\"")));
+        assert_invalid(ZNODES, &(before + &sync(8, "")), &[("lost-event", &[2, 3, 4, 5, 6, 7])]);
+    }
+}
+
+#[test]
 fn sequential_names_rise() {
     let named = |value, name: &str, zxid| {
         create(1, "/s", value, "sequential", zxid)

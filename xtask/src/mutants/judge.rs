@@ -37,7 +37,7 @@ pub(super) enum Outcome {
     Invariant { seed: u64, anomaly: String },
     /// The place was never reached.
     NotReached,
-    /// No run differed from that of the correct system.
+    /// The totals of every run were those of the correct system. Its answers may differ all the same.
     NoDifference,
     /// Fewer operations succeeded; the fraction of those in the correct system.
     LessAvailable(f64),

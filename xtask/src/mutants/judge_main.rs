@@ -8,7 +8,7 @@ use std::time::Duration;
 use rashomon_core::Validity;
 use rashomon_run::judge::Limits;
 use rashomon_run::plan::PlanFile;
-use rashomon_run::sweep::{is_vacuous, plan_of};
+use rashomon_run::sweep::plan_of;
 use serde_json::json;
 
 #[global_allocator]
@@ -37,10 +37,10 @@ fn main() -> ExitCode {
             verdicts.iter().flat_map(|verdict| &verdict.anomalies).map(|anomaly| anomaly.name.clone()).collect()
         };
         let histories = anomalies(histories);
-        let is_unknown = verdict.valid == Validity::Unknown && !is_vacuous(&verdict);
-        let stopped = is_unknown.then(|| verdict.summary.clone());
-        let mut causes = verdict.problems.iter().chain(verdict.checkers.iter().flat_map(|checker| &checker.unknown));
-        let vacuous = causes.find(|cause| cause.contains("vacuous"));
+        // Not by the verdict of the run: a violated invariant would hide that the system has stopped, too.
+        let causes = verdict.problems.iter().chain(verdict.checkers.iter().flat_map(|checker| &checker.unknown));
+        let stopped = causes.clone().find(|cause| !cause.contains("vacuous"));
+        let vacuous = causes.clone().find(|cause| cause.contains("vacuous"));
         let ends = stopped.is_some() || !histories.is_empty();
         println!(
             "{}",

@@ -84,9 +84,9 @@ impl Count {
             (Outcome::Invariant { .. }, _) => &mut self.invariant,
             (_, Some((Class::Missed, _))) => &mut self.missed,
             (_, Some((Class::Slower, _))) | (Outcome::LessAvailable(_), None) => &mut self.slower,
-            (_, Some((Class::Harmless, _))) | (Outcome::NoDifference, None) => &mut self.harmless,
+            (_, Some((Class::Harmless, _))) => &mut self.harmless,
             (Outcome::NotReached, None) => &mut self.not_reached,
-            (Outcome::Survived, None) => &mut self.unexplained,
+            (Outcome::Survived | Outcome::NoDifference, None) => &mut self.unexplained,
         };
         *counter += 1;
     }
@@ -173,11 +173,13 @@ pub(super) fn write(results: &Results, explanations: &Explanations, exists: impl
     page
 }
 
-const MEANING: &str = "\n\nA mistake is *harmless* if the system keeps its promises all the same: no run differed from that of the correct system, or
-`systems/mutants.toml` says why. It is *only slower* if less than 98% of the usual operations succeeded, and nothing was wrong.
-*Stopped* means that a node crashed, that the system did not recover or survive a failover, or that most runs proved nothing.
-Such a sweep ends with exit code 2, and needs no invariant for that. Everything
-else that was not found counts as missed. The command fails if a correct system is accused of anything.
+const MEANING: &str = "\n\n- *Harmless*: the system keeps its promises all the same, and `systems/mutants.toml` says why.
+- *Only slower*: nothing was wrong, but less than 98% of the usual operations succeeded, or that file says what takes longer.
+- *Never reached*: no run executed the place. A chapter is run as its first system, so this includes the code of `dynamo`.
+- *Stopped*: a node crashed, the system did not recover or survive a failover, or most runs proved nothing. Such a sweep fails
+  with exit code 2 and needs no invariant. So *without invariants* counts these, and those that histories show.
+
+Everything else that was not found counts as missed. The command fails if a correct system is accused of anything.
 
 ";
 
@@ -195,7 +197,9 @@ fn result(judgement: &Judgement, explanation: Option<&str>) -> Option<String> {
     }
     Some(match &judgement.outcome {
         Outcome::NotReached => "never reached".to_owned(),
-        Outcome::NoDifference => "no run differed".to_owned(),
+        Outcome::NoDifference => {
+            "**missed**: as many operations succeeded as usual, and it is not explained yet".to_owned()
+        }
         Outcome::LessAvailable(share) => {
             format!("only slower: {:.0}% of the operations succeeded", share * 100.0)
         }

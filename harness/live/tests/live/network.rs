@@ -134,8 +134,9 @@ fn messages_of_other_programs_are_dropped() {
     cluster.received(2, "accepted");
     let counted = counters(&mut cluster, 2);
     assert_eq!((counted.foreign, counted.misaddressed, counted.damaged), (1, 2, 1), "{counted:?}");
-    // A frame of an earlier incarnation is stale.
-    other.send_to(&frame(run, 1, 2, 0, text), listen).unwrap();
+    // A frame of an earlier incarnation is counted as stale, and delivered like any late message.
+    other.send_to(&frame(run, 1, 2, 0, br#"{"text":"late"}"#), listen).unwrap();
+    cluster.received(2, "late");
     cluster.until("counted", |cluster| counters(cluster, 2).stale == 1);
     // The relay accepts only messages of the node to which the socket belongs.
     let relay = peer["address"].as_str().unwrap();
