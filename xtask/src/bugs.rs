@@ -29,8 +29,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let binary = runs::binary()?;
     let listed = Command::new(&binary).args(["list", "bugs", "--json"]).output()?;
     let bugs: Vec<Value> = serde_json::from_slice(&listed.stdout).context("list bugs --json")?;
-    println!("| system | bug | plan | found | median time to detection | checker | anomaly |");
-    println!("|---|---|---|---|---|---|---|");
+    println!("| system | bug | found | median time to detection | checker | anomaly |");
+    println!("|---|---|---|---|---|---|");
     for bug in bugs.iter().filter(|bug| bug["found_in"] == "live") {
         let (system, name) =
             (bug["system"].as_str().unwrap_or_default(), bug["bug"].as_str().unwrap_or_default());
@@ -53,8 +53,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         let checkers: BTreeSet<&str> = found.iter().map(|(checker, ..)| checker.as_str()).collect();
         let anomalies: BTreeSet<&str> = found.iter().map(|(_, anomaly, _)| anomaly.as_str()).collect();
         println!(
-            "| {system} | `{name}` | {} | {}/{} | {} | {} | {} |",
-            if bug["own_plan"] == true { "its own" } else { "default" },
+            "| {system} | `{name}` | {}/{} | {} | {} | {} |",
             found.len(),
             findings.len(),
             median.map_or("-".to_owned(), runs::seconds),

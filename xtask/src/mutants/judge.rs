@@ -1,11 +1,12 @@
 //! Runs a sweep with one mistake, and says what came of it.
 
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, anyhow, bail};
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -31,10 +32,12 @@ pub(super) struct Judgement {
 pub(super) enum Outcome {
     /// The history of the clients shows a violation.
     History { seed: u64, anomaly: String },
-    /// A node crashed or ran forever, the system did not recover, or most runs proved nothing.
+    /// A node crashed, the system did not recover, or most runs proved nothing.
     Stopped { seed: u64, why: String },
     /// Only invariants are violated.
     Invariant { seed: u64, anomaly: String },
+    /// The sweep used up its processor time after so many seeds, and had found nothing.
+    OutOfTime(usize),
     /// The place was never reached.
     NotReached,
     /// The totals of every run were those of the correct system. Its answers may differ all the same.
@@ -70,6 +73,9 @@ impl Sweeps<'_> {
         let idle = proves_nothing(&runs);
         if let Some(finding) = by_clients.or(idle.as_ref()).or(findings.first()) {
             return Ok(finding.clone());
+        }
+        if (runs.len() as u64) < self.seeds {
+            return Ok(Outcome::OutOfTime(runs.len()));
         }
         if runs.iter().all(|run| run["reached"] == 0) {
             return Ok(Outcome::NotReached);
@@ -118,7 +124,8 @@ impl Sweeps<'_> {
         let output = child.wait_with_output()?;
         let lines = output.stdout.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
         let mut runs: Vec<Value> = lines.map(serde_json::from_slice).collect::<Result<_, _>>()?;
-        if !output.status.success() {
+        // The limit of processor time also kills a system that only sends too many messages. That is no finding.
+        if !output.status.success() && output.status.signal() != Some(Signal::KILL.as_raw()) {
             let why = format!("the simulation ended with {}", output.status);
             runs.push(json!({ "seed": runs.len(), "stopped": why }));
         }

@@ -86,7 +86,9 @@ impl Count {
             (_, Some((Class::Slower, _))) | (Outcome::LessAvailable(_), None) => &mut self.slower,
             (_, Some((Class::Harmless, _))) => &mut self.harmless,
             (Outcome::NotReached, None) => &mut self.not_reached,
-            (Outcome::Survived | Outcome::NoDifference, None) => &mut self.unexplained,
+            (Outcome::Survived | Outcome::NoDifference | Outcome::OutOfTime(_), None) => {
+                &mut self.unexplained
+            }
         };
         *counter += 1;
     }
