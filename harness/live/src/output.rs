@@ -31,6 +31,8 @@ pub(crate) struct PipeReader {
 
 impl PipeReader {
     /// Reads standard output. Every line is kept in `log` and sent to the world.
+    ///
+    /// A last line without a line end is only in the log: the process was killed while it wrote the line.
     pub(crate) fn stdout(
         pipe: impl Read + Send + 'static,
         log: &Path,
@@ -39,7 +41,7 @@ impl PipeReader {
         notices: Notices,
     ) -> io::Result<PipeReader> {
         let mut invalid = 0;
-        PipeReader::start(pipe, log, move |lines, _| {
+        PipeReader::start(pipe, log, false, move |lines, _| {
             for line in lines {
                 let line = OutputLine::parse(line);
                 if matches!(line, OutputLine::Invalid(_)) {
@@ -65,7 +67,7 @@ impl PipeReader {
         pipe: impl Read + Send + 'static,
         log: &Path,
     ) -> io::Result<PipeReader> {
-        PipeReader::start(pipe, log, move |lines, last| {
+        PipeReader::start(pipe, log, true, move |lines, last| {
             for line in lines.iter().filter(|_| name.is_some()) {
                 eprintln!("{}: {}", name.as_deref().unwrap_or_default(), String::from_utf8_lossy(line));
             }
@@ -83,6 +85,7 @@ impl PipeReader {
     fn start(
         mut pipe: impl Read + Send + 'static,
         log: &Path,
+        takes_partial_line: bool,
         mut take: impl FnMut(&[&[u8]], &Mutex<VecDeque<String>>) + Send + 'static,
     ) -> io::Result<PipeReader> {
         let mut file = LogFile::append(log)?;
@@ -104,7 +107,9 @@ impl PipeReader {
                 file.write(&chunk[..count]);
                 lines.feed(&chunk[..count], |complete| take(complete, &shared));
             }
-            lines.end(|rest| take(rest, &shared));
+            if takes_partial_line {
+                lines.end(|rest| take(rest, &shared));
+            }
         })?;
         Ok(PipeReader { thread, ended, last_lines })
     }
@@ -225,6 +230,18 @@ mod tests {
         let long = vec![b'x'; MAX_LINE];
         let found = split(&[&long, &long, b"\nnext\n"]);
         assert_eq!((found[0].len(), found[1].as_str()), (MAX_LINE, "next"));
+    }
+
+    #[test]
+    fn a_line_that_a_kill_cut_off_is_not_invalid_output() {
+        let dir = tempfile::tempdir().unwrap();
+        let (notices, mut received) = tokio::sync::mpsc::channel(4);
+        let pipe = io::Cursor::new("hello\n{\"at\":51");
+        let reader = PipeReader::stdout(pipe, &dir.path().join("stdout.log"), NodeId(1), 1, notices).unwrap();
+        reader.into_thread().join().unwrap();
+        let first = received.try_recv().unwrap();
+        assert!(matches!(first, Notice::Output { line: OutputLine::Invalid(line), .. } if line == "hello"));
+        assert!(received.try_recv().is_err());
     }
 
     #[test]

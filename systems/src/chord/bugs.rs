@@ -48,7 +48,7 @@ pub(super) const LISTS_NOT_RECONCILED: BugInfo = BugInfo {
     summary: "a member asks its successor only for its predecessor, and not for its successor list",
     anomaly: "successor lists become shorter with each failure, until a member has no successor",
     found_in: FoundIn::Live,
-    plan: None,
+    plan: Some(include_str!("plans/join-and-leave.json")),
 };
 
 /// The last member before the end of the identifiers does not own what follows.

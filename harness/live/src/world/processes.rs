@@ -162,6 +162,8 @@ impl LiveWorld {
         host.past = host.counters();
         host.latest = NodeCounters::default();
         if let ProcessState::Running(process) = std::mem::replace(&mut host.process, state) {
+            // A thread that has ended keeps its stack for as long as there is a handle to it.
+            self.threads.retain(|thread| !thread.is_finished());
             self.threads.extend(process.into_threads());
         }
     }
