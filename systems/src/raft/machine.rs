@@ -80,8 +80,13 @@ impl<M: StateMachine> RaftNode<M> {
     }
 
     /// Appends a command of the node itself if it leads. No client waits for it, and it can be lost with the leader.
+    ///
+    /// A command that waits in the log already is not appended again. Repetitions could arrive faster than entries are committed.
     pub(crate) fn submit(&mut self, command: M::Command, cx: &mut Cx<'_, M>) {
-        if self.leads() {
+        let mut waiting = (1..).map_while(|ahead| self.log.entry(self.applied.plus(ahead)));
+        let is_repeated =
+            waiting.any(|entry| matches!(&entry.payload, Payload::Run(other) if *other == command));
+        if self.leads() && !is_repeated {
             self.propose(None, Payload::Run(command), cx);
         }
     }

@@ -125,3 +125,17 @@ fn a_leader_dies_in_the_middle_of_a_move() {
     cluster.deliver_all();
     assert_snapshot!(cluster.transcript(&[]));
 }
+
+#[test]
+fn a_repeated_part_does_not_fill_the_log() {
+    let mut cluster = before_a_move(&[]);
+    cluster.repeat(7);
+    let mut cluster =
+        cluster.with_probes(|probe| matches!(probe, Probe::Raft { report: raft::Probe::Append { .. }, .. }));
+    for _ in 0..3 {
+        cluster.fire(4, Timer::Repeat);
+        // Group 2 commits nothing meanwhile.
+        cluster.deliver(|from, to, _| from < 7 || to < 7);
+    }
+    assert_eq!(cluster.transcript(&[]).matches("n7 reports Raft").count(), 1);
+}
