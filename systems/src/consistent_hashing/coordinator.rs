@@ -131,7 +131,9 @@ impl RingNode {
             (Promise::Eventual { reads, .. }, Phase::Query) => reads.min(replicas.len()),
             (Promise::Eventual { writes, .. }, Phase::Store(_)) => writes.min(replicas.len()),
         };
-        if operation.answers.len() < needed {
+        // Anti-entropy never updates the copy of a substitute. Substitutes alone would show it whenever they outrun the replicas.
+        let has_replica = replicas.iter().any(|node| operation.answers.contains_key(node));
+        if operation.answers.len() < needed || !(has_replica || self.config.is_strict()) {
             return false;
         }
         cx.probe(Probe::Quorum {

@@ -89,6 +89,7 @@
 //!
 //! # Departures
 //!
+//! - A sloppy quorum needs at least one replica of the key, since other nodes keep their old copies.
 //! - In Dynamo the values are opaque, and clients merge siblings: its shopping cart is their union, so removed items
 //!   can come back (4.4). Here each element is a version of its own, and a removal overwrites exactly the versions that
 //!   it has seen. Marc Shapiro et al. (2011) call this an *observed-remove set*.
