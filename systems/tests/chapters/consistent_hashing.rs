@@ -204,3 +204,24 @@ fn anti_entropy_makes_replicas_equal_without_a_read() {
         assert!(are_equal(&cluster), "{change}");
     }
 }
+
+#[test]
+fn substitutes_alone_answer_no_read() {
+    let key = key_of([3, 4, 5], 5);
+    let mut cluster = Scenario::<Dynamo>::new(5, &[], &[]).brief();
+    cluster.ask(3, "add", &key, r#","element":7"#);
+    cluster.deliver_all();
+    cluster.ask(1, "read_set", &key, "");
+    let read = Cell::new(OpId(0));
+    cluster.drop_messages(|_, _, message| {
+        if let Message::Query { op, .. } = message {
+            read.set(*op);
+        }
+        true
+    });
+    cluster.fire(1, Timer::Operation(read.get()));
+    cluster.comment("n1 and n2 answer before the replicas");
+    cluster.deliver(|from, to, _| from <= 2 && to <= 2);
+    cluster.deliver_all();
+    assert!(cluster.transcript(&[]).contains(r#""value":[7]"#));
+}
