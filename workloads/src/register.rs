@@ -85,6 +85,7 @@ impl Register {
     pub const SESSIONS: WorkloadInfo = WorkloadInfo {
         name: "session-register",
         summary: "read and write registers that may be stale, but never contradict what the same client did before",
+        notes: "A reply may have a `context` of any type, such as a version. The client's next request for that key then has the same `context`, whichever node it goes to.",
         checkers: &["session-guarantees", "stats", "availability"],
         ..Register::READ_WRITE
     };

@@ -109,52 +109,60 @@ impl<'a, P: Protocol> Context<'a, P> {
         effects
     }
 
+    /// A step that never ends crashes its node. Otherwise it would fill the memory, and a simulation would have no verdict.
+    fn emit(&mut self, effect: Effect<P>) {
+        const MOST_EFFECTS: usize = 1_000_000;
+        assert!(self.effects.len() < MOST_EFFECTS, "an endless loop: {MOST_EFFECTS} effects in one step");
+        self.effects.push(effect);
+    }
+
     /// Appends a record to the log. Nothing emitted from here on happens before it is durable.
     pub fn persist(&mut self, record: P::Record) {
-        self.effects.push(Effect::Persist(record));
+        self.emit(Effect::Persist(record));
     }
 
     /// Replaces the whole log. A later start gets these records and those persisted after them.
     pub fn checkpoint(&mut self, records: Vec<P::Record>) {
-        self.effects.push(Effect::Checkpoint(records));
+        self.emit(Effect::Checkpoint(records));
     }
 
     /// Sends a message, which may be lost, duplicated, delayed and reordered.
     pub fn send(&mut self, to: NodeId, message: P::Message) {
         assert_ne!(to, self.me, "a node does not send to itself");
-        self.effects.push(Effect::Send(to, message));
+        self.emit(Effect::Send(to, message));
     }
 
     /// Sends a message to every node but this one.
     pub fn broadcast(&mut self, nodes: &[NodeId], message: &P::Message) {
-        for node in nodes.iter().filter(|node| **node != self.me) {
-            self.effects.push(Effect::Send(*node, message.clone()));
+        let me = self.me;
+        for node in nodes.iter().filter(|node| **node != me) {
+            self.emit(Effect::Send(*node, message.clone()));
         }
     }
 
     /// Answers a request with success.
     pub fn reply(&mut self, ticket: Ticket, reply: P::Reply) {
-        self.effects.push(Effect::Reply(ticket, Ok(reply)));
+        self.emit(Effect::Reply(ticket, Ok(reply)));
     }
 
     /// Answers a request with an error. A definite code promises that the request has no effect, now or later.
     pub fn refuse(&mut self, ticket: Ticket, error: RpcError) {
-        self.effects.push(Effect::Reply(ticket, Err(error)));
+        self.emit(Effect::Reply(ticket, Err(error)));
     }
 
     /// Sets a timer, or moves it.
     pub fn set_timer(&mut self, timer: P::Timer, after: Duration) {
-        self.effects.push(Effect::SetTimer(timer, after));
+        self.emit(Effect::SetTimer(timer, after));
     }
 
     /// Cancels a timer.
     pub fn cancel_timer(&mut self, timer: P::Timer) {
-        self.effects.push(Effect::CancelTimer(timer));
+        self.emit(Effect::CancelTimer(timer));
     }
 
     /// Reports something to the harness. Other nodes never see it.
     pub fn probe(&mut self, probe: P::Probe) {
-        self.effects.push(Effect::Probe(probe));
+        self.emit(Effect::Probe(probe));
     }
 }
 

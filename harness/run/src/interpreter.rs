@@ -12,7 +12,7 @@ mod membership;
 mod record;
 mod state;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -37,6 +37,10 @@ pub use state::StateRecorder;
 const TICK: Duration = Duration::from_millis(100);
 /// The most violations and problems that are kept.
 const MOST_KEPT: usize = 20;
+/// The field of a reply that a process sends back with its next request for the same key.
+const CONTEXT: &str = "context";
+/// For how many keys a process keeps it. Workloads use far fewer at a time.
+const MOST_CONTEXTS: usize = 1_000;
 
 /// Why a run could not go on.
 #[derive(Debug, Error)]
@@ -93,6 +97,14 @@ struct Thread {
     sequence: u64,
     /// The node that it prefers.
     home: NodeId,
+    /// The last context that the process got for each key, the latest first.
+    contexts: VecDeque<(Option<String>, Value)>,
+}
+
+impl Thread {
+    fn new(process: u64, home: NodeId) -> Thread {
+        Thread { process, sequence: 0, home, contexts: VecDeque::new() }
+    }
 }
 
 /// An operation that has ended.
@@ -126,11 +138,7 @@ impl<'a> Interpreter<'a> {
             rng: plan.seed.split("clients").rng(),
             open: BTreeMap::new(),
             threads: (0..plan.concurrency)
-                .map(|thread| Thread {
-                    process: thread as u64,
-                    sequence: 0,
-                    home: nodes[thread % nodes.len()],
-                })
+                .map(|thread| Thread::new(thread as u64, nodes[thread % nodes.len()]))
                 .collect(),
             clients_at_a_time: plan.concurrency,
             free: (0..plan.concurrency).collect(),
@@ -159,7 +167,7 @@ impl<'a> Interpreter<'a> {
 
     /// Replaces the plan's clients by these processes, each with the node that it prefers.
     pub fn with_clients(mut self, clients: &[(u64, NodeId)]) -> Interpreter<'a> {
-        let thread = |(process, home): &(u64, NodeId)| Thread { process: *process, sequence: 0, home: *home };
+        let thread = |(process, home): &(u64, NodeId)| Thread::new(*process, *home);
         self.threads = clients.iter().map(thread).collect();
         self.free = (0..clients.len()).collect();
         self.clients_at_a_time = clients.len();
@@ -291,8 +299,11 @@ impl<'a> Interpreter<'a> {
     fn call(&mut self, thread: usize, invocation: Invocation) -> Result<(), InterpreterError> {
         let client = &mut self.threads[thread];
         client.sequence += 1;
-        let Thread { process, sequence, home } = *client;
-        let request = self.clients.inner().request(&invocation);
+        let Thread { process, sequence, home, .. } = *client;
+        let mut request = self.clients.inner().request(&invocation);
+        if let Some((_, context)) = client.contexts.iter().find(|(key, _)| *key == invocation.key) {
+            request.body.insert(CONTEXT.to_owned(), context.clone());
+        }
         let nodes = self.route(home, &invocation, &request.body);
         let first = nodes[0];
         let op = self.op(Kind::Invoke, process, &invocation, invocation.value.clone(), None, first);
@@ -404,6 +415,14 @@ impl<'a> Interpreter<'a> {
 
     fn complete(&mut self, process: u64, outcome: Outcome) -> Result<Completed, InterpreterError> {
         let open = self.open.remove(&process).expect("a completion of an open op");
+        if let Outcome::Ok(_, reply) = &outcome
+            && let Some(context) = reply.get(CONTEXT)
+        {
+            let contexts = &mut self.threads[open.thread].contexts;
+            contexts.retain(|(key, _)| *key != open.invocation.key);
+            contexts.push_front((open.invocation.key.clone(), context.clone()));
+            contexts.truncate(MOST_CONTEXTS);
+        }
         let (kind, value, error, node) = self.completion_of(&open, outcome);
         let op = self.op(kind, process, &open.invocation, value, error, node);
         let op = self.write(op)?;
@@ -431,7 +450,7 @@ impl<'a> Interpreter<'a> {
 
     fn retire(&mut self, thread: usize) {
         let home = self.threads[thread].home;
-        self.threads[thread] = Thread { process: self.next_process, sequence: 0, home };
+        self.threads[thread] = Thread::new(self.next_process, home);
         self.next_process += 1;
     }
 

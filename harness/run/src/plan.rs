@@ -156,7 +156,7 @@ fn overlay(base: PlanFile, over: PlanFile) -> PlanFile {
 }
 
 /// Fills in what a plan leaves open from the mixture of a seed.
-fn onto_mixture(mut mixture: PlanFile, asked: PlanFile) -> PlanFile {
+fn onto_mixture(mut mixture: PlanFile, asked: PlanFile, system: &SystemInfo, faults: &Faults) -> PlanFile {
     let has_script = matches!(asked.nemesis, Some(Nemesis::Script(_) | Nemesis::Recorded(_)));
     // Options depend on each other, and a script aims at moments that depend on them.
     if !asked.options.is_empty() || has_script {
@@ -166,7 +166,31 @@ fn onto_mixture(mut mixture: PlanFile, asked: PlanFile) -> PlanFile {
     if has_script || !asked.bugs.is_empty() || asked.control.is_some() || asked.promised.is_some() {
         (mixture.workload, mixture.failover) = (None, None);
     }
+    // Faults, options and bugs that were asked for may need more nodes than one or two.
+    let has_faults = faults.kinds.is_some() || asked.nemesis.is_some() || asked.failover == Some(true);
+    if !has_faults && asked.options.is_empty() && asked.bugs.is_empty() && asked.control.is_none() {
+        mixture.nodes = small_cluster(&mixture, system).or(mixture.nodes);
+    }
+    if let (Some(Nemesis::Random(random)), Some(nodes)) =
+        (&mut mixture.nemesis, asked.nodes.or(mixture.nodes))
+    {
+        random.kinds.retain(|kind| makes_sense(*kind, system, nodes));
+    }
     overlay(mixture, asked)
+}
+
+/// Every 16th seed has one node or two, if the system can run with so few. Then a quorum is one node alone, or all of them.
+fn small_cluster(mixture: &PlanFile, system: &SystemInfo) -> Option<u16> {
+    let nodes = match mixture.seed? % 32 {
+        15 => 1,
+        31 => 2,
+        _ => return None,
+    };
+    Roles::assign(system.roles, &NodeId::first(nodes)).ok()?;
+    // The drawn options may need more nodes, as observers do.
+    let setup = Setup::new(system, NodeId::first(nodes), Vec::new(), mixture.options.clone()).ok()?;
+    (nodes < system.nodes && system.tolerates.is_none_or(|tolerates| tolerates(&setup).is_ok()))
+        .then_some(nodes)
 }
 
 /// Fills in what a plan leaves open from the plans of its bugs, its control and the system's known flaw. `mixed` says whether a
@@ -242,7 +266,7 @@ impl Plan {
             return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
         }
         if let Some(base) = base {
-            asked = onto_mixture(base, asked);
+            asked = onto_mixture(base, asked, &system, &faults);
         }
         let workload = workload(asked.workload.as_deref(), &system)
             .map_err(|reason| wrong(asked.workload.as_deref().unwrap_or_default(), reason))?;

@@ -118,6 +118,20 @@ mod tests {
         assert_eq!(plan_of(1, &flags).unwrap().workload, "lookup");
     }
 
+    #[test]
+    fn small_clusters_get_only_faults_that_they_can_have() {
+        let flags = PlanFile { system: Some("raft".to_owned()), ..PlanFile::default() };
+        let sizes = |flags: PlanFile| -> Vec<u16> {
+            (0..64).map(|seed| plan_of(seed, &flags).unwrap().nodes).filter(|nodes| *nodes < 3).collect()
+        };
+        assert_eq!(sizes(flags.clone()), [1, 2, 1, 2]);
+        assert_eq!(sizes(PlanFile { nodes: Some(1), ..flags.clone() }), [1; 64]);
+        assert_eq!(sizes(PlanFile { failover: Some(true), ..flags }), [0; 0]);
+
+        let zab = PlanFile { system: Some("zab".to_owned()), ..PlanFile::default() };
+        assert!(plan_of(15, &zab).unwrap().nodes > 2, "this seed draws observers");
+    }
+
     fn with_failover(system: &str, nodes: u16) -> Result<Plan, PlanError> {
         let flags = PlanFile {
             system: Some(system.to_owned()),

@@ -2,15 +2,15 @@
 //!
 //! While members come and go, or cannot reach each other, the ring may be in any disorder. Zave proves that it then becomes
 //! *ideal*, and stays so. So most invariants are judged when the ring is *quiet*: since the last change of any pointer, each
-//! member has looked itself up twice through every other node. Then each node has reached every other one, and has had
-//! several opportunities to correct its pointers.
+//! member has looked itself up twice through every other node, and has twice stabilized with the present pointers of its
+//! successor. So no operation of repair has an effect, and Zave proves that such a ring is ideal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Invariant, NodeId};
 
 use super::protocol::Probe;
-use super::ring::{Pointers, is_between};
+use super::ring::{Pointers, Position, is_between};
 
 /// The shortest length of a complete successor list, whatever the options say.
 const SUCCESSORS: usize = 2;
@@ -25,6 +25,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         base_of_principals(),
         complete_list_at_join(),
         becomes_ideal(),
+        keys_in_place(),
     ]
 }
 
@@ -32,6 +33,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
 #[derive(Debug, Default)]
 struct Ring {
     successors: BTreeMap<NodeId, Vec<NodeId>>,
+    predecessors: BTreeMap<NodeId, Option<NodeId>>,
     /// How often each member has looked itself up through all others since the last change.
     checks: BTreeMap<NodeId, u32>,
     /// Whether it is known to be quiet since the last change.
@@ -42,19 +44,36 @@ impl Ring {
     /// Adds a probe. Returns true if it is the first one to show that the ring is quiet since the last change.
     fn observe(&mut self, node: NodeId, probe: &Probe) -> bool {
         match probe {
-            Probe::Pointers { successors, .. } => drop(self.successors.insert(node, successors.clone())),
+            Probe::Pointers { predecessor, successors } => {
+                self.successors.insert(node, successors.clone());
+                self.predecessors.insert(node, *predecessor);
+            }
             Probe::Outside => drop(self.successors.remove(&node)),
-            Probe::Checked => {
+            Probe::Checked { seen } if self.has_stabilized(node, seen.as_ref()) => {
                 *self.checks.entry(node).or_default() += 1;
                 let is_first = !self.is_judged && self.is_quiet();
                 self.is_judged |= is_first;
                 return is_first;
             }
-            Probe::Lookup { .. } | Probe::Status { .. } => return false,
+            Probe::Checked { .. } | Probe::Lookup { .. } | Probe::Status { .. } => return false,
         }
         self.checks.clear();
         self.is_judged = false;
         false
+    }
+
+    /// Whether a member has seen the present pointers of its successor, and its notification would not change them. Lookups
+    /// do not show that: they may overtake the messages of `stabilize` again and again.
+    fn has_stabilized(&self, node: NodeId, seen: Option<&Pointers>) -> bool {
+        let next = self.successors.get(&node).and_then(|successors| successors.first());
+        let Some((next, list)) = next.and_then(|next| self.successors.get_key_value(next)) else {
+            return seen.is_none();
+        };
+        let predecessor = self.predecessors[next];
+        let is_notified = predecessor.is_some_and(|before| before == node || is_between(node, before, *next));
+        is_notified
+            && !list.is_empty()
+            && seen.is_some_and(|seen| seen.predecessor == predecessor && seen.successors == *list)
     }
 
     fn is_quiet(&self) -> bool {
@@ -221,10 +240,39 @@ fn becomes_ideal() -> Invariant<Probe> {
         |status| {
             let members: Vec<NodeId> = status.keys().copied().collect();
             for (node, probe) in status {
-                let Probe::Status { pointers, length } = probe else { continue };
+                let Probe::Status { pointers, length, .. } = probe else { continue };
                 let ideal = Pointers::ideal(*node, &members, *length);
                 if members.len() > 1 && *pointers != ideal {
                     return Err(format!("{node} has {pointers:?}, and not {ideal:?}"));
+                }
+            }
+            Ok(())
+        },
+    )
+}
+
+/// Clients read only the owner's copy.
+fn keys_in_place() -> Invariant<Probe> {
+    Invariant::once_recovered(
+        "keys-in-place",
+        "once the faults are over, the owner of a key and its successors have all of it, and every transfer has ended",
+        |status| {
+            for (node, probe) in status {
+                let Probe::Status { sizes, pending, length, .. } = probe else { continue };
+                for (key, size) in sizes {
+                    let mut holders: Vec<NodeId> = status.keys().copied().collect();
+                    holders.sort_by_key(|holder| Position::of_key(key).distance_to(Position::of(*holder)));
+                    if holders[0] != *node && pending.contains(key) {
+                        return Err(format!("{node} has not transferred key {key} to {}", holders[0]));
+                    }
+                    for holder in holders.iter().take(length + 1) {
+                        if matches!(status[holder], Probe::Status { sizes, .. } if sizes.get(key) < Some(size))
+                        {
+                            return Err(format!(
+                                "{node} has {size} elements of key {key}, and {holder} has fewer"
+                            ));
+                        }
+                    }
                 }
             }
             Ok(())
@@ -249,22 +297,42 @@ pub(super) fn few_hops() -> Invariant<Probe> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ring::Position;
     use super::*;
     use crate::chapter::{not_recovered, violated};
 
-    /// Each node reports its successors, then all look themselves up twice. Nodes are given by their places on the circle.
-    fn quiet(lists: &[(usize, &[usize])]) -> Vec<&'static str> {
+    /// Each node reports its pointers, then all check them twice. Nodes are given by their places on the circle.
+    fn probes(lists: &[(usize, &[usize])]) -> Vec<(u64, u16, Probe)> {
         let order = order();
-        let probe = |place: usize, probe| (1, order[place].0, probe);
-        let lists = lists.iter().map(|(place, list)| {
-            let successors = list.iter().map(|place| order[*place]).collect();
-            probe(*place, Probe::Pointers { predecessor: None, successors })
+        let pointers = |place: usize| {
+            let (_, list) = lists.iter().find(|(other, _)| *other == place)?;
+            let predecessor =
+                lists.iter().rfind(|(_, list)| list[0] == place).map(|(other, _)| order[*other]);
+            Some(Pointers { predecessor, successors: list.iter().map(|place| order[*place]).collect() })
+        };
+        let reports = lists.iter().map(|(place, _)| {
+            let Pointers { predecessor, successors } = pointers(*place).unwrap();
+            (1, order[*place].0, Probe::Pointers { predecessor, successors })
         });
-        let lists: Vec<_> = lists.collect();
-        let checks = lists.iter().map(|(_, node, _)| (2, *node, Probe::Checked));
-        let twice: Vec<_> = checks.clone().chain(checks).collect();
-        violated(all(), &[lists, twice].concat())
+        let checks = lists
+            .iter()
+            .map(|(place, list)| (2, order[*place].0, Probe::Checked { seen: pointers(list[0]) }));
+        reports.chain(checks.clone()).chain(checks).collect()
+    }
+
+    fn quiet(lists: &[(usize, &[usize])]) -> Vec<&'static str> {
+        violated(all(), &probes(lists))
+    }
+
+    #[test]
+    fn a_ring_is_not_quiet_while_messages_of_stabilize_are_late() {
+        // The last one to name 2 is its predecessor, so the notification of 1 has not arrived.
+        assert_eq!(quiet(&[(1, &[2, 0]), (0, &[2]), (2, &[0])]), [""; 0]);
+
+        let mut probes = probes(&[(0, &[2]), (1, &[2, 0]), (2, &[0])]);
+        assert!(violated(all(), &probes).contains(&"no-appendage"));
+        let earlier = Pointers { predecessor: Some(order()[0]), successors: vec![order()[0]] };
+        probes[3].2 = Probe::Checked { seen: Some(earlier) };
+        assert_eq!(violated(all(), &probes), [""; 0], "0 has got an answer from before the notification");
     }
 
     /// Six nodes in the order of the circle.
@@ -311,9 +379,9 @@ mod tests {
         let probes = [
             (1, 1, pointers(vec![])),
             (1, 2, pointers(vec![])),
-            (2, 1, Probe::Checked),
-            (3, 1, Probe::Checked),
-            (4, 2, Probe::Checked),
+            (2, 1, Probe::Checked { seen: None }),
+            (3, 1, Probe::Checked { seen: None }),
+            (4, 2, Probe::Checked { seen: None }),
         ];
         assert_eq!(violated(all(), &probes), [""; 0], "n2 has not looked itself up twice");
     }
@@ -325,9 +393,8 @@ mod tests {
             let successors = list.iter().map(|place| order[*place]).collect();
             (1, order[place].0, Probe::Pointers { predecessor: None, successors })
         };
-        let ring = [at(0, &[1, 2]), at(1, &[2, 0]), at(2, &[0, 1])];
-        let checks: Vec<_> = (0..6).map(|check| (2, order[check % 3].0, Probe::Checked)).collect();
-        let join = |list| violated(all(), &[&ring[..], &checks, &[at(3, list)]].concat());
+        let ring = probes(&[(0, &[1, 2]), (1, &[2, 0]), (2, &[0, 1])]);
+        let join = |list| violated(all(), &[&ring[..], &[at(3, list)]].concat());
         assert_eq!(join(&[0, 1]), [""; 0]);
         assert_eq!(join(&[0]), ["complete-list-at-join"]);
     }
@@ -336,11 +403,30 @@ mod tests {
     fn a_predecessor_that_stays_wrong() {
         let ideal = |node| Pointers::ideal(NodeId(node), &NodeId::first(3), 2);
         let judge = |third| {
-            let status = [ideal(1), ideal(2), third].map(|pointers| Probe::Status { pointers, length: 2 });
+            let status = [ideal(1), ideal(2), third].map(|pointers| Probe::Status {
+                pointers,
+                length: 2,
+                sizes: BTreeMap::new(),
+                pending: Vec::new(),
+            });
             not_recovered(all(), &status)
         };
         assert_eq!(judge(ideal(3)), [""; 0]);
         assert_eq!(judge(Pointers { predecessor: None, ..ideal(3) }), ["becomes-ideal"]);
+    }
+
+    #[test]
+    fn a_replica_lacks_elements_or_a_transfer_never_ends() {
+        let status = |size, is_pending: bool| Probe::Status {
+            pointers: Pointers::default(),
+            length: 2,
+            sizes: [("x".to_owned(), size)].into(),
+            pending: is_pending.then(|| "x".to_owned()).into_iter().collect(),
+        };
+        let judge = |one, two| not_recovered(vec![keys_in_place()], &[one, two]);
+        assert_eq!(judge(status(3, false), status(3, false)), [""; 0]);
+        assert_eq!(judge(status(3, false), status(2, false)), ["keys-in-place"]);
+        assert_eq!(judge(status(3, true), status(3, true)), ["keys-in-place"], "only one is the owner");
     }
 
     #[test]

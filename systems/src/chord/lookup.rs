@@ -209,7 +209,7 @@ impl ChordNode {
         let is_contact = matches!(lookup.purpose, Purpose::Myself) && lookup.start == from;
         self.on_silence(id, cx);
         if is_contact {
-            self.on_contact(from, cx);
+            self.contacts.insert(from);
         }
     }
 

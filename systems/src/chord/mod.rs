@@ -44,11 +44,12 @@
 //! | `base-of-principals`    | in a quiet ring, at least r + 1 members are skipped by no list                           |
 //! | `complete-list-at-join` | a node that joins a quiet ring has r successors at once                                  |
 //! | `becomes-ideal`         | once the faults are over, each member has the right predecessor and r successors         |
+//! | `keys-in-place`         | once the faults are over, the owner of a key and its successors have all of it           |
 //!
 //! The names of the properties in Zave's model stand beside the code, in `invariants.rs`. Her invariant holds in every
 //! state, since there a node always knows whether another one is alive. Here a node that does not answer may be paused, or
 //! behind a partition. So the ring can break into several, and the invariants say when it must be whole again: it is *quiet*
-//! when no pointer changes although every node reaches every other one.
+//! when no pointer changes although every node reaches every other one, and has stabilized with its successor.
 //!
 //! Clients are promised the same, in the end: all nodes name the right owner of a key (workload `lookup`), and every element
 //! that was acknowledged is in its set (workload `set`). Before that, a lookup may name a node that has left, and a read may

@@ -46,7 +46,7 @@ pub(super) struct ChordNode {
     pub(super) rival: Option<(NodeId, u32)>,
     /// The position in `config.nodes` of the node through which it looks itself up next.
     pub(super) next_contact: usize,
-    /// The nodes through which it has looked itself up since its pointers changed.
+    /// The nodes through which it has looked itself up since its pointers changed, or it heard of a closer successor.
     pub(super) contacts: BTreeSet<NodeId>,
     /// `finger[i]` is the first member at or after its own position + 2^i, if that is not its successor.
     pub(super) fingers: BTreeMap<u32, NodeId>,
@@ -175,7 +175,13 @@ impl Node<ChordProtocol> for ChordNode {
     }
 
     fn status(&self) -> Option<Probe> {
-        Some(Probe::Status { pointers: self.ring.clone()?, length: self.config.successors })
+        let sets = self.sets.iter();
+        Some(Probe::Status {
+            pointers: self.ring.clone()?,
+            length: self.config.successors,
+            sizes: sets.clone().map(|(key, set)| (key.clone(), set.elements.len())).collect(),
+            pending: sets.filter(|(_, set)| set.is_pending()).map(|(key, _)| key.clone()).collect(),
+        })
     }
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {

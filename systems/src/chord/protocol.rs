@@ -1,6 +1,6 @@
 //! What the nodes of a Chord ring and their clients exchange, and what a node has on disk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Map, MembershipChange, NodeId, Protocol, Value};
 use serde::{Deserialize, Serialize};
@@ -87,12 +87,14 @@ pub enum Probe {
     Pointers { predecessor: Option<NodeId>, successors: Vec<NodeId> },
     /// The node is not in the ring.
     Outside,
-    /// A member has looked itself up through every other node, and its pointers did not change meanwhile.
-    Checked,
+    /// A member has looked itself up through every other node, and its pointers did not change meanwhile. Then it has
+    /// found nothing to do in these pointers of its successor; none if it has no successor in the ring.
+    Checked { seen: Option<Pointers> },
     /// The owner of a client's key is found, after other nodes were asked this many times.
     Lookup { hops: u32 },
-    /// The status of a member: its pointers, and r, the length of a complete successor list.
-    Status { pointers: Pointers, length: usize },
+    /// The status of a member: its pointers, and r, the length of a complete successor list. Also the size of each of its
+    /// sets, and those that it has not transferred to another node.
+    Status { pointers: Pointers, length: usize, sizes: BTreeMap<String, usize>, pending: Vec<String> },
 }
 
 /// A request.

@@ -32,8 +32,9 @@ impl ChordNode {
         if self.silence > PATIENCE {
             self.drop_successor(cx);
         }
-        if let Some(successor) = self.successor() {
-            cx.send(successor, Message::GetPointers);
+        match self.successor() {
+            Some(successor) => cx.send(successor, Message::GetPointers),
+            None => self.report_check(None, cx),
         }
         let predecessor = self.ring.as_ref().and_then(|ring| ring.predecessor);
         let Some(predecessor) = predecessor else { return };
@@ -89,11 +90,13 @@ impl ChordNode {
         {
             self.consider(closer, cx);
         }
+        self.report_check(Some(its), cx);
     }
 
     /// Asks a node that may be a closer successor.
     fn consider(&mut self, node: NodeId, cx: &mut Cx<'_>) {
         self.candidate = Some(node);
+        self.contacts.clear();
         cx.send(node, Message::GetPointers);
     }
 
@@ -124,6 +127,7 @@ impl ChordNode {
         self.candidate.take_if(|candidate| *candidate == from);
         if self.successor() == Some(from) {
             self.drop_successor(cx);
+            self.report_check(None, cx);
         }
         if self.ring.as_ref().is_some_and(|ring| ring.predecessor == Some(from)) {
             self.replace_predecessor(cx);
@@ -157,6 +161,7 @@ impl ChordNode {
         cx: &mut Cx<'_>,
     ) {
         let next = successors.iter().copied().find(|node| *node != self.config.me);
+        self.contacts.insert(contact);
         if self.is_joining {
             self.join(before, successors, cx);
         } else if self.ring.is_some()
@@ -165,15 +170,13 @@ impl ChordNode {
         {
             self.consider(next, cx);
         }
-        self.on_contact(contact, cx);
     }
 
-    /// Counts the nodes through which it has looked itself up.
-    pub(super) fn on_contact(&mut self, contact: NodeId, cx: &mut Cx<'_>) {
-        self.contacts.insert(contact);
+    /// Reports that neither the lookups through all other nodes nor the successor's pointers have shown anything to repair.
+    fn report_check(&mut self, seen: Option<&Pointers>, cx: &mut Cx<'_>) {
         if self.ring.is_some() && self.contacts.len() + 1 == self.config.nodes.len() {
             self.contacts.clear();
-            cx.probe(Probe::Checked);
+            cx.probe(Probe::Checked { seen: seen.cloned() });
         }
     }
 }

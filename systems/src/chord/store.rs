@@ -53,7 +53,7 @@ impl Set {
     }
 
     /// Whether this node must find the owner.
-    fn is_pending(&self) -> bool {
+    pub(super) fn is_pending(&self) -> bool {
         self.transferred < self.elements.len()
     }
 }

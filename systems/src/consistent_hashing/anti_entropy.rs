@@ -10,7 +10,7 @@ use rashomon_core::NodeId;
 
 use super::config::Cx;
 use super::node::{MESSAGE_BYTES, RingNode};
-use super::object::VersionVector;
+use super::object::{Version, VersionVector};
 use super::protocol::Message;
 
 impl RingNode {
@@ -24,12 +24,12 @@ impl RingNode {
             if !self.replicas(key).contains(&peer) {
                 continue;
             }
-            bytes += 6 * key.len() + 32 * (object.seen.len() + 1);
+            bytes += 6 * key.len() + 32 * (object.seen.len() + 4);
             if bytes > MESSAGE_BYTES {
                 cx.send(peer, Message::Compare { seen: std::mem::take(&mut seen) });
                 bytes = 0;
             }
-            seen.push((key.clone(), object.seen.clone()));
+            seen.push((key.clone(), object.version, object.seen.clone()));
         }
         if !seen.is_empty() {
             cx.send(peer, Message::Compare { seen });
@@ -37,11 +37,16 @@ impl RingNode {
     }
 
     /// Asks for the keys of which the node lacks versions.
-    pub(super) fn on_compare(&self, from: NodeId, seen: Vec<(String, VersionVector)>, cx: &mut Cx<'_>) {
-        let lacks = |(key, seen): &(String, VersionVector)| {
-            self.objects.get(key).is_none_or(|object| !object.has_seen(seen))
+    pub(super) fn on_compare(
+        &self,
+        from: NodeId,
+        seen: Vec<(String, Version, VersionVector)>,
+        cx: &mut Cx<'_>,
+    ) {
+        let lacks = |(key, version, seen): &(String, Version, VersionVector)| {
+            self.objects.get(key).is_none_or(|object| object.version < *version || !object.has_seen(seen))
         };
-        let keys: Vec<String> = seen.into_iter().filter(lacks).map(|(key, _)| key).collect();
+        let keys: Vec<String> = seen.into_iter().filter(lacks).map(|(key, ..)| key).collect();
         if !keys.is_empty() {
             cx.send(from, Message::Missing { keys });
         }

@@ -8,7 +8,8 @@ use super::invariants::reads_are_fresh;
 pub(super) const BUGS: &[BugInfo] =
     &[LAST_WRITE_WINS, MODULO_PLACEMENT, NO_WRITE_BACK, RING_CHANGE_WITHOUT_TRANSFER, SLOPPY_QUORUM];
 /// The seeded bugs of the eventually consistent one.
-pub(super) const DYNAMO_BUGS: &[BugInfo] = &[NUMBER_REUSED, SAME_NUMBER_TWICE, TOMBSTONE_RESURRECTION];
+pub(super) const DYNAMO_BUGS: &[BugInfo] =
+    &[CONTEXT_IGNORED, NUMBER_REUSED, SAME_NUMBER_TWICE, TOMBSTONE_RESURRECTION];
 
 /// A write takes its version number from the wall clock.
 pub(super) const LAST_WRITE_WINS: BugInfo = BugInfo {
@@ -57,6 +58,15 @@ pub(super) const SLOPPY_QUORUM: BugInfo = BugInfo {
     anomaly: "two quorums have no node in common, so a read misses an acknowledged write",
     found_in: FoundIn::Live,
     plan: None,
+};
+
+/// A coordinator does not look at what its client has seen.
+pub(super) const CONTEXT_IGNORED: BugInfo = BugInfo {
+    name: "context-ignored",
+    summary: "a coordinator ignores the version that its client has seen, as if R + W > N made sloppy quorums overlap",
+    anomaly: "a client misses its own write, or reads an older value than before",
+    found_in: FoundIn::Sim,
+    plan: Some(include_str!("plans/sessions.json")),
 };
 
 /// A coordinator sends a change before its number is on disk.

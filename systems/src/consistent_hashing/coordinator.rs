@@ -4,13 +4,14 @@
 //! 2. **Store**: it sends the result, with the client's change, to the replicas. When a quorum has it, the change is
 //!    done.
 //!
-//! The two systems differ in three places. In `dynamo`
+//! The two systems differ in four places. In `dynamo`
 //!
 //! - a read returns after the first phase. What it sends to replicas that lack something is a *read repair*, and it
 //!   does not wait for them (Dynamo, 5). In the strict system the same is the *write-back*, and the client waits for it
 //!   (Attiya et al.);
 //! - the quorum is *sloppy*: if replicas do not answer, the next nodes on the ring take their place (Dynamo, 4.6);
-//! - a quorum is R or W nodes, and not a majority.
+//! - a quorum is R or W nodes, and not a majority;
+//! - a client of a register gets its version as a *context*, and sends it with the next request.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,9 @@ use rashomon_core::rand::RngExt;
 use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{NodeId, Ticket};
 
-use super::bugs::{LAST_WRITE_WINS, NO_WRITE_BACK, NUMBER_REUSED, SAME_NUMBER_TWICE, SLOPPY_QUORUM};
+use super::bugs::{
+    CONTEXT_IGNORED, LAST_WRITE_WINS, NO_WRITE_BACK, NUMBER_REUSED, SAME_NUMBER_TWICE, SLOPPY_QUORUM,
+};
 use super::config::{Cx, Promise};
 use super::node::RingNode;
 use super::object::{Object, Sibling, Version};
@@ -160,6 +163,12 @@ impl RingNode {
         // The node's own copy has every change that it has coordinated, also since it was asked.
         let mut object = if cx.has(SAME_NUMBER_TWICE) { Object::default() } else { self.object(ask.key()) };
         operation.answers.values().for_each(|copy| object.merge(copy));
+        // A sloppy quorum may lack what this client has seen before.
+        if let Ask::Read { context: Some(seen), .. } | Ask::Write { context: Some(seen), .. } = ask
+            && !cx.has(CONTEXT_IGNORED)
+        {
+            object.version = object.version.max(seen);
+        }
         match ask {
             Ask::Read { .. } | Ask::ReadSet { .. } => {
                 // A quorum in which all copies are the same has it already.
@@ -169,7 +178,11 @@ impl RingNode {
                 }
             }
             Ask::Write { value, .. } => {
-                let number = if cx.has(LAST_WRITE_WINS) { cx.now().0 } else { object.version.number + 1 };
+                let number = if cx.has(LAST_WRITE_WINS) {
+                    cx.now().0
+                } else {
+                    object.version.number.saturating_add(1)
+                };
                 object.version = Version { number, tie_breaker: op.0, value: Some(value) };
             }
             Ask::Add { element, .. } => {
@@ -234,9 +247,10 @@ impl RingNode {
         let operation = self.operations.remove(&op)?;
         cx.cancel_timer(Timer::Operation(op));
         let key = operation.ask.key().to_owned();
+        let context = (!self.config.is_strict()).then_some(object.version);
         let reply = match operation.ask {
-            Ask::Read { .. } => Reply::ReadOk { value: object.version.value },
-            Ask::Write { .. } => Reply::WriteOk,
+            Ask::Read { .. } => Reply::ReadOk { value: object.version.value, context },
+            Ask::Write { .. } => Reply::WriteOk { context },
             Ask::ReadSet { .. } => {
                 cx.probe(Probe::Read { op, key, seen: object.seen.clone() });
                 Reply::ReadSetOk { value: object.siblings.iter().map(|sibling| sibling.2).collect() }

@@ -13,7 +13,7 @@ use super::ring::Epoch;
 use crate::chapter::{all_equal, remember};
 
 /// The invariants of both systems.
-pub(super) fn of_the_ring() -> Vec<Invariant<Probe>> {
+fn of_the_ring() -> Vec<Invariant<Probe>> {
     vec![one_ring_per_epoch(), rings_never_go_back(), few_keys_move(), balanced(), ring_complete()]
 }
 
@@ -22,6 +22,43 @@ pub(super) fn strict() -> Vec<Invariant<Probe>> {
     let mut all = of_the_ring();
     all.extend([transfer_first(), strict_quorums(), changes_wait(), inherits_all()]);
     all
+}
+
+/// All invariants of `dynamo`.
+pub(super) fn eventual() -> Vec<Invariant<Probe>> {
+    let mut all = of_the_ring();
+    all.push(replicas_converge());
+    all
+}
+
+/// A read merges several copies, so clients do not see one that stays behind.
+fn replicas_converge() -> Invariant<Probe> {
+    Invariant::once_recovered(
+        "replicas-converge",
+        "once the faults are over, each replica of a key has every change that any node has (Dynamo, 4.6 and 4.7)",
+        |status| {
+            let copies = |node: &NodeId| match status.get(node) {
+                Some(Probe::Status { copies, .. }) => Some(copies),
+                _ => None,
+            };
+            for node in status.keys() {
+                for (key, (copy, replicas)) in copies(node).into_iter().flatten() {
+                    for replica in replicas {
+                        let own = copies(replica).and_then(|copies| copies.get(key));
+                        let own = own.map(|(own, _)| own.clone()).unwrap_or_default();
+                        let mut merged = own.clone();
+                        merged.merge(copy);
+                        if merged != own {
+                            return Err(format!(
+                                "of key {key}, {node} has {copy:?}, and the replica {replica} has {own:?}"
+                            ));
+                        }
+                    }
+                }
+            }
+            Ok(())
+        },
+    )
 }
 
 fn changes_wait() -> Invariant<Probe> {
@@ -83,7 +120,9 @@ fn ring_complete() -> Invariant<Probe> {
         "once the faults are over, all nodes are in one ring, have their keys, and end their operations",
         |status| {
             let status = status.iter().filter_map(|(node, probe)| match probe {
-                Probe::Status { epoch, ready, operations } => Some((*node, (*epoch, *ready, *operations))),
+                Probe::Status { epoch, ready, operations, .. } => {
+                    Some((*node, (*epoch, *ready, *operations)))
+                }
                 _ => None,
             });
             all_equal(status.clone())?;
@@ -238,6 +277,7 @@ pub(super) fn reads_are_fresh() -> Invariant<Probe> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::Object;
     use super::super::ring::Placement;
     use super::*;
     use crate::chapter::{not_recovered, violated};
@@ -331,12 +371,30 @@ mod tests {
 
     #[test]
     fn a_node_never_gets_its_keys() {
-        let status = |epoch, ready, operations| Probe::Status { epoch: Epoch(epoch), ready, operations };
+        let status = |epoch, ready, operations| Probe::Status {
+            epoch: Epoch(epoch),
+            ready,
+            operations,
+            copies: BTreeMap::new(),
+        };
         let judge = |one, two| not_recovered(strict(), &[one, two]);
         assert_eq!(judge(status(2, true, 0), status(2, true, 0)), [""; 0]);
         assert_eq!(judge(status(2, true, 0), status(1, true, 0)), ["ring-complete"]);
         assert_eq!(judge(status(2, false, 0), status(2, false, 0)), ["ring-complete"]);
         assert_eq!(judge(status(2, true, 1), status(2, true, 1)), ["ring-complete"]);
+    }
+
+    #[test]
+    fn a_replica_stays_behind() {
+        let status = |number| {
+            let copy = Object { version: Version { number, ..Version::default() }, ..Object::default() };
+            let copies = [("x".to_owned(), (copy, NodeId::first(2)))].into();
+            Probe::Status { epoch: Epoch(1), ready: true, operations: 0, copies }
+        };
+        let judge = |numbers: [u64; 3]| not_recovered(eventual(), &numbers.map(status));
+        assert_eq!(judge([2, 2, 1]), [""; 0], "n3 is no replica");
+        assert_eq!(judge([2, 1, 1]), ["replicas-converge"]);
+        assert_eq!(judge([1, 1, 2]), ["replicas-converge"], "n3 has not handed its copy off");
     }
 
     #[test]

@@ -26,7 +26,7 @@
 //!
 //! |                    | `consistent_hashing`                            | `dynamo`                             |
 //! |--------------------|-------------------------------------------------|--------------------------------------|
-//! | promise            | linearizable registers                          | sets whose replicas agree in the end |
+//! | promise            | linearizable registers                          | replicas agree in the end            |
 //! | quorum             | a majority of the key's replicas                | any R or W nodes, replicas or not    |
 //! | read               | returns when a quorum has what it returns       | returns, and then repairs old copies |
 //! | concurrent changes | are ordered by version numbers                  | are all kept, as *siblings*          |
@@ -39,6 +39,12 @@
 //!
 //! **Versions.** In `dynamo` each copy has a *version vector*: for each coordinator, how many of its changes the copy
 //! reflects (4.4). It shows whether a copy without some element has not received it yet, or has removed it. `object.rs`
+//!
+//! **Sessions.** Two sloppy quorums may have no node in common, so a client could miss its own write. Douglas Terry et
+//! al., *Session Guarantees for Weakly Consistent Replicated Data* (1994), let the client remember what it has seen. Here
+//! each answer about a register has a *context*, its version, which the client sends with its next request (4.1). The
+//! coordinator merges it like one more copy. So a read returns nothing older, and a write gets a greater version. Of
+//! concurrent writes to a register only the greatest stays.
 //!
 //! **Absent replicas.** In `dynamo` the next nodes on the ring take their place (4.6). All nodes compare versions with
 //! each other, again and again. So a copy reaches its replicas when they return (4.7). `anti_entropy.rs`
@@ -60,6 +66,7 @@
 //! | `few-keys-move`       | not many more than K/N keys move when a node joins or leaves (Karger, *monotonicity*)      |
 //! | `balanced`            | no node is the first replica of many more than K/N keys (Karger, *balance*; Dynamo, 6.2)   |
 //! | `ring-complete`       | once the faults are over, all nodes are in one ring, and have their keys                   |
+//! | `replicas-converge`   | in `dynamo`, once the faults are over, each replica has every change that any node has     |
 //! | `transfer-first`      | a node serves a key that it takes over when a majority of the former replicas has sent it  |
 //! | `strict-quorums`      | each phase ends with the answers of a majority of the key's replicas                       |
 //! | `changes-wait`        | the ring changes only when all its members have their keys                                 |
@@ -67,7 +74,7 @@
 //!
 //! The last four are only of `consistent_hashing`, whose clients see linearizable registers. Clients of `dynamo` may
 //! read old copies. But once the faults are over, every node shows every acknowledged addition, and no element whose
-//! removal was acknowledged.
+//! removal was acknowledged. Each register keeps the four session guarantees at all times.
 //!
 //! # Disk
 //!
@@ -81,7 +88,7 @@
 //!   2002) agrees on it by consensus.
 //! - The ring changes only when all its members have their keys. So a member that is lost for good during a change
 //!   blocks the next one.
-//! - Session guarantees. A client of `dynamo` may miss its own change, or read an older copy than before.
+//! - Session guarantees for sets, and across keys. A client of `dynamo` may miss its own change of a set.
 //! - Merkle trees (4.7), which find differences among many keys without naming each.
 //! - Nodes delete nothing: they keep keys that they no longer replicate, as Cassandra does until its operator runs
 //!   `cleanup`.
@@ -93,6 +100,8 @@
 //! - In Dynamo the values are opaque, and clients merge siblings: its shopping cart is their union, so removed items
 //!   can come back (4.4). Here each element is a version of its own, and a removal overwrites exactly the versions that
 //!   it has seen. Marc Shapiro et al. (2011) call this an *observed-remove set*.
+//! - Terry's client remembers only which writes it has seen, and needs a server that has them. Here the context also has
+//!   the value, so any node can serve the client at once.
 //! - Dynamo's hint names the node for which a copy is meant. Here the ring says it, also after the ring has changed.
 //! - Dynamo's members are merged from the gossip of all nodes, without an order of the changes.
 

@@ -177,7 +177,9 @@ impl Node<RingProtocol> for RingNode {
 
     fn status(&self) -> Option<Probe> {
         let (epoch, ready, operations) = (self.ring.epoch, self.ready, self.operations.len());
-        Some(Probe::Status { epoch, ready, operations })
+        let copies =
+            self.objects.iter().map(|(key, object)| (key.clone(), (object.clone(), self.replicas(key))));
+        Some(Probe::Status { epoch, ready, operations, copies: copies.collect() })
     }
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {

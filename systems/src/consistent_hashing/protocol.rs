@@ -1,6 +1,6 @@
 //! What the nodes of the ring and their clients exchange, and what a node has on disk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Map, MembershipChange, NodeId, Protocol, Value};
 use serde::{Deserialize, Serialize};
@@ -52,7 +52,7 @@ pub enum Message {
     /// The answer to `Fetch`: the next keys, and whether there are more.
     Fetched { epoch: Epoch, after: Option<String>, objects: Vec<(String, Object)>, more: bool },
     /// Anti-entropy: the sender has seen these versions of keys that the receiver replicates.
-    Compare { seen: Vec<(String, VersionVector)> },
+    Compare { seen: Vec<(String, Version, VersionVector)> },
     /// The answer to `Compare`: the receiver lacks versions of these keys.
     Missing { keys: Vec<String> },
 }
@@ -94,8 +94,9 @@ pub enum Probe {
     Acknowledged { key: String, epoch: Epoch, version: Version },
     /// A node that has taken over a key with its ring answers for it, with this version.
     Inherited { key: String, epoch: Epoch, version: Version },
-    /// The status of a node: its ring, whether it has its keys, and how many operations it coordinates.
-    Status { epoch: Epoch, ready: bool, operations: usize },
+    /// The status of a node: its ring, whether it has its keys, how many operations it coordinates, and its copy of each
+    /// key, with the replicas of that key.
+    Status { epoch: Epoch, ready: bool, operations: usize, copies: BTreeMap<String, (Object, Vec<NodeId>)> },
     /// The seed has changed the ring, which had `before` members. Of 1000 keys, `moved` have another first replica, and
     /// the busiest node is the first replica of `most`. Each node has `virtual_nodes` positions.
     Change { epoch: Epoch, members: usize, before: usize, moved: usize, most: usize, virtual_nodes: u64 },
@@ -131,12 +132,16 @@ pub enum Ask {
     Read {
         #[serde(deserialize_with = "key")]
         key: String,
+        /// The version that the client last read or wrote.
+        context: Option<Version>,
     },
     /// Write the register.
     Write {
         #[serde(deserialize_with = "key")]
         key: String,
         value: i64,
+        /// The version that the client last read or wrote.
+        context: Option<Version>,
     },
     /// Read the whole set.
     ReadSet {
@@ -161,7 +166,7 @@ impl Ask {
     /// The key.
     pub fn key(&self) -> &str {
         match self {
-            Ask::Read { key }
+            Ask::Read { key, .. }
             | Ask::Write { key, .. }
             | Ask::ReadSet { key }
             | Ask::Add { key, .. }
@@ -194,9 +199,16 @@ impl TryFrom<Map<String, Value>> for Request {
 #[expect(missing_docs, reason = "the fields are the answers")]
 pub enum Reply {
     /// To `read`; null if the register was never written.
-    ReadOk { value: Option<i64> },
+    ReadOk {
+        value: Option<i64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        context: Option<Version>,
+    },
     /// To `write`.
-    WriteOk,
+    WriteOk {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        context: Option<Version>,
+    },
     /// To `read_set`, in ascending order.
     ReadSetOk { value: BTreeSet<i64> },
     /// To `add`.

@@ -46,7 +46,7 @@ impl System for ConsistentHashing {
     }
 }
 
-/// Eventually consistent sets on the same ring, under the name `dynamo`.
+/// Eventually consistent sets and registers on the same ring, under the name `dynamo`.
 #[derive(Clone, Copy, Debug)]
 pub struct Dynamo;
 
@@ -56,9 +56,9 @@ impl System for Dynamo {
     fn info() -> SystemInfo {
         SystemInfo {
             name: "dynamo",
-            summary: "the same ring, always writable: sets whose replicas agree in the end",
+            summary: "the same ring, always writable: sets and registers whose replicas agree in the end",
             paper: "DeCandia et al., Dynamo: Amazon's Highly Available Key-value Store, 2007",
-            workloads: &["or-set", "set"],
+            workloads: &["or-set", "set", "session-register"],
             settle: Duration::from_secs(2),
             tolerates: Some(|setup| Promise::eventual(setup)?.tolerates(setup)),
             options: DYNAMO_OPTIONS,
@@ -73,7 +73,7 @@ impl System for Dynamo {
     }
 
     fn invariants() -> Vec<Invariant<Probe>> {
-        invariants::of_the_ring()
+        invariants::eventual()
     }
 
     fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {

@@ -22,6 +22,8 @@ const MOST_BUFFERED: usize = 256;
 pub(super) struct Chunkserver {
     config: Config,
     replicas: BTreeMap<Handle, Replica>,
+    /// The versions of deleted replicas. A late message must not create one again, without the mutations that it had.
+    deleted: BTreeMap<Handle, Version>,
     /// What clients have pushed, and no mutation has used.
     buffer: BTreeMap<Attempt, Data>,
     /// The last replica that a heartbeat has named.
@@ -85,6 +87,7 @@ impl Chunkserver {
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Chunkserver, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
         let mut replicas: BTreeMap<Handle, Replica> = BTreeMap::new();
+        let mut deleted = BTreeMap::new();
         for record in records {
             match record {
                 Record::Version { chunk, version } => {
@@ -97,13 +100,16 @@ impl Chunkserver {
                 Record::Replica { chunk, version, serial, blocks } => {
                     replicas.insert(chunk, Replica { version, blocks, serial, ..Replica::default() });
                 }
-                Record::Delete(chunk) => drop(replicas.remove(&chunk)),
+                Record::Delete { chunk, version } => {
+                    replicas.remove(&chunk);
+                    deleted.insert(chunk, version);
+                }
                 Record::Start(_) | Record::Create { .. } => {
                     return Err(BootError("a chunkserver's disk has a record of the master".to_owned()));
                 }
             }
         }
-        Ok(Chunkserver { config, replicas, buffer: BTreeMap::new(), reported: None, journal })
+        Ok(Chunkserver { config, replicas, deleted, buffer: BTreeMap::new(), reported: None, journal })
     }
 
     /// Logs a change that the replicas already have.
@@ -112,7 +118,13 @@ impl Chunkserver {
             let Replica { version, serial, blocks, .. } = replica;
             Record::Replica { chunk: *chunk, version: *version, serial: *serial, blocks: blocks.clone() }
         };
-        self.journal.log(record, || self.replicas.iter().map(whole).collect(), cx);
+        let deleted =
+            self.deleted.iter().map(|(chunk, version)| Record::Delete { chunk: *chunk, version: *version });
+        self.journal.log(record, || deleted.chain(self.replicas.iter().map(whole)).collect(), cx);
+    }
+
+    fn is_deleted(&self, chunk: Handle, version: Version) -> bool {
+        self.deleted.get(&chunk).is_some_and(|deleted| version <= *deleted)
     }
 
     /// The replica, if it has this version.
@@ -140,7 +152,7 @@ impl Chunkserver {
 
     /// The chunk gets a new version, which ends the lease of the one before.
     fn on_raise(&mut self, chunk: Handle, version: Version, is_new: bool, cx: &mut Cx<'_>) {
-        if is_new {
+        if is_new && !self.is_deleted(chunk, version) {
             self.replicas.entry(chunk).or_default();
         }
         let Some(replica) = self.replicas.get_mut(&chunk).filter(|replica| replica.version <= version) else {
@@ -150,6 +162,7 @@ impl Chunkserver {
             let blocks = std::mem::take(&mut replica.blocks);
             *replica = Replica { version, blocks, ..Replica::default() };
             self.log(Record::Version { chunk, version }, cx);
+            cx.probe(Probe::Replica { chunk, version });
         }
         let round = self.begin_round(chunk, cx);
         cx.send(self.config.master, Message::Raised { chunk, version, round });
@@ -214,7 +227,7 @@ impl Chunkserver {
         replica.apply(serial, at, data);
         let version = replica.version;
         self.log(Record::Apply { chunk, serial, at, data }, cx);
-        cx.probe(Probe::Apply { chunk, version, serial, op: attempt.op, at, is_record });
+        cx.probe(Probe::Apply { chunk, version, serial, attempt, at, is_record });
     }
 
     /// Primary: gives the mutation the next serial number, and sends it to the secondaries.
@@ -304,10 +317,14 @@ impl Chunkserver {
 
     /// Replaces an older replica by a copy, or adds it.
     fn on_contents(&mut self, chunk: Handle, version: Version, blocks: Blocks, cx: &mut Cx<'_>) {
+        if self.is_deleted(chunk, version) {
+            return;
+        }
         let replica = self.replicas.entry(chunk).or_default();
         if replica.version < version {
             *replica = Replica { version, blocks: blocks.clone(), ..Replica::default() };
             self.log(Record::Replica { chunk, version, serial: 0, blocks }, cx);
+            cx.probe(Probe::Replica { chunk, version });
             cx.send(self.config.master, Message::Copied { chunk, version });
         }
     }
@@ -320,7 +337,8 @@ impl Chunkserver {
                 version.filter(|version| *version < latest || cx.has(FRESH_REPLICA_COLLECTED))
             {
                 self.replicas.remove(&chunk);
-                self.log(Record::Delete(chunk), cx);
+                self.deleted.insert(chunk, version);
+                self.log(Record::Delete { chunk, version }, cx);
                 cx.probe(Probe::Collect { chunk, version, latest });
             }
         }

@@ -15,24 +15,24 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         one_primary(),
         one_order(),
         versions_rise(),
+        replicas_advance(),
         on_every_replica(),
         only_stale_collected(),
+        leases_end(),
         replicas_restored(),
     ]
 }
 
 fn one_primary() -> Invariant<Probe> {
-    let mut primaries: BTreeMap<(Handle, Version), NodeId> = BTreeMap::new();
+    let mut primaries: BTreeMap<(Handle, Version), Option<NodeId>> = BTreeMap::new();
     Invariant::new(
         "one-primary",
-        "in each version, a chunk has at most one primary (3.1)",
+        "in each version, a chunk has at most one primary, with one lease (3.1)",
         move |_, node, probe| {
             let Probe::Primary { chunk, version } = probe else { return Ok(()) };
-            let first = *remember(&mut primaries, (*chunk, *version), || node);
-            if first == node {
-                return Ok(());
-            }
-            Err(format!("{first} and {node} are both the primary of chunk {chunk} in version {version}"))
+            remember(&mut primaries, (*chunk, *version), || None).replace(node).map_or(Ok(()), |first| {
+                Err(format!("{first} and then {node} begin a lease of chunk {chunk} in version {version}"))
+            })
         },
     )
 }
@@ -44,10 +44,10 @@ fn one_order() -> Invariant<Probe> {
         "one-order",
         "all replicas of a chunk apply the same mutations at the same places and in the same order (3.1)",
         move |_, node, probe| {
-            let Probe::Apply { chunk, version, serial, op, at, .. } = probe else { return Ok(()) };
+            let Probe::Apply { chunk, version, serial, attempt, at, .. } = probe else { return Ok(()) };
             let (first_op, first_at, first) =
-                *remember(&mut mutations, (*chunk, *version, *serial), || (*op, *at, node));
-            if (first_op, first_at) == (*op, *at) {
+                *remember(&mut mutations, (*chunk, *version, *serial), || (attempt.op, *at, node));
+            if (first_op, first_at) == (attempt.op, *at) {
                 return Ok(());
             }
             Err(format!(
@@ -70,20 +70,64 @@ fn versions_rise() -> Invariant<Probe> {
     })
 }
 
+fn replicas_advance() -> Invariant<Probe> {
+    #[derive(Default)]
+    struct Progress {
+        /// The version, and the serial number in it.
+        position: (Version, u64),
+        /// The last attempt of each operation in this version.
+        attempts: BTreeMap<OpId, u32>,
+    }
+    let mut servers: BTreeMap<NodeId, BTreeMap<Handle, Progress>> = BTreeMap::new();
+    let promise = "a replica takes versions, mutations and attempts in rising order, each once (3.1, 4.5)";
+    Invariant::new("replicas-advance", promise, move |_, node, probe| {
+        let replicas = servers.entry(node).or_default();
+        let (chunk, position, attempt) = match *probe {
+            Probe::Replica { chunk, version } => (chunk, (version, 0), None),
+            Probe::Apply { chunk, version, serial, attempt, .. } => (chunk, (version, serial), Some(attempt)),
+            _ => return Ok(()),
+        };
+        let progress = remember(replicas, chunk, Progress::default);
+        let before = std::mem::replace(&mut progress.position, position);
+        if before >= position {
+            return Err(format!("chunk {chunk} on {node} goes from mutation {before:?} to {position:?}"));
+        }
+        if before.0 < position.0 {
+            progress.attempts.clear();
+        }
+        let Some(attempt) = attempt else { return Ok(()) };
+        let last = progress.attempts.insert(attempt.op, attempt.number);
+        last.filter(|last| *last >= attempt.number).map_or(Ok(()), |last| {
+            Err(format!("{node} applies attempt {attempt} to chunk {chunk} after attempt {last}"))
+        })
+    })
+}
+
 fn on_every_replica() -> Invariant<Probe> {
-    // What each replica has applied in each version.
+    // What each replica has applied in each version that it got since its last start.
     let mut applied: BTreeMap<(Handle, Version, NodeId), BTreeSet<u64>> = BTreeMap::new();
     let mut confirmed: Claims<(Handle, Version, u64)> = Claims::default();
     Invariant::new(
         "on-every-replica",
         "when a client gets its answer, every replica has the mutation (3.1)",
         move |at, node, probe| {
-            let due = confirmed.due(node, at);
+            // This probe is later than the claims that are due, so it does not confirm them.
+            let lacking = confirmed.due(node, at).into_iter().find(|(chunk, version, serial)| {
+                applied.get(&(*chunk, *version, node)).is_some_and(|applied| !applied.contains(serial))
+            });
             match probe {
                 // The probes of a process that died may be missing.
-                Probe::Start => return Ok(()),
+                Probe::Start => {
+                    applied.retain(|(.., other), _| *other != node);
+                    return Ok(());
+                }
+                Probe::Replica { chunk, version } => {
+                    remember(&mut applied, (*chunk, *version, node), BTreeSet::new);
+                }
                 Probe::Apply { chunk, version, serial, .. } => {
-                    remember(&mut applied, (*chunk, *version, node), BTreeSet::new).insert(*serial);
+                    if let Some(applied) = applied.get_mut(&(*chunk, *version, node)) {
+                        applied.insert(*serial);
+                    }
                 }
                 Probe::Acknowledge { chunk, version, serial, secondaries } => {
                     for secondary in secondaries {
@@ -92,10 +136,7 @@ fn on_every_replica() -> Invariant<Probe> {
                 }
                 _ => {}
             }
-            let lacks = |(chunk, version, serial): &(Handle, Version, u64)| {
-                !applied.get(&(*chunk, *version, node)).is_some_and(|applied| applied.contains(serial))
-            };
-            match due.iter().find(|claim| lacks(claim)) {
+            match lacking {
                 None => Ok(()),
                 Some((chunk, version, serial)) => Err(format!(
                     "mutation {serial} of chunk {chunk} in version {version} was confirmed to a client, and {node} does \
@@ -119,6 +160,20 @@ fn only_stale_collected() -> Invariant<Probe> {
     )
 }
 
+/// A chunk that stays busy can be read, but it never gets another primary.
+fn leases_end() -> Invariant<Probe> {
+    let promise = "after the faults and the last write, every lease and every copy ends (3.1, 4.3)";
+    Invariant::once_recovered("leases-end", promise, |status| {
+        let busy = status.values().find_map(|probe| match probe {
+            Probe::Chunks { busy, .. } => busy.first(),
+            _ => None,
+        });
+        // Each repair grants another lease.
+        let busy = busy.filter(|_| replicas_restored().judge_recovery(status).is_ok());
+        busy.map_or(Ok(()), |chunk| Err(format!("chunk {chunk} still has a lease, or waits for one")))
+    })
+}
+
 /// Compares versions, not contents: replicas may differ where a mutation has failed (2.7.1).
 fn replicas_restored() -> Invariant<Probe> {
     Invariant::once_recovered(
@@ -129,7 +184,7 @@ fn replicas_restored() -> Invariant<Probe> {
             let mut servers: BTreeMap<NodeId, BTreeMap<Handle, Version>> = BTreeMap::new();
             for (node, probe) in status {
                 match probe {
-                    Probe::Chunks { copies, versions } => master = Some((*copies, versions)),
+                    Probe::Chunks { copies, versions, .. } => master = Some((*copies, versions)),
                     Probe::Replicas { versions } => {
                         servers.insert(*node, versions.iter().copied().collect());
                     }
@@ -160,8 +215,8 @@ fn replicas_restored() -> Invariant<Probe> {
 pub(super) fn record_once() -> Invariant<Probe> {
     let mut places: BTreeMap<OpId, (Handle, u32)> = BTreeMap::new();
     Invariant::new("record-once", "a record is at one place of its file", move |_, _, probe| {
-        let Probe::Apply { chunk, op, at, is_record: true, .. } = probe else { return Ok(()) };
-        let first = *remember(&mut places, *op, || (*chunk, *at));
+        let Probe::Apply { chunk, attempt, at, is_record: true, .. } = probe else { return Ok(()) };
+        let first = *remember(&mut places, attempt.op, || (*chunk, *at));
         if first == (*chunk, *at) {
             return Ok(());
         }
@@ -176,6 +231,7 @@ pub(super) fn record_once() -> Invariant<Probe> {
 mod tests {
     use super::*;
     use crate::chapter;
+    use crate::gfs::Attempt;
 
     const CHUNK: Handle = Handle(3);
     const VERSION: Version = Version(1, 5);
@@ -185,14 +241,15 @@ mod tests {
     }
 
     fn apply(time: u64, node: u16, serial: u64, op: u64, at: u32) -> (u64, u16, Probe) {
-        let (chunk, version) = (CHUNK, VERSION);
-        (time, node, Probe::Apply { chunk, version, serial, op: OpId(op), at, is_record: true })
+        let (chunk, version, attempt) = (CHUNK, VERSION, Attempt { op: OpId(op), number: 1 });
+        (time, node, Probe::Apply { chunk, version, serial, attempt, at, is_record: true })
     }
 
     #[test]
     fn a_version_has_two_primaries_or_is_used_twice() {
         let primary = |node, number| (0, node, Probe::Primary { chunk: CHUNK, version: Version(1, number) });
-        assert_eq!(violated(&[primary(4, 1), primary(4, 1), primary(5, 2)]), [""; 0]);
+        assert_eq!(violated(&[primary(4, 1), primary(5, 2)]), [""; 0]);
+        assert_eq!(violated(&[primary(4, 1), primary(4, 1)]), ["one-primary"]);
         assert_eq!(violated(&[primary(4, 1), primary(5, 1)]), ["one-primary"]);
         let version = |process, number| {
             let (file, replicas) = ("f".to_owned(), BTreeSet::new());
@@ -210,6 +267,24 @@ mod tests {
     }
 
     #[test]
+    fn a_replica_goes_back_or_repeats_an_attempt() {
+        let copy = (2, 4, Probe::Replica { chunk: CHUNK, version: VERSION });
+        for late in [copy, apply(2, 4, 1, 8, 0), apply(2, 4, 3, 7, 2)] {
+            assert_eq!(
+                violated(&[apply(1, 4, 2, 7, 1), (2, 4, Probe::Start), late.clone()]),
+                ["replicas-advance"]
+            );
+            assert_eq!(violated(&[apply(1, 4, 2, 7, 1), late]), ["replicas-advance"]);
+        }
+    }
+
+    #[test]
+    fn a_lease_stays() {
+        let status = Probe::Chunks { copies: 2, versions: Vec::new(), busy: vec![CHUNK] };
+        assert_eq!(chapter::not_recovered(all(), &[status]), ["leases-end"]);
+    }
+
+    #[test]
     fn a_client_gets_its_answer_too_early() {
         let secondaries = vec![NodeId(5)];
         let answer = |time| {
@@ -217,9 +292,12 @@ mod tests {
             (time, 4, Probe::Acknowledge { chunk, version, serial: 1, secondaries })
         };
         let other = |time| (time, 5, Probe::Primary { chunk: Handle(9), version: VERSION });
-        assert_eq!(violated(&[apply(1, 4, 1, 7, 0), apply(2, 5, 1, 7, 0), answer(3), other(4)]), [""; 0]);
-        assert_eq!(violated(&[apply(1, 4, 1, 7, 0), answer(3), other(4)]), ["on-every-replica"]);
-        assert_eq!(violated(&[apply(1, 4, 1, 7, 0), answer(3), (4, 5, Probe::Start), other(5)]), [""; 0]);
+        let before = [(0, 5, Probe::Replica { chunk: CHUNK, version: VERSION }), apply(1, 4, 1, 7, 0)];
+        let then = |probes: &[(u64, u16, Probe)]| violated(&[&before[..], probes].concat());
+        assert_eq!(then(&[apply(2, 5, 1, 7, 0), answer(3), other(4)]), [""; 0]);
+        assert_eq!(then(&[answer(3), other(4)]), ["on-every-replica"]);
+        assert_eq!(then(&[answer(3), (4, 5, Probe::Start), other(5)]), [""; 0]);
+        assert_eq!(then(&[(2, 5, Probe::Start), answer(3), other(5)]), [""; 0], "a probe was lost");
     }
 
     #[test]
@@ -233,7 +311,8 @@ mod tests {
     #[test]
     fn a_replica_stays_stale_or_missing() {
         let broken = |numbers: [Option<u64>; 3]| {
-            let mut status = vec![Probe::Chunks { copies: 2, versions: vec![(CHUNK, VERSION)] }];
+            let mut status =
+                vec![Probe::Chunks { copies: 2, versions: vec![(CHUNK, VERSION)], busy: vec![] }];
             status.extend(numbers.map(|number| Probe::Replicas {
                 versions: number.into_iter().map(|number| (CHUNK, Version(1, number))).collect(),
             }));

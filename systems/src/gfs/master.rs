@@ -77,7 +77,7 @@ impl Master {
                 Record::Start(process) => master.process = process,
                 Record::Create { file } => master.add(file),
                 Record::Version { chunk, version } => master.chunk(chunk).version = version,
-                Record::Apply { .. } | Record::Replica { .. } | Record::Delete(_) => {
+                Record::Apply { .. } | Record::Replica { .. } | Record::Delete { .. } => {
                     return Err(BootError("the master's disk has a record of a chunkserver".to_owned()));
                 }
             }
@@ -365,7 +365,9 @@ impl Node<GfsProtocol> for Master {
     fn status(&self) -> Option<Probe> {
         let versions = (0..).map(Handle).zip(self.chunks.iter().map(|chunk| chunk.version));
         let versions = versions.filter(|(_, version)| *version != Version::default()).collect();
-        Some(Probe::Chunks { copies: self.config.copies, versions })
+        let chunks = (0..).map(Handle).zip(&self.chunks);
+        let busy = chunks.filter(|(_, chunk)| !matches!(chunk.state, State::Idle)).map(|(handle, _)| handle);
+        Some(Probe::Chunks { copies: self.config.copies, versions, busy: busy.collect() })
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {

@@ -52,11 +52,13 @@
 //!
 //! | invariant              | says                                                                          | section  |
 //! |------------------------|-------------------------------------------------------------------------------|----------|
-//! | `one-primary`          | in each version, a chunk has at most one primary                              | 3.1      |
+//! | `one-primary`          | in each version, a chunk has at most one primary, with one lease              | 3.1      |
 //! | `one-order`            | all replicas apply the same mutations at the same places and in the same order | 3.1     |
 //! | `versions-rise`        | no version of a chunk is used twice                                           | 4.5      |
+//! | `replicas-advance`     | a replica takes versions, mutations and attempts in rising order, each once   | 3.1, 4.5 |
 //! | `on-every-replica`     | when a client gets its answer, every replica has the mutation                 | 3.1      |
 //! | `only-stale-collected` | a replica is only deleted if the chunk has a later version                    | 4.4, 4.5 |
+//! | `leases-end`           | after the faults and the last write, every lease and every copy ends          | 3.1, 4.3 |
 //! | `replicas-restored`    | after the faults, every chunk has enough replicas, and none is stale          | 4.3, 4.4 |
 //!
 //! Replicas stay different where a mutation has failed. Everywhere else they are equal, which `files` checks with final reads.

@@ -191,8 +191,8 @@ pub enum Record {
     Apply { chunk: Handle, serial: u64, at: u32, data: Data },
     /// Chunkserver: a whole replica.
     Replica { chunk: Handle, version: Version, serial: u64, blocks: Blocks },
-    /// Chunkserver: the replica was garbage.
-    Delete(Handle),
+    /// Chunkserver: the replica with this version was garbage.
+    Delete { chunk: Handle, version: Version },
 }
 
 /// What nodes report about themselves.
@@ -206,14 +206,17 @@ pub enum Probe {
     Start,
     /// A chunkserver becomes the primary of a chunk.
     Primary { chunk: Handle, version: Version },
+    /// A replica gets a new version, or is replaced by a copy.
+    Replica { chunk: Handle, version: Version },
     /// A replica applies a mutation.
-    Apply { chunk: Handle, version: Version, serial: u64, op: OpId, at: u32, is_record: bool },
+    Apply { chunk: Handle, version: Version, serial: u64, attempt: Attempt, at: u32, is_record: bool },
     /// A primary answers a client, since these secondaries have the mutation, too.
     Acknowledge { chunk: Handle, version: Version, serial: u64, secondaries: Vec<NodeId> },
     /// A chunkserver deletes its replica, since the master has a later version.
     Collect { chunk: Handle, version: Version, latest: Version },
-    /// The status of the master: how many replicas a chunk needs, and the version of each chunk that has one.
-    Chunks { copies: usize, versions: Vec<(Handle, Version)> },
+    /// The status of the master: how many replicas a chunk needs, the version of each chunk that has one, and the chunks
+    /// with a lease, or for which one is prepared.
+    Chunks { copies: usize, versions: Vec<(Handle, Version)>, busy: Vec<Handle> },
     /// The status of a chunkserver: the version of each replica.
     Replicas { versions: Vec<(Handle, Version)> },
 }

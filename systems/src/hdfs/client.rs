@@ -3,7 +3,7 @@
 use rashomon_core::rpc::RpcError;
 use rashomon_core::{Node, NodeId, Ticket};
 
-use super::protocol::{HdfsProtocol, Message, Reply, Request, Timer};
+use super::protocol::{HdfsProtocol, Message, Probe, Reply, Request, Timer};
 use super::reader::Reader;
 use super::system::{Config, Cx};
 use super::writer::Writer;
@@ -108,6 +108,10 @@ impl Node<HdfsProtocol> for Client {
             _ => {}
         }
         self.forget_closed();
+    }
+
+    fn status(&self) -> Option<Probe> {
+        Some(Probe::Writers { files: self.writers.iter().map(|writer| writer.file.clone()).collect() })
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {

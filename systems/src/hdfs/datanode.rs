@@ -165,7 +165,7 @@ impl DataNode {
         }
         if !values.is_empty() {
             self.log(Record::Values { block, values }, cx);
-            cx.probe(Probe::Stored { block, length });
+            cx.probe(Probe::Stored { block, stamp, length });
         }
         if is_last
             && !is_final
@@ -219,11 +219,10 @@ impl DataNode {
             if let Some(replica) = self.replicas.get(&block)
                 && replica.stamp < latest
             {
-                let stamp = replica.stamp;
                 self.replicas.remove(&block);
                 self.deleted.insert(block, latest);
                 self.log(Record::Delete { block, latest }, cx);
-                cx.probe(Probe::Deleted { block, stamp });
+                cx.probe(Probe::Deleted { block, stamp: latest });
             }
         }
     }
@@ -232,6 +231,12 @@ impl DataNode {
 impl Node<HdfsProtocol> for DataNode {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         cx.probe(Probe::Start);
+        // Only replicas that are being written or recovered are reported, since the others are many.
+        for (block, replica) in &self.replicas {
+            if !replica.is_final || replica.stopped.is_some() {
+                cx.probe(Probe::Fenced { block: *block, stamp: replica.stopped.unwrap_or(replica.stamp) });
+            }
+        }
         self.heartbeat(cx);
     }
 
@@ -263,8 +268,8 @@ impl Node<HdfsProtocol> for DataNode {
     }
 
     fn status(&self) -> Option<Probe> {
-        let finalized = self.replicas.iter().filter(|(_, replica)| replica.is_final);
-        Some(Probe::Replicas { stamps: finalized.map(|(block, replica)| (*block, replica.stamp)).collect() })
+        let stamps = self.replicas.iter().map(|(block, replica)| (*block, (replica.stamp, replica.is_final)));
+        Some(Probe::Replicas { stamps: stamps.collect() })
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {

@@ -27,46 +27,42 @@ fn one_writer() -> Invariant<Probe> {
     Invariant::new(
         "one-writer",
         "only the client that got the last lease of a file writes it",
-        move |_, _, probe| match probe {
-            Probe::Lease { file, lease } => {
-                *remember(&mut leases, file.clone(), || *lease) = *lease;
-                Ok(())
+        move |_, _, probe| {
+            let (Probe::Lease { file, lease } | Probe::Pipeline { file, lease, .. }) = probe else {
+                return Ok(());
+            };
+            let latest = remember(&mut leases, file.clone(), || *lease);
+            if *latest > *lease {
+                return Err(format!(
+                    "lease {lease} of file {file} is accepted, but {latest} is the last one"
+                ));
             }
-            Probe::Pipeline { file, lease, block, .. } => match leases.get(file) {
-                Some(latest) if latest > lease => Err(format!(
-                    "a client writes to block {block} of file {file} with lease {lease}, but {latest} is the last one"
-                )),
-                _ => Ok(()),
-            },
-            _ => Ok(()),
+            *latest = *lease;
+            Ok(())
         },
     )
 }
 
+/// This also holds across restarts and deletions: a DataNode logs the stamp with which it has stopped a writer or deleted a replica.
 fn stamps_rise() -> Invariant<Probe> {
     // The last stamp that each node has reported for a block: the NameNode for the block, a DataNode for its replica.
     let mut stamps: BTreeMap<(BlockId, NodeId), Stamp> = BTreeMap::new();
-    Invariant::new("stamps-rise", "no block or replica gets an earlier stamp again", move |_, node, probe| {
-        let (block, stamp) = match probe {
-            Probe::Pipeline { block, stamp, .. }
-            | Probe::Recovered { block, stamp, .. }
-            | Probe::Replica { block, stamp, .. } => (*block, *stamp),
-            Probe::Deleted { block, .. } => {
-                stamps.remove(&(*block, node));
-                return Ok(());
-            }
-            // That a replica was deleted may be among the last probes of a process, which can be missing.
-            Probe::Start => {
-                stamps.retain(|(_, other), _| *other != node);
-                return Ok(());
-            }
-            _ => return Ok(()),
+    let promise = "no block or replica gets an earlier stamp again, or values of a stopped writer";
+    Invariant::new("stamps-rise", promise, move |_, node, probe| {
+        let (Probe::Pipeline { block, stamp, .. }
+        | Probe::Recovered { block, stamp, .. }
+        | Probe::Replica { block, stamp, .. }
+        | Probe::Stored { block, stamp, .. }
+        | Probe::Fenced { block, stamp }
+        | Probe::Deleted { block, stamp }) = *probe
+        else {
+            return Ok(());
         };
         let before = std::mem::replace(remember(&mut stamps, (block, node), || stamp), stamp);
         if before <= stamp {
             return Ok(());
         }
-        Err(format!("block {block} had stamp {before} on {node}, and gets {stamp}"))
+        Err(format!("block {block} had stamp {before} on {node}, which now accepts {stamp}"))
     })
 }
 
@@ -96,7 +92,11 @@ fn on_every_replica() -> Invariant<Probe> {
         "on-every-replica",
         "when a client learns that a value is flushed, every DataNode of the pipeline has it",
         move |at, node, probe| {
-            let due = flushed.due(node, at);
+            // This probe is later than the claims that are due, so it does not confirm them.
+            let lacking = flushed.due(node, at).into_iter().find_map(|(block, flushed)| {
+                let length = *lengths.get(&(block, node))?;
+                (length < flushed).then_some((block, flushed, length))
+            });
             match probe {
                 Probe::Start => {
                     lengths.retain(|(_, other), _| *other != node);
@@ -106,7 +106,7 @@ fn on_every_replica() -> Invariant<Probe> {
                     let length = values.len() as u32;
                     *remember(&mut lengths, (*block, node), || length) = length;
                 }
-                Probe::Stored { block, length } => {
+                Probe::Stored { block, length, .. } => {
                     *remember(&mut lengths, (*block, node), || *length) = *length;
                 }
                 Probe::Deleted { block, .. } => drop(lengths.remove(&(*block, node))),
@@ -117,12 +117,9 @@ fn on_every_replica() -> Invariant<Probe> {
                 }
                 _ => {}
             }
-            let known = |(block, flushed): &(BlockId, u32)| {
-                lengths.get(&(*block, node)).filter(|length| *length < flushed).copied()
-            };
-            match due.iter().find_map(|claim| Some((claim, known(claim)?))) {
+            match lacking {
                 None => Ok(()),
-                Some(((block, flushed), length)) => Err(format!(
+                Some((block, flushed, length)) => Err(format!(
                     "{flushed} values of block {block} were flushed, and {node} has {length} of them"
                 )),
             }
@@ -161,13 +158,15 @@ fn recovery_keeps_flushed() -> Invariant<Probe> {
 fn leases_end() -> Invariant<Probe> {
     Invariant::once_recovered(
         "leases-end",
-        "after the faults and the last write, every lease ends",
+        "after the faults and the last write, every lease ends, and every file is closed",
         |status| {
-            let leased = status.values().find_map(|probe| match probe {
-                Probe::Namespace { leased, .. } => leased.first(),
+            let open = status.iter().find_map(|(node, probe)| match probe {
+                Probe::Namespace { leased: files, .. } | Probe::Writers { files } => {
+                    Some((node, files.first()?))
+                }
                 _ => None,
             });
-            leased.map_or(Ok(()), |file| Err(format!("file {file} still has a lease")))
+            open.map_or(Ok(()), |(node, file)| Err(format!("file {file} is still open on {node}")))
         },
     )
 }
@@ -175,10 +174,10 @@ fn leases_end() -> Invariant<Probe> {
 fn replicas_restored() -> Invariant<Probe> {
     Invariant::once_recovered(
         "replicas-restored",
-        "after the faults, every block has enough finalized replicas with its stamp",
+        "after the faults, every block has enough finalized replicas, and none is stale",
         |status| {
             let mut namenode = None;
-            let mut datanodes: Vec<BTreeMap<BlockId, Stamp>> = Vec::new();
+            let mut datanodes: Vec<BTreeMap<BlockId, (Stamp, bool)>> = Vec::new();
             for probe in status.values() {
                 match probe {
                     Probe::Namespace { copies, stamps, .. } => namenode = Some((*copies, stamps)),
@@ -188,13 +187,17 @@ fn replicas_restored() -> Invariant<Probe> {
             }
             let Some((copies, stamps)) = namenode else { return Ok(()) };
             let needed = copies.min(datanodes.len());
-            let mut counts = stamps.iter().map(|(block, stamp)| {
-                (block, datanodes.iter().filter(|stamps| stamps.get(block) == Some(stamp)).count())
-            });
-            let lacking = counts.find(|(_, count)| *count < needed);
-            lacking.map_or(Ok(()), |(block, count)| {
-                Err(format!("block {block} has {count} of {needed} replicas"))
-            })
+            for (block, latest) in stamps {
+                let replicas = datanodes.iter().filter_map(|stamps| stamps.get(block));
+                if let Some((stamp, _)) = replicas.clone().find(|(stamp, _)| stamp < latest) {
+                    return Err(format!("block {block} has stamp {latest}, and a replica still has {stamp}"));
+                }
+                let count = replicas.filter(|replica| **replica == (*latest, true)).count();
+                if count < needed {
+                    return Err(format!("block {block} has {count} of {needed} replicas"));
+                }
+            }
+            Ok(())
         },
     )
 }
@@ -237,6 +240,10 @@ mod tests {
         (time, node, Probe::Replica { block: BLOCK, stamp, values, is_final })
     }
 
+    fn stored(time: u64, node: u16, length: u32) -> (u64, u16, Probe) {
+        (time, node, Probe::Stored { block: BLOCK, stamp: Stamp(7), length })
+    }
+
     fn flushed(time: u64, stamp: u64, length: u32) -> (u64, u16, Probe) {
         let replicas = vec![NodeId(4), NodeId(5)];
         (time, 2, Probe::Flushed { block: BLOCK, stamp: Stamp(stamp), length, replicas })
@@ -252,13 +259,16 @@ mod tests {
         };
         assert_eq!(violated(&[lease(1), pipeline(1, 2), lease(3), pipeline(3, 4)]), [""; 0]);
         assert_eq!(violated(&[lease(1), lease(3), pipeline(1, 4)]), ["one-writer"]);
+        assert_eq!(violated(&[lease(3), lease(3), lease(1)]), ["one-writer"]);
     }
 
     #[test]
     fn a_stamp_goes_back() {
         let deleted = (2, 4, Probe::Deleted { block: BLOCK, stamp: Stamp(7) });
         assert_eq!(violated(&[replica(1, 4, 7, &[], false), replica(2, 5, 6, &[], false)]), [""; 0]);
-        assert_eq!(violated(&[replica(1, 4, 7, &[], false), deleted, replica(3, 4, 6, &[], true)]), [""; 0]);
+        assert_eq!(violated(&[deleted, (3, 4, Probe::Start), replica(4, 4, 6, &[], true)]), ["stamps-rise"]);
+        let fenced = (1, 4, Probe::Fenced { block: BLOCK, stamp: Stamp(8) });
+        assert_eq!(violated(&[fenced, stored(2, 4, 1)]), ["stamps-rise"]);
         assert_eq!(violated(&[replica(1, 4, 7, &[], false), replica(2, 4, 6, &[], false)]), ["stamps-rise"]);
     }
 
@@ -272,10 +282,10 @@ mod tests {
 
     #[test]
     fn a_replica_lacks_a_flushed_value() {
-        let stored = |time, node, length| (time, node, Probe::Stored { block: BLOCK, length });
         let next = |time| (time, 5, Probe::Read { block: BlockId(9), length: 0 });
         assert_eq!(violated(&[stored(1, 4, 2), stored(1, 5, 2), flushed(2, 7, 2), next(3)]), [""; 0]);
         assert_eq!(violated(&[stored(1, 5, 1), flushed(2, 7, 2), next(3)]), ["on-every-replica"]);
+        assert_eq!(violated(&[stored(1, 5, 1), flushed(2, 7, 2), stored(3, 5, 2)]), ["on-every-replica"]);
         let restarted = (3, 5, Probe::Start);
         assert_eq!(violated(&[stored(1, 5, 1), flushed(2, 7, 2), restarted, next(4)]), [""; 0]);
     }
@@ -290,14 +300,18 @@ mod tests {
 
     #[test]
     fn a_lease_stays_or_a_replica_is_not_restored() {
-        let broken = |leased, stamps: [u64; 3]| {
+        let broken = |leased, stamp, is_final| {
             let mut status = vec![Probe::Namespace { copies: 2, stamps: vec![(BLOCK, Stamp(5))], leased }];
-            status.extend(stamps.map(|stamp| Probe::Replicas { stamps: vec![(BLOCK, Stamp(stamp))] }));
+            let replicas = [(Stamp(5), true), (Stamp(5), is_final), (Stamp(stamp), is_final)];
+            status.extend(replicas.map(|replica| Probe::Replicas { stamps: vec![(BLOCK, replica)] }));
             chapter::not_recovered(all(), &status)
         };
-        assert_eq!(broken(Vec::new(), [5, 5, 4]), [""; 0]);
-        assert_eq!(broken(Vec::new(), [5, 4, 4]), ["replicas-restored"]);
-        assert_eq!(broken(vec!["f".to_owned()], [5, 5, 4]), ["leases-end"]);
+        let files = vec!["f".to_owned()];
+        assert_eq!(broken(Vec::new(), 5, true), [""; 0]);
+        assert_eq!(broken(Vec::new(), 5, false), ["replicas-restored"]);
+        assert_eq!(broken(Vec::new(), 4, true), ["replicas-restored"]);
+        assert_eq!(broken(files.clone(), 5, true), ["leases-end"]);
+        assert_eq!(chapter::not_recovered(all(), &[Probe::Writers { files }]), ["leases-end"]);
     }
 
     #[test]

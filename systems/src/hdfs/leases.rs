@@ -99,6 +99,7 @@ impl NameNode {
         // A restart must not return the lease to the client. It could then log a pipeline with an earlier stamp than this one,
         // and a recovered replica outside that pipeline would count as up to date.
         self.log(Record::Lease { file: file.to_owned(), lease: Some(stamp) }, cx);
+        cx.probe(Probe::Lease { file: file.to_owned(), lease: stamp });
         let replicas = self.choose(&self.blocks[&block].replicas, cx);
         if let Some(primary) = replicas.first() {
             cx.send(*primary, Message::Recover { block, stamp, replicas: replicas.clone() });

@@ -49,12 +49,12 @@
 //! | invariant                | says                                                                                | section       |
 //! |--------------------------|-------------------------------------------------------------------------------------|---------------|
 //! | `one-writer`             | only the client that got the last lease of a file writes it                         | III.A         |
-//! | `stamps-rise`            | no block or replica gets an earlier stamp again                                     | Append design |
+//! | `stamps-rise`            | no block or replica gets an earlier stamp again, or values of a stopped writer      | Append design |
 //! | `equal-replicas`         | all finalized replicas of a block with the same stamp are equal                     | Append design |
 //! | `on-every-replica`       | when a client learns that a value is flushed, every DataNode of the pipeline has it | III.A         |
 //! | `recovery-keeps-flushed` | the length on which replicas agree in a recovery includes all flushed values        | Append design |
-//! | `leases-end`             | after the faults and the last write, every lease ends                               | III.A         |
-//! | `replicas-restored`      | after the faults, every block has enough finalized replicas with its stamp          | III.C         |
+//! | `leases-end`             | after the faults and the last write, every lease ends, and every file is closed     | III.A         |
+//! | `replicas-restored`      | after the faults, every block has enough finalized replicas, and none is stale      | III.C         |
 //!
 //! # Why flushed values survive
 //!

@@ -246,7 +246,9 @@ impl Block {
 
 impl Node<HdfsProtocol> for NameNode {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        for (file, _) in self.files.iter().filter(|(_, file)| file.lease.is_some()) {
+        for (file, state) in &self.files {
+            let Some(lease) = &state.lease else { continue };
+            cx.probe(Probe::Lease { file: file.clone(), lease: lease.stamp });
             self.limit_lease(file, cx);
         }
         cx.set_timer(Timer::Replicate, self.config.server_timeout);

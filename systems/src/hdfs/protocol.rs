@@ -196,7 +196,7 @@ pub enum Record {
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields are named like those of messages")]
 pub enum Probe {
-    /// The NameNode gives the lease of a file to a client.
+    /// The NameNode gives the lease of a file to a client or a recovery, or starts with it.
     Lease { file: String, lease: Stamp },
     /// The NameNode has logged the new pipeline of a writer.
     Pipeline { file: String, lease: Stamp, block: BlockId, stamp: Stamp },
@@ -207,8 +207,10 @@ pub enum Probe {
     /// A replica gets a new stamp, or is finalized.
     Replica { block: BlockId, stamp: Stamp, values: Vec<i64>, is_final: bool },
     /// A replica has this many values on its disk.
-    Stored { block: BlockId, length: u32 },
-    /// A DataNode deletes its replica, since the NameNode has a later stamp.
+    Stored { block: BlockId, stamp: Stamp, length: u32 },
+    /// A node refuses earlier stamps for a block: a recovery has stopped the writer, or the node starts with this stamp.
+    Fenced { block: BlockId, stamp: Stamp },
+    /// A DataNode deletes its replica, since the NameNode has this later stamp.
     Deleted { block: BlockId, stamp: Stamp },
     /// A DataNode shows this many values of a block to a reader.
     Read { block: BlockId, length: u32 },
@@ -216,8 +218,10 @@ pub enum Probe {
     Flushed { block: BlockId, stamp: Stamp, length: u32, replicas: Vec<NodeId> },
     /// The status of the NameNode: how many replicas a block needs, the stamps of all blocks, and the files with a lease.
     Namespace { copies: usize, stamps: Vec<(BlockId, Stamp)>, leased: Vec<String> },
-    /// The status of a DataNode: its finalized replicas.
-    Replicas { stamps: Vec<(BlockId, Stamp)> },
+    /// The status of a DataNode: the stamp of each replica, and whether it is finalized.
+    Replicas { stamps: Vec<(BlockId, (Stamp, bool))> },
+    /// The status of a client: the files that it has open for writing.
+    Writers { files: Vec<String> },
 }
 
 /// A client's request.

@@ -11,7 +11,7 @@ use rashomon_core::NodeId;
 
 use super::bugs::REPLICAS_NOT_TRUNCATED;
 use super::datanode::{DataNode, Replica};
-use super::protocol::{BlockId, Message, Record, Stamp, Timer};
+use super::protocol::{BlockId, Message, Probe, Record, Stamp, Timer};
 use super::system::Cx;
 
 /// What the primary knows.
@@ -38,6 +38,7 @@ impl DataNode {
         replica.stopped = Some(stamp);
         let length = replica.length();
         self.log(Record::Stop { block, stamp }, cx);
+        cx.probe(Probe::Fenced { block, stamp });
         Some(length)
     }
 

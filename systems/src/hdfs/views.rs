@@ -83,7 +83,7 @@ mod tests {
             pipeline(3),
             replica(4, 4),
             pipeline(4),
-            (5, Probe::Deleted { block, stamp: Stamp(3) }),
+            (5, Probe::Deleted { block, stamp: Stamp(4) }),
         ];
         assert_eq!(
             shown(blocks(), &probes),

@@ -24,7 +24,7 @@ const MOST_UNUSED: u32 = 3;
 #[derive(Debug)]
 pub(super) struct Writer {
     config: Config,
-    file: String,
+    pub(super) file: String,
     phase: Phase,
     /// Its last question to the NameNode.
     call: CallId,

@@ -25,6 +25,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         released_by_owner(),
         one_owner_per_token(),
         fence_holds(),
+        durable_before_use(),
         no_work_past_lease(),
         sections_apart(),
         locks_free(),
@@ -190,6 +191,34 @@ fn fence_holds() -> Invariant<Probe> {
     )
 }
 
+/// A probe waits for the record before it, so an answer that does not wait shows in the times, even without a crash.
+fn durable_before_use() -> Invariant<Probe> {
+    // For each token and step of a section: when it was on disk, and when the holder first relied on it.
+    let mut durable: BTreeMap<(Owner, u64, &'static str), Time> = BTreeMap::new();
+    let mut used: BTreeMap<(Owner, u64, &'static str), Time> = BTreeMap::new();
+    Invariant::new(
+        "durable-before-use",
+        "a holder relies on a grant, a read or a write only when it is on disk",
+        move |at, _, probe| {
+            let (times, key) = match probe {
+                Probe::Grant { owner, token, .. } => (&mut durable, (*owner, token.0, "token")),
+                Probe::Act { owner, token: Some(token), .. } => (&mut used, (*owner, token.0, "token")),
+                Probe::Accept { owner, step, .. } => (&mut durable, (*owner, *step, "step")),
+                Probe::Work { owner, step, .. } => (&mut used, (*owner, step.saturating_sub(1), "step")),
+                _ => return Ok(()),
+            };
+            remember(times, key, || at);
+            let (owner, number, kind) = key;
+            match (used.get(&key), durable.get(&key)) {
+                (Some(early), Some(late)) if early < late => Err(format!(
+                    "{owner} relied on its {kind} {number} at {early}, which was not on disk before {late}"
+                )),
+                _ => Ok(()),
+            }
+        },
+    )
+}
+
 /// Safety does not need this, as the fence stops such a holder. But it means that the holder and the lock server do not
 /// agree on the length of the lease.
 fn no_work_past_lease() -> Invariant<Probe> {
@@ -322,7 +351,7 @@ mod tests {
     fn two_leases_at_a_time() {
         let with =
             |more: &[(u64, u16, Probe)]| violated(all(), &[&[grant(7, 3), grant(8, 4)], more].concat());
-        assert_eq!(with(&[act(5, 3, 7), act(10, 4, 8)]), [""; 0], "the first section was done");
+        assert_eq!(with(&[act(7, 3, 7), act(10, 4, 8)]), [""; 0], "the first section was done");
         assert_eq!(with(&[act(12, 3, 7)]), ["one-lease"]);
         assert_eq!(
             violated(all(), &[act(12, 3, 7), grant(7, 3), grant(8, 4)]),
@@ -367,7 +396,7 @@ mod tests {
 
     #[test]
     fn a_token_of_two_owners() {
-        assert_eq!(violated(all(), &[grant(4, 3), act(1, 3, 4)]), [""; 0]);
+        assert_eq!(violated(all(), &[grant(4, 3), act(5, 3, 4)]), [""; 0]);
         assert_eq!(violated(all(), &[grant(4, 3), act(1, 4, 4)]), ["one-owner-per-token"]);
         assert_eq!(violated(all(), &[grant(4, 3), accept(4, 4)]), ["one-owner-per-token"]);
     }
@@ -378,6 +407,16 @@ mod tests {
         assert_eq!(violated(all(), &[accept(3, 4), accept(4, 3)]), ["fence-holds"]);
         let interleaved = [accept(3, 3), accept(4, 4), accept(3, 3)];
         assert_eq!(violated(all(), &interleaved), ["fence-holds", "sections-apart"]);
+    }
+
+    #[test]
+    fn an_answer_overtakes_its_record() {
+        assert_eq!(violated(all(), &[act(5, 3, 4), grant(4, 3)]), [""; 0]);
+        assert_eq!(violated(all(), &[act(3, 3, 4), grant(4, 3)]), ["durable-before-use"]);
+        let work = |step| (1, 3, Probe::Work { lock: A.into(), owner: owner(3), step });
+        let written = (2, 2, accept(3, 4).2);
+        assert_eq!(violated(all(), &[written.clone(), work(1)]), [""; 0]);
+        assert_eq!(violated(all(), &[written, work(2)]), ["durable-before-use"]);
     }
 
     #[test]

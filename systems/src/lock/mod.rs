@@ -41,6 +41,7 @@
 //! | `released-by-owner`   | only its owner releases a lock before the lease expires                                  |
 //! | `one-owner-per-token` | no two critical sections have the same token of a lock                                   |
 //! | `fence-holds`         | the resource accepts no smaller token than before, also after restarts                   |
+//! | `durable-before-use`  | a holder relies on a grant, a read or a write only when it is on disk                    |
 //! | `no-work-past-lease`  | a holder does not use a lease that has expired, while clocks are right and no process pauses |
 //! | `sections-apart`      | the reads and writes of two critical sections do not interleave at the resource          |
 //! | `locks-free`          | once no client works any more, every section ends and every lock is free                |

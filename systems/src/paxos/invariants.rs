@@ -21,9 +21,11 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         promises_never_fall(),
         nothing_below_promise(),
         answers_survive(),
+        votes_are_kept(),
         states_agree(),
         applied_in_order(),
         all_caught_up(),
+        proposals_end(),
     ]
 }
 
@@ -33,9 +35,22 @@ fn all_caught_up() -> Invariant<Probe> {
         "once the faults are over, every node learns all that is chosen (2.3)",
         |status| {
             all_equal(status.iter().filter_map(|(node, probe)| match probe {
-                Probe::Apply { slot, digest } => Some((*node, (*slot, *digest))),
+                Probe::Status { applied, digest, .. } => Some((*node, (*applied, *digest))),
                 _ => None,
             }))
+        },
+    )
+}
+
+fn proposals_end() -> Invariant<Probe> {
+    Invariant::once_recovered(
+        "proposals-end",
+        "once the faults are over, every proposal of a leader is chosen and answered (2.4)",
+        |status| {
+            status.iter().try_for_each(|(node, probe)| match probe {
+                Probe::Status { pending: Some(slot), .. } => Err(format!("{node} waits for slot {slot}")),
+                _ => Ok(()),
+            })
         },
     )
 }
@@ -65,7 +80,7 @@ fn validity() -> Invariant<Probe> {
         "only a value that has been proposed may be chosen (2.1): the one that its ballot of origin proposed",
         move |_, node, probe| {
             let (slot, origin, digest, reported, other) = match probe {
-                Probe::Propose { slot, ballot, origin, digest } if ballot == origin => {
+                Probe::Propose { slot, ballot, origin, digest, .. } if ballot == origin => {
                     (*slot, *origin, *digest, &mut proposed, &chosen)
                 }
                 Probe::Chosen { slot, origin, digest, .. } | Probe::Learn { slot, origin, digest } => {
@@ -212,7 +227,8 @@ fn answers_survive() -> Invariant<Probe> {
             let known = acceptors.entry(node).or_default();
             let before = *known;
             match probe {
-                Probe::Boot { promised, accepted, applied } => {
+                Probe::Boot { promised, base, votes, applied } => {
+                    let accepted = votes.last().map_or(base, |(slots, _)| slots.end());
                     *known = (*promised, *accepted.max(applied));
                     return match latest.get(&node) {
                         Some((ballot, slot, since))
@@ -239,6 +255,44 @@ fn answers_survive() -> Invariant<Probe> {
                 )),
                 None => Ok(()),
             }
+        },
+    )
+}
+
+/// Any vote may be the only one that shows a later leader what is chosen. Only a vote of a higher ballot may replace it.
+fn votes_are_kept() -> Invariant<Probe> {
+    // The ballot of the last vote of each acceptor, and the quorum of each leader.
+    let mut voted: BTreeMap<(Slot, NodeId), Ballot> = BTreeMap::new();
+    let mut quorums: BTreeMap<Ballot, Vec<NodeId>> = BTreeMap::new();
+    Invariant::new(
+        "votes-are-kept",
+        "an acceptor restarts with all votes that it has not discarded (2.5), and a leader adopts the highest vote of its \
+         quorum (P2c, 2.2)",
+        move |_, node, probe| {
+            let mut lost = None;
+            match probe {
+                Probe::Accept { slot, ballot, .. } => {
+                    *remember(&mut voted, (*slot, node), || *ballot) = *ballot;
+                }
+                Probe::Leader { ballot, promised } => {
+                    remember(&mut quorums, *ballot, Vec::new).clone_from(promised);
+                }
+                Probe::Boot { base, votes: restored, .. } => {
+                    lost = voted.range((base.next(), node)..).find(|((slot, acceptor), ballot)| {
+                        *acceptor == node
+                            && !restored.iter().any(|(range, kept)| range.contains(slot) && kept >= *ballot)
+                    });
+                }
+                Probe::Propose { slot, ballot, adopted, .. } => {
+                    let quorum = quorums.get(ballot).into_iter().flatten();
+                    let mut reported = quorum.filter_map(|acceptor| voted.get_key_value(&(*slot, *acceptor)));
+                    lost = reported.find(|(_, earlier)| *earlier < ballot && *adopted < Some(**earlier));
+                }
+                _ => {}
+            }
+            let Some(((slot, acceptor), ballot)) = lost else { return Ok(()) };
+            let action = if matches!(probe, Probe::Boot { .. }) { "restarts" } else { "proposes" };
+            Err(format!("for slot {slot}, {node} {action} without the vote of {acceptor} in ballot {ballot}"))
         },
     )
 }
@@ -307,7 +361,8 @@ mod tests {
     }
 
     fn propose(round: u64, origin: u64, digest: u64) -> Probe {
-        Probe::Propose { slot: SLOT, ballot: ballot(round), origin: ballot(origin), digest: Digest(digest) }
+        let (adopted, origin) = ((origin < round).then_some(ballot(origin)), ballot(origin));
+        Probe::Propose { slot: SLOT, ballot: ballot(round), origin, digest: Digest(digest), adopted }
     }
 
     fn accept(round: u64, digest: u64) -> Probe {
@@ -324,7 +379,7 @@ mod tests {
     }
 
     fn boot(round: u64, applied: u64) -> Probe {
-        Probe::Boot { promised: ballot(round), accepted: Slot(applied), applied: Slot(applied) }
+        Probe::Boot { promised: ballot(round), base: Slot(applied), votes: vec![], applied: Slot(applied) }
     }
 
     fn apply(slot: u64, digest: u64) -> Probe {
@@ -391,11 +446,28 @@ mod tests {
         let (origin, digest) = (ballot(3), Digest(7));
         let chosen = Probe::Chosen { slot: SLOT, ballot: origin, origin, digest, accepted: acceptors };
         let restart = |at, node, round, accepted| {
-            let boot = Probe::Boot { promised: ballot(round), accepted: Slot(accepted), applied: Slot(0) };
+            let boot = boot(round, accepted);
             violated(vec![answers_survive()], &[leader.clone(), (5, 1, chosen.clone()), (at, node, boot)])
         };
         assert_eq!([restart(6, 2, 3, 3), restart(6, 3, 0, 0), restart(4, 2, 0, 0)], [[""; 0]; 3]);
         assert_eq!([restart(6, 2, 2, 3), restart(6, 2, 3, 2)], [["answers-survive"]; 2]);
+    }
+
+    #[test]
+    fn a_vote_that_is_lost_or_ignored() {
+        let leader = (1, Probe::Leader { ballot: ballot(3), promised: vec![NodeId(1)] });
+        let after = |acceptor, probe| judge(&[(acceptor, accept(2, 7)), leader.clone(), (1, probe)]);
+        let restart = |round| {
+            let votes = vec![(SLOT..=SLOT, ballot(round))];
+            Probe::Boot { promised: ballot(3), base: Slot(0), votes, applied: Slot(0) }
+        };
+        for probe in [restart(2), boot(3, 3), propose(3, 2, 7)] {
+            assert_eq!(after(1, probe), [""; 0]);
+        }
+        for probe in [restart(1), boot(3, 2), propose(3, 1, 8), propose(3, 3, 8)] {
+            assert_eq!(after(2, probe.clone()), [""; 0], "the vote of another acceptor");
+            assert_eq!(after(1, probe), ["votes-are-kept"]);
+        }
     }
 
     #[test]
@@ -408,8 +480,10 @@ mod tests {
 
     #[test]
     fn a_node_never_learns_what_is_chosen() {
-        assert_eq!(not_recovered(all(), &[apply(5, 1), apply(5, 1)]), [""; 0]);
-        assert_eq!(not_recovered(all(), &[apply(5, 1), apply(4, 2)]), ["all-caught-up"]);
+        let status = |slot, pending| Probe::Status { applied: Slot(slot), digest: Digest(slot), pending };
+        assert_eq!(not_recovered(all(), &[status(5, None), status(5, None)]), [""; 0]);
+        assert_eq!(not_recovered(all(), &[status(5, Some(SLOT))]), ["proposals-end"]);
+        assert_eq!(not_recovered(all(), &[status(5, None), status(4, None)]), ["all-caught-up"]);
     }
 
     #[test]

@@ -90,7 +90,7 @@ impl Leadership {
 impl PaxosNode {
     /// Starts to lead. A quorum has promised, so the value to propose is known for every slot after `base`: the one that was
     /// accepted in the highest ballot (P2c), or a no-op in a gap before the last of those (3).
-    pub(super) fn lead(&mut self, base: Slot, mut votes: BTreeMap<Slot, Vote>, cx: &mut Cx<'_>) {
+    pub(super) fn lead(&mut self, base: Slot, votes: &BTreeMap<Slot, Vote>, cx: &mut Cx<'_>) {
         let ballot = self.proposer.ballot;
         // The node may have applied more while it collected promises.
         let applied = self.learner.applied;
@@ -98,7 +98,7 @@ impl PaxosNode {
         let last = votes.last_key_value().map_or(base, |(slot, _)| base.max(*slot));
         let noop = || Value { origin: ballot, operation: Operation::Noop };
         let slots = (base.next().0..=last.0).map(Slot);
-        let values = slots.map(|slot| votes.remove(&slot).map_or_else(noop, |vote| vote.value)).collect();
+        let values = slots.map(|slot| votes.get(&slot).map_or_else(noop, |vote| vote.value.clone()));
         self.proposer.leader = Some(self.config.me);
         self.proposer.role = Role::Leading(Leadership {
             base,
@@ -112,13 +112,13 @@ impl PaxosNode {
         });
         cx.cancel_timer(Timer::Election);
         cx.set_timer(Timer::Quorum, self.config.timing.election_max);
-        self.propose(values, cx);
+        self.propose(values.collect(), votes, cx);
         self.repeat(cx);
     }
 
     /// Phase 2a: proposes values for the next slots. The other acceptors get them before this node's own has them on disk: it
-    /// is an acceptor like the others.
-    fn propose(&mut self, values: Vec<Value>, cx: &mut Cx<'_>) {
+    /// is an acceptor like the others. `votes` are those whose values it adopted.
+    fn propose(&mut self, values: Vec<Value>, votes: &BTreeMap<Slot, Vote>, cx: &mut Cx<'_>) {
         let ballot = self.proposer.ballot;
         let Role::Leading(leadership) = &mut self.proposer.role else { return };
         let slots = (leadership.next.0..).map(Slot);
@@ -126,7 +126,8 @@ impl PaxosNode {
         leadership.next = leadership.next.plus(proposed.len());
         for (slot, value) in &proposed {
             let (slot, origin, digest) = (*slot, value.origin, value.digest());
-            cx.probe(Probe::Propose { slot, ballot, origin, digest });
+            let adopted = votes.get(&slot).map(|vote| vote.ballot);
+            cx.probe(Probe::Propose { slot, ballot, origin, digest, adopted });
             let open = Open { value: value.clone(), accepted: BTreeSet::new(), due: false };
             leadership.open.insert(slot, open);
         }
@@ -168,8 +169,14 @@ impl PaxosNode {
             values.push(Value { origin, operation });
         }
         if !values.is_empty() {
-            self.propose(values, cx);
+            self.propose(values, &BTreeMap::new(), cx);
         }
+    }
+
+    /// A slot for which the node still proposes a value or owes an answer.
+    pub(super) fn pending(&self) -> Option<Slot> {
+        let Role::Leading(leadership) = &self.proposer.role else { return None };
+        leadership.open.keys().chain(leadership.waiting.keys()).next().copied()
     }
 
     /// Records that an acceptor accepted proposals of this node.

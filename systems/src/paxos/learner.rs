@@ -18,7 +18,7 @@ use super::protocol::{Ballot, Message, Operation, Probe, Slot, Value, batch_of_v
 use super::system::Cx;
 use crate::kv::{Digest, Machine, Received, RestoreError, Snapshot, SnapshotChunk, SnapshotReceiver};
 
-/// How many slots after the last applied one a learner counts: more than any leader gets ahead, and a limit for memory.
+/// How many slots after the last applied one a learner counts for other leaders: a limit for memory.
 const HORIZON: usize = 1 << 14;
 
 /// What a learner knows. Only the snapshot is on disk: after a restart it asks again.
@@ -75,7 +75,11 @@ impl PaxosNode {
     ) {
         self.record_accepted(acceptor, ballot, first, count);
         let counted = if cx.has(ACCEPTS_COUNTED_ACROSS_BALLOTS) { Ballot::default() } else { ballot };
-        let end = first.plus(count).min(self.learner.applied.plus(HORIZON));
+        let mut end = first.plus(count);
+        // A leader counts all answers to its own proposals, however far it lags, because it does not ask for them again.
+        if ballot != self.proposer.ballot {
+            end = end.min(self.learner.applied.plus(HORIZON));
+        }
         for slot in (first.0..end.0).map(Slot) {
             if slot <= self.learner.applied || self.learner.chosen.contains_key(&slot) {
                 continue;

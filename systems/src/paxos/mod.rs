@@ -46,6 +46,8 @@
 //! | `promises-never-fall`   | the ballot that an acceptor promised never falls, restarts included   | 2.2, 2.5 |
 //! | `nothing-below-promise` | an acceptor accepts nothing below its promise, restarts included      | 2.2, P1a |
 //! | `answers-survive`       | an acceptor has given the answers that others count, and remembers them | 2.5    |
+//! | `votes-are-kept`        | no restart loses a vote, and no leader ignores a vote of its quorum   | 2.5, P2c |
+//! | `proposals-end`         | once the faults are over, every proposal is chosen and answered       | 2.4      |
 //! | `all-caught-up`         | once the faults are over, every node learns all that is chosen        | 2.3      |
 //! | `states-agree`          | all nodes have the same state after the same slot                     | 3        |
 //! | `applied-in-order`      | a node applies the slots in order, and its state never goes back      | 3        |

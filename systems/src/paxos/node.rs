@@ -62,8 +62,11 @@ impl PaxosNode {
 
 impl Node<PaxosProtocol> for PaxosNode {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        let accepted = self.acceptor.votes.last_key_value().map_or(self.acceptor.base, |(slot, _)| *slot);
-        cx.probe(Probe::Boot { promised: self.acceptor.promised, accepted, applied: self.learner.applied });
+        let Acceptor { promised, base, .. } = self.acceptor;
+        let votes: Vec<&Vote> = self.acceptor.votes.values().collect();
+        let runs = votes.chunk_by(|a, b| (a.slot.next(), a.ballot) == (b.slot, b.ballot));
+        let votes = runs.map(|run| (run[0].slot..=run[run.len() - 1].slot, run[0].ballot)).collect();
+        cx.probe(Probe::Boot { promised, base, votes, applied: self.learner.applied });
         if self.learner.applied > Slot(0) {
             self.report_restored(cx);
         }
@@ -97,7 +100,8 @@ impl Node<PaxosProtocol> for PaxosNode {
     }
 
     fn status(&self) -> Option<Probe> {
-        Some(Probe::Apply { slot: self.learner.applied, digest: self.learner.digest() })
+        let (applied, digest) = (self.learner.applied, self.learner.digest());
+        Some(Probe::Status { applied, digest, pending: self.pending() })
     }
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {

@@ -130,7 +130,7 @@ impl PaxosNode {
             let promised = complete.map(|(acceptor, _)| *acceptor).collect();
             self.proposer.lost = 0;
             cx.probe(Probe::Leader { ballot: self.proposer.ballot, promised });
-            self.lead(base, votes, cx);
+            self.lead(base, &votes, cx);
         }
     }
 

@@ -1,6 +1,7 @@
 //! What the nodes of multi-Paxos exchange, and what a node has on disk. Requests and replies are those of the store.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use rashomon_core::{NodeId, Protocol};
 use serde::{Deserialize, Serialize};
@@ -221,16 +222,18 @@ pub enum Record {
     reason = "`digest` is that of a value or a state; `origin` is the ballot of origin of a value"
 )]
 pub enum Probe {
-    /// A node starts. Its acceptor has nothing after the slot `accepted`.
-    Boot { promised: Ballot, accepted: Slot, applied: Slot },
+    /// A node starts. Its acceptor has discarded its votes up to `base`, and has later ones in these slots and ballots.
+    Boot { promised: Ballot, base: Slot, votes: Vec<(RangeInclusive<Slot>, Ballot)>, applied: Slot },
+    /// The status of a node: its state, and a slot for which it still proposes a value or owes an answer.
+    Status { applied: Slot, digest: Digest, pending: Option<Slot> },
     /// A proposer begins a ballot.
     Prepare { ballot: Ballot },
     /// An acceptor promises a ballot.
     Promise { ballot: Ballot },
     /// A proposer has the promises of this quorum, and leads.
     Leader { ballot: Ballot, promised: Vec<NodeId> },
-    /// A leader proposes a value.
-    Propose { slot: Slot, ballot: Ballot, origin: Ballot, digest: Digest },
+    /// A leader proposes a value: the one that was accepted in the ballot `adopted`, or else a new one.
+    Propose { slot: Slot, ballot: Ballot, origin: Ballot, digest: Digest, adopted: Option<Ballot> },
     /// An acceptor accepts a value.
     Accept { slot: Slot, ballot: Ballot, digest: Digest },
     /// A learner counts a quorum that accepted a value in this ballot.

@@ -17,6 +17,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         one_primary_per_view(),
         views_never_go_back(),
         view_succession(),
+        backup_complete(),
         same_sequence(),
         committed_stays(),
         copies_survive(),
@@ -138,6 +139,49 @@ fn view_succession() -> Invariant<Probe> {
     )
 }
 
+/// The view service and the primary say which backup they count as complete. The backup itself says which state it has.
+fn backup_complete() -> Invariant<Probe> {
+    // The latest view with its backup, and for each server the latest view whose state it may have.
+    let mut latest: Option<(ViewNumber, NodeId)> = None;
+    let mut restored: BTreeMap<NodeId, ViewNumber> = BTreeMap::new();
+    let mut counted: Claims<ViewNumber> = Claims::default();
+    Invariant::new(
+        "backup-complete",
+        "the view service and the primary rely on a backup only when it has the state of the view on disk",
+        move |at, node, probe| {
+            let due = counted.due(node, at);
+            let reached = restored.get(&node).copied();
+            match probe {
+                // A process that died may have received a state that it could not report.
+                Probe::Boot { view, .. } => {
+                    restored.insert(node, *view);
+                    return Ok(());
+                }
+                Probe::Restore { view, .. } => {
+                    restored.insert(node, *view);
+                }
+                Probe::Commit { view, backup: Some(backup), .. } if restored.get(backup) < Some(view) => {
+                    counted.add(*backup, at, *view);
+                }
+                Probe::View { view, backup, complete, .. } => {
+                    if let Some((before, old_backup)) = latest
+                        && *complete
+                        && before.next() == *view
+                    {
+                        counted.add(old_backup, at, before);
+                    }
+                    latest = backup.map(|backup| (*view, backup));
+                }
+                _ => {}
+            }
+            match due.iter().find(|view| reached.is_some_and(|reached| reached < **view)) {
+                Some(view) => Err(format!("{node} counted as complete without the state of view {view}")),
+                None => Ok(()),
+            }
+        },
+    )
+}
+
 fn same_sequence() -> Invariant<Probe> {
     let mut states: BTreeMap<(ViewNumber, OpNumber), (Digest, NodeId)> = BTreeMap::new();
     Invariant::new(
@@ -160,31 +204,31 @@ fn same_sequence() -> Invariant<Probe> {
 }
 
 fn committed_stays() -> Invariant<Probe> {
-    // In each view, the last operation that was committed, and the first state from which a primary served.
+    // In each view, the last operation that was committed, and the earliest state with which a member began.
     let mut committed: BTreeMap<ViewNumber, (OpNumber, NodeId)> = BTreeMap::new();
-    let mut primaries: BTreeMap<ViewNumber, (OpNumber, NodeId)> = BTreeMap::new();
+    let mut members: BTreeMap<ViewNumber, (OpNumber, NodeId)> = BTreeMap::new();
     Invariant::new(
         "committed-stays",
-        "the primary of a view begins to serve with everything that was committed in earlier views",
+        "the primary and the backup of a view begin with everything that was committed in earlier views",
         move |_, node, probe| {
             let (commits, starts) = match probe {
                 Probe::Commit { view, op, .. } => {
                     let last = remember(&mut committed, *view, || (*op, node));
                     *last = (*last).max((*op, node));
-                    (committed.range(view..=view), primaries.range(view.next()..))
+                    (committed.range(view..=view), members.range(view.next()..))
                 }
-                Probe::Primary { view, op } => {
-                    remember(&mut primaries, *view, || (*op, node));
-                    (committed.range(..view), primaries.range(view..=view))
+                Probe::Primary { view, op } | Probe::Restore { view, op, .. } => {
+                    let first = remember(&mut members, *view, || (*op, node));
+                    *first = (*first).min((*op, node));
+                    (committed.range(..view), members.range(view..=view))
                 }
                 _ => return Ok(()),
             };
             for (during, (commit, committer)) in commits {
-                if let Some((view, (start, primary))) = starts.clone().find(|(_, (start, _))| start < commit)
-                {
+                if let Some((view, (start, member))) = starts.clone().find(|(_, (start, _))| start < commit) {
                     return Err(format!(
-                        "{committer} committed operation {commit} in view {during}; {primary} began to serve as primary \
-                         of view {view} with a state that ends at {start}"
+                        "{committer} committed operation {commit} in view {during}; {member} began view {view} \
+                         with a state that ends at {start}"
                     ));
                 }
             }
@@ -331,6 +375,22 @@ mod tests {
     }
 
     #[test]
+    fn a_backup_counts_before_it_has_the_state() {
+        let (view, op, backup) = (ViewNumber(1), OpNumber(0), Some(NodeId(3)));
+        let formed = |view| Probe::View { view, primary: None, backup, acknowledged: true, complete: true };
+        let restore = Probe::Restore { view, op, digest: Digest(1) };
+        for claim in [(5, 1, formed(view.next())), (5, 2, Probe::Commit { view, op, backup })] {
+            let then = |at, probe: Probe| {
+                let boot = (0, 3, Probe::Boot { view: ViewNumber(0), op });
+                chapter::violated(all(), &[boot, (1, 1, formed(view)), claim.clone(), (at, 3, probe)])
+            };
+            assert_eq!(then(4, restore.clone()), [""; 0]);
+            assert_eq!(then(6, Probe::Boot { view, op }), [""; 0], "a probe is missing");
+            assert_eq!(then(6, restore.clone()), ["backup-complete"]);
+        }
+    }
+
+    #[test]
     fn servers_execute_different_operations() {
         let (view, op) = (ViewNumber(3), OpNumber(5));
         let apply = |view, digest| Probe::Apply { view, op, digest: Digest(digest) };
@@ -348,6 +408,8 @@ mod tests {
         assert_eq!(then(primary(4, 7)), [""; 0]);
         assert_eq!(then(primary(4, 9)), [""; 0]);
         assert_eq!(then(primary(4, 6)), ["committed-stays"]);
+        let backup = Probe::Restore { view: ViewNumber(4), op: OpNumber(6), digest: Digest(1) };
+        assert_eq!(then(backup), ["committed-stays"]);
         assert_eq!(then(primary(2, 0)), [""; 0], "it served before the commit");
         assert_eq!(violated(&[(3, primary(4, 6)), commit(7)]), ["committed-stays"], "in any order");
     }

@@ -40,8 +40,9 @@
 //! | `one-primary-per-view` | at most one server is the primary of a view                                              |
 //! | `views-never-go-back`  | the view of a node never goes back, also not in a restart                                |
 //! | `view-succession`      | a view follows one that its primary acknowledged, and its primary was the primary or the complete backup of that |
+//! | `backup-complete`      | other nodes rely on a backup only when it has the state of the view on disk              |
 //! | `same-sequence`        | the primary and the backup of a view have the same state after the same operation        |
-//! | `committed-stays`      | the primary of a view begins to serve with everything that was committed in earlier views |
+//! | `committed-stays`      | the primary and the backup of a view begin with everything that was committed in earlier views |
 //! | `copies-survive`       | the primary and the backup have what is committed, also when they restart                |
 //! | `backed-up`            | once the faults are over, the primary has a backup, which has its state                  |
 //!

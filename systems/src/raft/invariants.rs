@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::{Invariant, NodeId, Time};
 
 use super::protocol::{Index, Position, Probe, Term};
-use crate::chapter::{Claims, all_equal, remember};
+use crate::chapter::{Claims, all_equal, names, remember};
 use crate::kv::Digest;
 
 /// All invariants of Raft.
@@ -22,6 +22,8 @@ pub(crate) fn all() -> Vec<Invariant<Probe>> {
         log_matching(),
         leader_completeness(),
         copies_survive(),
+        majority_decides(),
+        own_term_first(),
         committed_stays(),
         state_machine_safety(),
         applied_in_order(),
@@ -179,16 +181,19 @@ fn leader_append_only() -> Invariant<Probe> {
 }
 
 fn log_matching() -> Invariant<Probe> {
-    // The digest of the log up to an entry, and the node that reported it first.
-    let mut chains: BTreeMap<Position, (Digest, NodeId)> = BTreeMap::new();
+    // The digest of the log up to an entry, its configuration, and the node that reported it first.
+    let mut chains: BTreeMap<Position, (Digest, BTreeSet<NodeId>, NodeId)> = BTreeMap::new();
     Invariant::new(
         "log-matching",
         "logs that contain an entry with the same index and term are identical up to it (5.3)",
         move |_, node, probe| {
-            let Probe::Append { index, term, chain } = probe else { return Ok(()) };
+            let Probe::Append { index, term, chain, members } = probe else { return Ok(()) };
             let position = Position { term: *term, index: *index };
-            let (first, other) = *remember(&mut chains, position, || (*chain, node));
-            if first == *chain {
+            let (first, known, other) = &*remember(&mut chains, position, || (*chain, members.clone(), node));
+            if known != members {
+                return Err(format!("{other} and {node} use different configurations at entry {position}"));
+            }
+            if first == chain {
                 return Ok(());
             }
             Err(format!("the logs of {other} and {node} both have entry {position}, and differ before it"))
@@ -276,6 +281,65 @@ fn copies_survive() -> Invariant<Probe> {
                 )),
                 None => Ok(()),
             }
+        },
+    )
+}
+
+/// A leader begins its term with an entry. That probe shows the configuration in which it was elected.
+fn majority_decides() -> Invariant<Probe> {
+    let mut configurations: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
+    let mut elected: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
+    Invariant::new(
+        "majority-decides",
+        "elections and commits need a majority of the leader's latest configuration (5.2, 5.3; dissertation 4.1)",
+        move |_, node, probe| {
+            let check = |what: &str, counted: &BTreeSet<NodeId>, members: &BTreeSet<NodeId>| {
+                if 2 * counted.intersection(members).count() > members.len() {
+                    return Ok(());
+                }
+                let (counted, members) = (names(counted), names(members));
+                Err(format!("{node} counted the {what} of {counted} as a majority of {members}"))
+            };
+            match probe {
+                Probe::Boot { .. } => drop(elected.remove(&node)),
+                Probe::Leader { voters, .. } => drop(elected.insert(node, voters.clone())),
+                Probe::Append { members, .. } => {
+                    if configurations.get(&node) != Some(members) {
+                        configurations.insert(node, members.clone());
+                    }
+                    elected.remove(&node).map_or(Ok(()), |voters| check("votes", &voters, members))?;
+                }
+                Probe::Commit { copies, .. } => {
+                    configurations.get(&node).map_or(Ok(()), |members| check("copies", copies, members))?;
+                }
+                _ => {}
+            }
+            Ok(())
+        },
+    )
+}
+
+/// Until an entry of its own term is committed, a leader cannot know which earlier entries will stay.
+fn own_term_first() -> Invariant<Probe> {
+    // The end of each node's log when it last became leader.
+    let mut inherited: BTreeMap<NodeId, Index> = BTreeMap::new();
+    Invariant::new(
+        "own-term-first",
+        "a leader's commits, reads and membership changes wait until a majority has an entry of its term (5.4.2, 8)",
+        move |_, node, probe| {
+            let (action, index) = match probe {
+                Probe::Leader { last, .. } => {
+                    inherited.insert(node, last.index);
+                    return Ok(());
+                }
+                Probe::Commit { index, .. } => ("committed the log up to", index),
+                Probe::Read { index } => ("answered a read at index", index),
+                Probe::Configuration { commit, .. } => ("changed the membership at commit index", commit),
+                _ => return Ok(()),
+            };
+            inherited.get(&node).filter(|last| index <= *last).map_or(Ok(()), |last| {
+                Err(format!("{node} {action} {index}, although the entries of its term begin after {last}"))
+            })
         },
     )
 }
@@ -397,7 +461,8 @@ mod tests {
     }
 
     fn append(index: u64, term: u64, chain: u64) -> Probe {
-        Probe::Append { index: Index(index), term: Term(term), chain: Digest(chain) }
+        let members = [1, 2].map(NodeId).into();
+        Probe::Append { index: Index(index), term: Term(term), chain: Digest(chain), members }
     }
 
     fn truncate(term: u64, from: u64, commit: u64) -> Probe {
@@ -483,6 +548,27 @@ mod tests {
     fn logs_that_differ_before_a_common_entry() {
         assert_eq!(judge(&[(1, append(5, 2, 7)), (2, append(5, 3, 8)), (2, append(5, 2, 7))]), [""; 0]);
         assert_eq!(judge(&[(1, append(5, 2, 7)), (2, append(5, 2, 8))]), ["log-matching"]);
+        let other = Probe::Append { index: Index(5), term: Term(2), chain: Digest(7), members: [].into() };
+        assert_eq!(judge(&[(1, append(5, 2, 7)), (2, other)]), ["log-matching"], "another configuration");
+    }
+
+    #[test]
+    fn a_minority_that_decides() {
+        let with = |copies: [u16; 2]| {
+            let copies = copies.map(NodeId).into();
+            let commit = Probe::Commit { index: Index(1), term: Term(2), during: Term(2), copies };
+            judge(&[(1, append(1, 2, 7)), (1, commit)])
+        };
+        assert_eq!(with([1, 2]), [""; 0]);
+        assert_eq!(with([1, 3]), ["majority-decides"], "n3 is not a member");
+        assert_eq!(judge(&[(1, leader(2, 0, 0)), (1, append(1, 2, 7))]), ["majority-decides"], "no votes");
+    }
+
+    #[test]
+    fn a_leader_that_reads_too_soon() {
+        let read = |index| judge(&[(1, leader(2, 5, 1)), (1, Probe::Read { index: Index(index) })]);
+        assert_eq!(read(6), [""; 0]);
+        assert_eq!(read(5), ["own-term-first"]);
     }
 
     #[test]

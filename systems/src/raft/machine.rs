@@ -93,6 +93,7 @@ impl<M: StateMachine> RaftNode<M> {
 
     /// Applies committed entries in the order of the log, and answers the clients that wait for them.
     pub(super) fn apply(&mut self, cx: &mut Cx<'_, M>) {
+        assert!(self.applied <= self.commit, "the commit index fell below an applied entry (Figure 2)");
         while self.applied < self.commit {
             let index = self.applied.next();
             // Only a seeded bug removes a committed entry; the invariants report it.
@@ -133,6 +134,7 @@ impl<M: StateMachine> RaftNode<M> {
             let Role::Leader(leadership) = &mut self.role else { return };
             let ready = |read: &mut PendingRead| read.round <= confirmed && read.index <= self.applied;
             while let Some(read) = leadership.reads.pop_front_if(ready) {
+                cx.probe(Probe::Read { index: self.applied });
                 respond(read.ticket, self.machine.answer(&read.query, cx).map(Reply::Store), cx);
             }
             let waits = leadership.reads.back().is_some_and(|read| read.round > leadership.round);

@@ -43,6 +43,8 @@
 //! | `log-matching`         | logs with an entry of the same index and term are identical up to it | 5.3      |
 //! | `leader-completeness`  | a committed entry is in the log of every leader of a later term      | 5.4      |
 //! | `copies-survive`       | a node has the committed entries that the leader counted there       | 5.3    |
+//! | `majority-decides`     | elections and commits need a majority of the leader's configuration  | 5.2, 5.3 |
+//! | `own-term-first`       | a leader's commits, reads and membership changes wait for an entry of its term | 5.4.2, 8 |
 //! | `committed-stays`      | a node never removes what it knows to be committed                   | 5.3, 5.4 |
 //! | `state-machine-safety` | no two nodes apply different entries at the same index               | 5.4.3    |
 //! | `applied-in-order`     | a node applies the log in order, and its state never goes back       | 5.3, 7   |
@@ -50,7 +52,8 @@
 //! | `one-server-at-a-time` | a configuration differs by one server from the one before it, which is committed | dissertation 4.1 |
 //!
 //! They are judged by the [probes](Probe). An `append` carries a digest of the whole log up to its last entry, and an `apply`
-//! one of the whole state after it, so equality is checked and not assumed.
+//! one of the whole state after it, so equality is checked and not assumed. Matching logs must also lead to the same
+//! configuration. Followers do not report their commit index, so an assertion checks that it never falls.
 //!
 //! # Disk
 //!

@@ -232,7 +232,8 @@ pub enum Probe {
     /// A node becomes leader with these votes. Its log ends at `last`.
     Leader { term: Term, last: Position, voters: BTreeSet<NodeId> },
     /// A node appends entries. `index` and `term` are those of the last one, and `chain` is the digest of the whole log.
-    Append { index: Index, term: Term, chain: Digest },
+    /// `members` is the configuration that the node uses from now on.
+    Append { index: Index, term: Term, chain: Digest, members: BTreeSet<NodeId> },
     /// A node in `term` that knows `commit` removes its entries from an index on.
     Truncate { term: Term, from: Index, commit: Index },
     /// The leader of the term `during` commits this entry, and all before it. These nodes have it on disk.
@@ -241,6 +242,8 @@ pub enum Probe {
     Configuration { members: BTreeSet<NodeId>, before: BTreeSet<NodeId>, before_index: Index, commit: Index },
     /// A node applies an entry. `digest` is that of its state afterwards.
     Apply { index: Index, term: Term, digest: Digest },
+    /// A leader answers a read from its state after this entry.
+    Read { index: Index },
     /// A node takes a snapshot up to this index.
     Snapshot { index: Index },
     /// A node continues from a snapshot, after a start or from its leader.

@@ -121,7 +121,7 @@ impl<M: StateMachine> RaftNode<M> {
         }
         cx.persist(Record::Append { first, entries });
         let Position { term, index } = self.log.last();
-        cx.probe(Probe::Append { index, term, chain: self.log.chain() });
+        cx.probe(Probe::Append { index, term, chain: self.log.chain(), members: self.log.members().clone() });
     }
 
     /// The nodes to which a leader replicates its log.

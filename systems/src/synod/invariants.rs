@@ -24,6 +24,8 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         promises_never_fall(),
         nothing_below_promise(),
         answers_survive(),
+        votes_survive(),
+        ballots_rise(),
         ballots_end(),
     ]
 }
@@ -165,7 +167,10 @@ fn promises_never_fall() -> Invariant<Probe> {
         "promises-never-fall",
         "the ballot that an acceptor has promised never falls, also not in a restart (2.2, 2.5)",
         move |_, node, probe| {
-            let Probe::Promise { key, ballot } = probe else { return Ok(()) };
+            let (Probe::Promise { key, ballot } | Probe::Restore { key, promised: ballot, .. }) = probe
+            else {
+                return Ok(());
+            };
             let highest = remember(&mut promises, (key.clone(), node), || *ballot);
             if ballot < highest {
                 return Err(format!("for key {key}, {node} promised ballot {ballot} after ballot {highest}"));
@@ -262,6 +267,61 @@ fn answers_survive() -> Invariant<Probe> {
                 let latest = remember(&mut counted, (*acceptor, key.clone()), || (*ballot, at));
                 *latest = (*latest).max((*ballot, at));
             }
+            Ok(())
+        },
+    )
+}
+
+/// A promise of the same ballot satisfies `answers-survive`, but only a vote shows later proposers what may be chosen.
+fn votes_survive() -> Invariant<Probe> {
+    // The ballot in which each acceptor accepted last. Like the acceptors, it keeps every key.
+    let mut last: BTreeMap<(NodeId, String), Option<Ballot>> = BTreeMap::new();
+    let mut claims: Claims<KeyBallot> = Claims::default();
+    Invariant::new(
+        "votes-survive",
+        "an acceptor has cast the votes that learners count, and remembers its last vote when it restarts (2.5)",
+        move |at, node, probe| {
+            let has_started = matches!(probe, Probe::Restore { .. } | Probe::Boot);
+            let mut missing = claims.due(node, at).into_iter().find(|(key, ballot)| {
+                !has_started && last.get(&(node, key.clone())).is_none_or(|vote| *vote < Some(*ballot))
+            });
+            match probe {
+                Probe::Accept { key, ballot, .. } => {
+                    last.insert((node, key.clone()), Some(*ballot));
+                }
+                Probe::Restore { key, accepted, .. } => {
+                    let before = last.insert((node, key.clone()), *accepted).flatten();
+                    missing = before.filter(|_| *accepted < before).map(|ballot| (key.clone(), ballot));
+                }
+                Probe::Chosen { key, ballot, accepted, .. } => {
+                    for acceptor in accepted {
+                        claims.add(*acceptor, at, (key.clone(), *ballot));
+                    }
+                }
+                _ => {}
+            }
+            let Some((key, ballot)) = missing else { return Ok(()) };
+            Err(format!("for key {key}, the vote of {node} in ballot {ballot} is not on its disk"))
+        },
+    )
+}
+
+fn ballots_rise() -> Invariant<Probe> {
+    // The highest ballot of each node, and whether the node began it. It promises its own ballot first.
+    let mut ballots: BTreeMap<(String, NodeId), (Ballot, bool)> = BTreeMap::new();
+    Invariant::new(
+        "ballots-rise",
+        "a node begins a ballot above all others that it began or promised, so it never uses one twice (2.5)",
+        move |_, node, probe| {
+            let (Probe::Prepare { key, ballot } | Probe::Promise { key, ballot }) = probe else {
+                return Ok(());
+            };
+            let begins = matches!(probe, Probe::Prepare { .. });
+            let highest = remember(&mut ballots, (key.clone(), node), Default::default);
+            if begins && (*ballot, begins) <= *highest {
+                return Err(format!("for key {key}, {node} began ballot {ballot} after {}", highest.0));
+            }
+            *highest = (*highest).max((*ballot, begins));
             Ok(())
         },
     )
@@ -364,6 +424,26 @@ mod tests {
         assert_eq!(restart(6, None), ["answers-survive"]);
         // It is missing at the end as well.
         assert_eq!(restart(6, Some(ballot(2, 2)))[0], "answers-survive");
+    }
+
+    #[test]
+    fn a_vote_is_not_on_disk() {
+        let ballot = ballot(1, 1);
+        let judge = |first, second| chapter::violated(vec![votes_survive()], &[first, (6, 1, second)]);
+        let restore = |accepted| Probe::Restore { key: "x".into(), promised: ballot, accepted };
+        assert_eq!(judge((5, 1, accept(ballot, 7)), restore(Some(ballot))), [""; 0]);
+        assert_eq!(judge((5, 1, accept(ballot, 7)), restore(None)), ["votes-survive"]);
+        let counted = Probe::Chosen { key: "x".into(), ballot, value: Value(7), accepted: vec![NodeId(1)] };
+        assert_eq!(judge((7, 2, counted.clone()), accept(ballot, 7)), [""; 0]);
+        assert_eq!(judge((5, 2, counted), accept(ballot, 7)), ["votes-survive"]);
+    }
+
+    #[test]
+    fn a_ballot_is_used_twice_or_too_low() {
+        let begin = (1, Probe::Prepare { key: "x".into(), ballot: ballot(1, 1) });
+        assert_eq!(violated(&[(1, promise("x", ballot(1, 1))), begin.clone()]), [""; 0]);
+        assert_eq!(violated(&[(1, promise("x", ballot(1, 2))), begin.clone()]), ["ballots-rise"]);
+        assert_eq!(violated(&[begin.clone(), begin]), ["ballots-rise"]);
     }
 
     #[test]

@@ -40,6 +40,8 @@
 //! | `promises-never-fall`   | the ballot that an acceptor promised never falls, also after restarts            | 2.2, 2.5 |
 //! | `nothing-below-promise` | an acceptor accepts nothing below its promise, also after restarts               | 2.2, P1a |
 //! | `answers-survive`       | an acceptor has given the answers that others count, and remembers them         | 2.5      |
+//! | `votes-survive`         | an acceptor has cast the votes that learners count, and restarts with its last   | 2.5      |
+//! | `ballots-rise`          | a node begins a ballot above all that it began or promised, also after restarts  | 2.5      |
 //! | `ballots-end`           | once the faults are over, every client gets its answer                           | 2.4      |
 //!
 //! P2b follows from P2c by induction over the ballots, and agreement follows from P2b. The paper derives the algorithm in

@@ -217,6 +217,7 @@ impl Coordinator {
         committed.unacknowledged.remove(&from);
         if committed.unacknowledged.is_empty() {
             self.committed.remove(&id);
+            cx.probe(Probe::End { transaction: id });
             // Not forced: without this record the coordinator sends the decision again after a restart.
             self.log(CoordinatorRecord::End(id), cx);
         }

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{Invariant, NodeId};
+use rashomon_core::{Invariant, NodeId, Time};
 
 use super::account::AccountId;
 use super::protocol::{Decision, Probe, TransactionId, Vote};
@@ -22,6 +22,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         irreversible(),
         unanimity(),
         non_triviality(),
+        steps_in_order(),
         votes_survive(),
         locks_held_in_doubt(),
         exclusive_locks(),
@@ -80,8 +81,13 @@ fn irreversible() -> Invariant<Probe> {
     let mut first: BTreeMap<(TransactionId, NodeId), Decision> = BTreeMap::new();
     Invariant::new(
         "ac2-irreversible",
-        "AC2: no node changes a decision, also not in a restart",
+        "AC2: no node changes a decision or resumes a transaction that it has committed, also not in a restart",
         move |_, node, probe| {
+            if let Probe::Lock { transaction, .. } = probe
+                && first.get(&(*transaction, node)) == Some(&Decision::Commit)
+            {
+                return Err(format!("transaction {transaction}: {node} committed, and then locked again"));
+            }
             for (transaction, decision) in decisions(probe) {
                 let earlier = *remember(&mut first, (transaction, node), || decision);
                 if earlier != decision {
@@ -141,6 +147,54 @@ fn non_triviality() -> Invariant<Probe> {
                 Err(format!("transaction {transaction}: all voted yes, and {node} decided to abort"))
             }
             _ => Ok(()),
+        },
+    )
+}
+
+/// The steps of a transaction that commits, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Step {
+    Lock,
+    Vote,
+    Decide,
+    Install,
+    End,
+}
+
+/// Two-phase locking, and the rules for forced records. A probe waits for the record before it, so a message that does not
+/// wait shows in the times, even without a crash.
+fn steps_in_order() -> Invariant<Probe> {
+    let mut locked: BTreeMap<(TransactionId, NodeId), Time> = BTreeMap::new();
+    let mut transactions: BTreeMap<TransactionId, Vec<(Step, Time, NodeId)>> = BTreeMap::new();
+    Invariant::new(
+        "steps-in-order",
+        "all participants lock, all vote, the coordinator commits, all writers commit, and then the coordinator forgets",
+        move |at, node, probe| {
+            let (transaction, step) = match probe {
+                Probe::Lock { transaction, .. } => {
+                    *remember(&mut locked, (*transaction, node), || at) = at;
+                    return Ok(());
+                }
+                Probe::Vote { transaction, vote: Vote::Yes | Vote::ReadOnly } => (*transaction, Step::Vote),
+                Probe::Decide { transaction, decision: Decision::Commit, participants, .. } => {
+                    (*transaction, if participants.is_empty() { Step::Install } else { Step::Decide })
+                }
+                Probe::End { transaction } => (*transaction, Step::End),
+                _ => return Ok(()),
+            };
+            // Only the locks of a vote count: a participant that restarts may lock again later.
+            let lock = locked.remove(&(transaction, node)).filter(|_| step == Step::Vote);
+            let steps = remember(&mut transactions, transaction, Vec::new);
+            steps.extend(lock.map(|since| (Step::Lock, since, node)));
+            steps.push((step, at, node));
+            steps.sort_unstable();
+            match steps.iter().zip(&steps[1..]).find(|((_, first, _), (_, second, _))| first > second) {
+                Some(((first, late, one), (second, early, other))) => Err(format!(
+                    "transaction {transaction}: step {second:?} of {other} at {early} came before step {first:?} of \
+                     {one} at {late}"
+                )),
+                None => Ok(()),
+            }
         },
     )
 }
@@ -307,6 +361,20 @@ mod tests {
         assert_eq!(violated(&[count(Decision::Abort, &[])]), [""; 0]);
         assert_eq!(violated(&[count(Decision::Abort, &[2, 3])]), ["ac4-non-triviality"]);
         assert_eq!(violated(&[(2, decide(T, Decision::Abort))]), [""; 0], "a participant counts no votes");
+    }
+
+    #[test]
+    fn a_step_comes_too_early_or_again() {
+        let lock = Probe::Lock { transaction: T, accounts: Vec::new(), exclusive: true };
+        let (yes, commit) = (vote(Vote::Yes), decide(T, Decision::Commit));
+        let then = |more: &[(u64, u16, Probe)]| {
+            chapter::violated(all(), &[&[(1, 2, yes.clone()), (2, 3, lock.clone())], more].concat())
+        };
+        let end = |at| (at, 1, Probe::End { transaction: T });
+        assert_eq!(then(&[end(4), (3, 3, commit.clone())]), [""; 0], "n3 locked after a restart");
+        assert_eq!(then(&[end(4), (5, 3, commit.clone())]), ["steps-in-order"]);
+        assert_eq!(then(&[(3, 3, yes.clone())]), ["steps-in-order"], "n2 voted before n3 had its locks");
+        assert_eq!(then(&[(3, 3, commit), (4, 3, lock.clone())]), ["ac2-irreversible"]);
     }
 
     #[test]

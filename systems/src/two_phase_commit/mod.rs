@@ -80,10 +80,11 @@
 //! | invariant             | says                                                                                     |
 //! |-----------------------|------------------------------------------------------------------------------------------|
 //! | `ac1-agreement`       | all nodes that decide decide the same, also after recovery (AC1 of Bernstein et al., 7.3) |
-//! | `ac2-irreversible`    | no node changes a decision (AC2)                                                         |
+//! | `ac2-irreversible`    | no node changes a decision, or resumes a transaction that it has committed (AC2)         |
 //! | `ac3-unanimity`       | the decision is to commit only if all voted yes (AC3)                                    |
 //! | `ac4-non-triviality`  | the coordinator does not abort a transaction for which all voted yes (AC4)               |
 //! | `ac5-termination`     | once the faults are over, all nodes decide, and release their locks (AC5)                |
+//! | `steps-in-order`      | all lock, all vote, the coordinator commits, all writers commit, and then it forgets     |
 //! | `votes-survive`       | a participant that voted yes remembers it after a crash                                  |
 //! | `locks-held-in-doubt` | a participant that voted yes keeps its locks until it knows the decision                 |
 //! | `exclusive-locks`     | an account that a transaction may change is locked by no other                           |

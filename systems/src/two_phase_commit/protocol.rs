@@ -196,6 +196,8 @@ pub enum Probe {
     Vote { transaction: TransactionId, vote: Vote },
     /// A node decides or learns the decision. The coordinator adds all participants, and those that voted for it.
     Decide { transaction: TransactionId, decision: Decision, participants: Vec<NodeId>, agreed: Vec<NodeId> },
+    /// The coordinator forgets a committed transaction.
+    End { transaction: TransactionId },
     /// A participant in doubt has asked for the decision without an answer.
     Blocked { transaction: TransactionId },
     /// The status of a node: these transactions have not ended there.

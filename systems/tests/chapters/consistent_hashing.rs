@@ -181,7 +181,7 @@ fn a_write_survives_when_the_ring_has_fewer_members_than_replicas() {
     assert!(transcript.contains(r#"{"type":"read_ok","value":7}"#), "{transcript}");
 }
 
-/// Dynamo, 4.7. A run cannot show this, since its final reads repair the copies, too.
+/// Dynamo, 4.7. In a run, the final reads repair copies, too.
 #[test]
 fn anti_entropy_makes_replicas_equal_without_a_read() {
     let are_equal = |cluster: &Scenario<Dynamo>| {
@@ -224,4 +224,16 @@ fn substitutes_alone_answer_no_read() {
     cluster.deliver(|from, to, _| from <= 2 && to <= 2);
     cluster.deliver_all();
     assert!(cluster.transcript(&[]).contains(r#""value":[7]"#));
+}
+
+/// Terry et al.: a session moves to replicas that have not got its write.
+#[test]
+fn a_context_lets_a_client_read_its_write() {
+    let reads_its_write = |bugs: &[&str]| {
+        let mut cluster = Scenario::<Dynamo>::new(3, bugs, &[]);
+        cluster.ask(1, "read", "x", r#","context":{"number":4,"tie_breaker":1,"value":7}"#);
+        cluster.deliver_all();
+        !cluster.transcript(&[]).contains(r#""value":null"#)
+    };
+    assert!(reads_its_write(&[]) && !reads_its_write(&["context-ignored"]));
 }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use insta::assert_snapshot;
 use rashomon_core::NodeId;
-use rashomon_systems::gfs::{Gfs, Handle, Message, Probe, Timer};
+use rashomon_systems::gfs::{Gfs, Handle, Message, Probe, Record, Timer};
 
 use crate::scenario::Scenario;
 
@@ -16,7 +16,9 @@ impl Scenario<Gfs> {
     fn gfs(chunkservers: u16, bugs: &[&str]) -> Scenario<Gfs> {
         let mut cluster = Scenario::new(3 + chunkservers, bugs, &[("chunk-size", 4)])
             .with_messages(|message| !matches!(message, Message::Heartbeat { .. }))
-            .with_probes(|probe| !matches!(probe, Probe::Apply { .. } | Probe::Start));
+            .with_probes(|probe| {
+                !matches!(probe, Probe::Apply { .. } | Probe::Replica { .. } | Probe::Start)
+            });
         cluster.deliver_all();
         cluster
     }
@@ -71,6 +73,26 @@ fn stale_replica(bugs: &[&str]) -> Scenario<Gfs> {
 #[test]
 fn a_stale_replica_is_garbage() {
     assert_snapshot!(stale_replica(&[]).transcript(&[]));
+}
+
+#[test]
+fn a_late_message_does_not_create_a_deleted_replica_again() {
+    let mut cluster = Scenario::gfs(3, &[]);
+    cluster.append(7, 1);
+    cluster.deliver(|_, to, _| to == 1);
+    cluster.duplicate(|_, to, message| to == 4 && matches!(message, Message::Raise { .. }));
+    cluster.deliver_all();
+    cluster.declare_dead(4);
+    cluster.fire(1, Timer::Lease(Handle(0)));
+    cluster.fire(CLIENT, Timer::Forget("f".to_owned()));
+    cluster.append(8, 1);
+    cluster.deliver_all();
+    cluster.fire(4, Timer::Heartbeat);
+    cluster.deliver_all();
+    cluster.release();
+    assert!(cluster.deliver_one(|_, to, _| to == 4));
+    let (_, disk) = cluster.disks().nth(3).unwrap();
+    assert!(matches!(disk.last(), Some(Record::Delete { .. })), "{disk:?}");
 }
 
 #[test]

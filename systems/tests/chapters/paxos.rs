@@ -77,7 +77,7 @@ fn highest_not_adopted_replaces_a_chosen_value() {
     cluster.deliver_among(&[1, 2, 4]);
     cluster.fire(2, Timer::Election);
     cluster.deliver_among(&[1, 2, 4]);
-    assert_snapshot!(cluster.transcript(&["agreement", "chosen-is-kept", "states-agree"]));
+    assert_snapshot!(cluster.transcript(&["agreement", "chosen-is-kept", "states-agree", "votes-are-kept"]));
 }
 
 #[test]

@@ -253,7 +253,7 @@ fn figure_8_d_overwrites_entries_that_are_not_committed() {
 #[test]
 fn commit_earlier_term_loses_a_committed_entry() {
     let cluster = figure_8_d(&["commit-earlier-term"]);
-    assert_snapshot!(cluster.transcript(&["leader-completeness", "state-machine-safety"]));
+    assert_snapshot!(cluster.transcript(&["leader-completeness", "own-term-first", "state-machine-safety"]));
 }
 
 #[test]
@@ -385,5 +385,5 @@ fn a_change_of_the_membership_waits_for_an_entry_of_the_term() {
 fn membership_before_commit_loses_a_committed_entry() {
     let mut cluster = two_changes(&["membership-before-commit"]);
     elect_n1_again(&mut cluster);
-    assert_snapshot!(cluster.transcript(&["leader-completeness", "state-machine-safety"]));
+    assert_snapshot!(cluster.transcript(&["leader-completeness", "own-term-first", "state-machine-safety"]));
 }

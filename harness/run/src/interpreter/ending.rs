@@ -116,7 +116,7 @@ impl Interpreter<'_> {
             let Some(first) = reads.front().cloned() else { continue };
             wanted += reads.len();
             let thread = self.threads.len();
-            self.threads.push(Thread { process: self.next_process, sequence: 0, home });
+            self.threads.push(Thread::new(self.next_process, home));
             self.next_process += 1;
             left.insert(thread, reads);
             self.call(thread, first)?;

@@ -170,6 +170,22 @@ fn an_invocation_is_recorded_before_the_request_leaves_and_a_completion_after_th
 }
 
 #[test]
+fn a_process_sends_back_the_last_context_that_it_got_for_a_key() {
+    let mut last = BTreeMap::new();
+    let mut world = Cardboard::new(move |_, call| {
+        let before = last.insert((call.process, call.body["key"].to_string()), Value::from(call.sequence));
+        assert_eq!(call.body.get("context"), before.as_ref());
+        let mut outcome = if call.sequence == 20 { Outcome::Info("timed out".into()) } else { reply(call) };
+        if let Outcome::Ok(_, body) = &mut outcome {
+            body.insert("context".into(), call.sequence.into());
+        }
+        Some((MS, outcome))
+    });
+    interpret(&plan(CALM), &mut world, vec![]);
+    assert!(world.calls.iter().any(|(_, call)| call.body.contains_key("context")));
+}
+
+#[test]
 fn a_process_is_retired_by_info_and_by_nothing_else() {
     let mut count = 0;
     let mut world = Cardboard::new(move |_, call| {

@@ -48,7 +48,7 @@ fn shrunk(plan: &Plan) -> Schedule {
 
 #[test]
 fn a_run_repeated_from_its_schedule_is_the_same_run() {
-    let (plan, run) = failing("leader-counts-twice");
+    let (plan, run) = failing("retry-not-deduplicated");
     let list = Schedule::of(&plan, &run.history, &run.schedule);
     assert!(list.ops.len() > 50 && !list.faults().is_empty());
     assert_eq!(description(&list).history.ops(), run.history.ops());
@@ -56,7 +56,7 @@ fn a_run_repeated_from_its_schedule_is_the_same_run() {
 
 #[test]
 fn a_shrunk_run_fails_in_the_same_way_every_time() {
-    let (plan, run) = failing("leader-counts-twice");
+    let (plan, run) = failing("retry-not-deduplicated");
     let current = shrunk(&plan);
     let facts = current.shrunk.clone().unwrap();
     assert_eq!(Some(&facts.finding), Finding::first(&run.verdict.checkers).as_ref());
@@ -72,7 +72,7 @@ fn a_shrunk_run_fails_in_the_same_way_every_time() {
 
 #[test]
 fn the_result_does_not_depend_on_the_number_of_parallel_attempts() {
-    let (plan, _) = failing("leader-counts-twice");
+    let (plan, _) = failing("retry-not-deduplicated");
     let alone = Effort { jobs: 1, ..EFFORT };
     let alone = shrink(&plan, "again", &alone, &AtomicBool::new(false), &|_| {}).unwrap();
     let together = shrunk(&plan);
@@ -84,7 +84,7 @@ fn the_result_does_not_depend_on_the_number_of_parallel_attempts() {
 
 #[test]
 fn a_fault_that_does_not_matter_is_left_out() {
-    let (plan, run) = failing("leader-counts-twice");
+    let (plan, run) = failing("retry-not-deduplicated");
     let whole = Schedule::of(&plan, &run.history, &run.schedule);
     let finding = Finding::first(&run.verdict.checkers).unwrap();
     let never = AtomicBool::new(false);
@@ -113,14 +113,14 @@ fn a_fault_that_does_not_matter_is_left_out() {
 
 #[test]
 fn a_valid_run_is_not_shrunk() {
-    let plan = plan_of(3, &PlanFile { bugs: Vec::new(), ..flags("leader-counts-twice") }).unwrap();
+    let plan = plan_of(3, &PlanFile { bugs: Vec::new(), ..flags("retry-not-deduplicated") }).unwrap();
     let refused = shrink(&plan, "again", &EFFORT, &AtomicBool::new(false), &|_| {});
     assert!(matches!(refused, Err(NotShrunk::NotInvalid(_))), "{refused:?}");
 }
 
 #[test]
 fn without_time_there_is_no_result() {
-    let (plan, _) = failing("leader-counts-twice");
+    let (plan, _) = failing("retry-not-deduplicated");
     let none = Effort { jobs: 1, time: Duration::ZERO };
     let refused = shrink(&plan, "again", &none, &AtomicBool::new(false), &|_| {});
     assert!(matches!(refused, Err(NotShrunk::NoTime)), "{refused:?}");
@@ -128,7 +128,7 @@ fn without_time_there_is_no_result() {
 
 #[test]
 fn an_interrupted_search_returns_its_best_result() {
-    let (plan, run) = failing("leader-counts-twice");
+    let (plan, run) = failing("retry-not-deduplicated");
     let never = AtomicBool::new(false);
     let effort = Effort { jobs: 1, time: Duration::ZERO };
     let finding = Finding::first(&run.verdict.checkers).unwrap();

@@ -45,6 +45,7 @@ fn a_node_that_breaks_the_protocol_has_crashed() {
 
 #[test]
 fn a_node_in_an_endless_loop_has_crashed() {
+    assert!(crash(cluster(), "never return").contains("endless loop"));
     for every in [0, 1, 7] {
         let mut config = config(1);
         config.options.insert("every".to_owned(), every.into());

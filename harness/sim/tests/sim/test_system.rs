@@ -166,6 +166,9 @@ impl TestNode {
             "reply with a list" => cx.reply(ticket, json!([1, 2])),
             "reply without a type" => cx.reply(ticket, json!({"value": 1})),
             "loop" => cx.set_timer(Timer::Loop, self.every),
+            "never return" => loop {
+                cx.cancel_timer(Timer::Loop);
+            },
             "send a large message" => {
                 cx.broadcast(&self.nodes, &Message { text: "x".repeat(9000), fraction: 0.0 });
             }
