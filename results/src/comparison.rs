@@ -84,8 +84,13 @@ pub struct Phase {
 
 impl Comparison {
     /// Reads the results from the folders of the runs.
-    pub fn read(workload: &str, seed: u64, runs: &[RunFolder]) -> Result<Comparison, StoreError> {
-        let systems = runs.iter().map(Compared::read).collect::<Result<_, _>>()?;
+    pub fn read(
+        workload: &str,
+        seed: u64,
+        time_limit: Duration,
+        runs: &[RunFolder],
+    ) -> Result<Comparison, StoreError> {
+        let systems = runs.iter().map(|run| Compared::read(run, time_limit)).collect::<Result<_, _>>()?;
         Ok(Comparison { workload: workload.to_owned(), seed, systems })
     }
 
@@ -152,7 +157,7 @@ impl Comparison {
 }
 
 impl Compared {
-    fn read(run: &RunFolder) -> Result<Compared, StoreError> {
+    fn read(run: &RunFolder, time_limit: Duration) -> Result<Compared, StoreError> {
         let (history, schedule) = (run.history()?.unwrap_or_default(), run.schedule()?.unwrap_or_default());
         let verdict = run.verdict()?;
         let spans = faults::spans(&schedule.entries, []);
@@ -166,7 +171,7 @@ impl Compared {
             summary: verdict.as_ref().map(|verdict| verdict.summary.clone()).unwrap_or_default(),
             report: format!("{}/report.html", run.id()),
             totals: verdict.map(|verdict| verdict.totals).unwrap_or_default(),
-            phases: phases(&spans, &operations, end),
+            phases: phases(&spans, &operations, time_limit, end),
             rates: page::rates(&operations, end),
             faults: spans
                 .iter()
@@ -179,11 +184,16 @@ impl Compared {
 }
 
 /// A run in parts: without faults, and during and after each kind of fault.
-fn phases(spans: &[FaultSpan], operations: &Operations, end: Time) -> Vec<Phase> {
+///
+/// Only the time under load counts. While a system starts or settles, nothing succeeds because nothing is asked.
+fn phases(spans: &[FaultSpan], operations: &Operations, time_limit: Duration, end: Time) -> Vec<Phase> {
+    let start = Time(operations.0.iter().map(|operation| operation.from).min().unwrap_or(0));
+    let end = end.min(start + time_limit);
     let availability = Availability::new(operations);
     let spans: Vec<&FaultSpan> = spans.iter().filter(|span| span.was_injected()).collect();
     let first = spans.iter().map(|span| span.from).min().unwrap_or(end);
-    let mut phases = vec![Phase::new("before any fault", &[(Time::ZERO, first)], operations, &availability)];
+    let mut phases =
+        vec![Phase::new("before any fault", &[(start.min(first), first)], operations, &availability)];
     let mut kinds: Vec<&str> = spans.iter().map(|span| span.name()).collect();
     kinds.sort_unstable();
     kinds.dedup();
@@ -192,7 +202,7 @@ fn phases(spans: &[FaultSpan], operations: &Operations, end: Time) -> Vec<Phase>
         let during: Vec<_> = of_kind().map(|span| (span.from, span.to.unwrap_or(end))).collect();
         // What follows a fault ends with the next one.
         let after = of_kind().filter_map(|span| {
-            let healed = span.to?;
+            let healed = span.to.filter(|healed| *healed < end)?;
             let next = spans.iter().map(|span| span.from).filter(|from| *from > healed).min();
             let is_quiet =
                 spans.iter().all(|other| other.from >= healed || other.to.is_some_and(|to| to <= healed));
@@ -332,7 +342,8 @@ mod tests {
             operation(SECOND + 1, None, Outcome::Info),
             operation(2 * SECOND + 1, Some(2 * SECOND + 400_000_000), Outcome::Ok),
         ]);
-        let phases = phases(&[span], &operations, Time(3 * SECOND));
+        let phases = phases(&[span], &operations, Duration::from_secs(3), Time(9 * SECOND));
+        assert_eq!((phases[2].seconds, phases[2].longest_outage), (1.0, 0.6), "settling is no outage");
         let names: Vec<&str> = phases.iter().map(|phase| phase.name.as_str()).collect();
         assert_eq!(names, ["before any fault", "during partition", "after partition"]);
         assert_eq!((phases[0].ok, phases[0].median_ms), (1, Some(2.0)));

@@ -48,7 +48,7 @@ pub enum FaultCommand {
 pub struct FaultScheduler {
     rng: Rng,
     kind: Kind,
-    /// When the run began: a program may have needed seconds to start. Recorded faults have times that include it.
+    /// When the run began: a program may have needed seconds to start.
     start: Time,
 }
 
@@ -73,8 +73,7 @@ impl FaultScheduler {
     /// The same nemesis for a run that begins at `now`.
     #[must_use]
     pub fn starting_at(self, now: Time) -> FaultScheduler {
-        let start = if matches!(self.kind, Kind::Recorded(_)) { Time::ZERO } else { now };
-        FaultScheduler { start, ..self }
+        FaultScheduler { start: now, ..self }
     }
 
     /// How much of the run is over.

@@ -1,13 +1,16 @@
 //! Makes a plan that repeats a run from the run's folder.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::FaultId;
+use rashomon_core::{FaultId, Value};
 use rashomon_results::{RunFolder, ScheduleEntry, ScheduleEvent};
 
 use crate::plan::{self, Nemesis, PlanError, PlanFile, RecordedFault};
+use crate::registry;
 
 /// The plan of a run, with the faults that were injected instead of those that were planned.
 ///
@@ -21,10 +24,26 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
         .schedule()
         .map_err(|error| wrong(error.to_string()))?
         .ok_or_else(|| wrong("the run has no schedule to replay".to_owned()))?;
-    // The plan repeats a failover by itself, and no other fault begins after the time limit.
     let mut faults = recorded(&schedule.entries);
+    // A plan counts from the moment at which clients begin. The schedule includes the seconds that a program takes to start.
+    if file.system.as_deref().is_some_and(registry::is_program) {
+        let start = first_event(&folder.history_file()).unwrap_or_default();
+        for fault in &mut faults {
+            fault.at = fault.at.saturating_sub(start);
+            fault.until = fault.until.map(|until| until.saturating_sub(start));
+        }
+    }
+    // The plan repeats a failover by itself, and no other fault begins after the time limit.
     faults.pop_if(|last| file.failover == Some(true) && Some(last.at) > file.time_limit);
     Ok(PlanFile { nemesis: Some(Nemesis::Recorded(faults)), ..file })
+}
+
+/// The time of the first event of a history, which may be too long to read as a whole.
+fn first_event(history: &Path) -> Option<Duration> {
+    let mut lines = BufReader::new(File::open(history).ok()?).lines().map_while(Result::ok);
+    lines
+        .find_map(|line| serde_json::from_str::<Value>(&line).ok()?["time"].as_u64())
+        .map(Duration::from_nanos)
 }
 
 /// The faults that a schedule records as injected.

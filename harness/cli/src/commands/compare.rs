@@ -69,8 +69,13 @@ pub(crate) fn run(arguments: &CompareArguments) -> Exit {
         }
     }
     let RunInfo { workload, seed, .. } = rashomon_run::info(&plans[0].1);
-    let comparison = Comparison::read(&workload.unwrap_or_default(), seed.unwrap_or_default(), &runs)
-        .and_then(|comparison| Ok((comparison.write(&arguments.out)?, comparison)));
+    let comparison = Comparison::read(
+        &workload.unwrap_or_default(),
+        seed.unwrap_or_default(),
+        plans[0].1.time_limit,
+        &runs,
+    )
+    .and_then(|comparison| Ok((comparison.write(&arguments.out)?, comparison)));
     let (page, comparison) = match comparison {
         Ok(comparison) => comparison,
         Err(error) => return fail(Exit::Harness, &error),

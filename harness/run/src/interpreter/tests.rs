@@ -186,6 +186,19 @@ fn a_process_sends_back_the_last_context_that_it_got_for_a_key() {
 }
 
 #[test]
+fn recorded_faults_count_from_the_moment_at_which_clients_begin() {
+    let mut plan = plan(r#"{"version":1,"system":"raft","time-limit":"5s","rate":20}"#);
+    let faults = |plan: &Plan, start: Duration| {
+        let mut world = Cardboard::new(|_, call| Some((MS, reply(call))));
+        world.now = Time::ZERO + start;
+        crate::replay::recorded(&interpret(plan, &mut world, vec![]).1.schedule)
+    };
+    let first = faults(&plan, Duration::ZERO);
+    plan.nemesis = crate::plan::Nemesis::Recorded(first.clone());
+    assert_eq!(faults(&plan, MS * 3000)[0].at, first[0].at + MS * 3000);
+}
+
+#[test]
 fn a_process_is_retired_by_info_and_by_nothing_else() {
     let mut count = 0;
     let mut world = Cardboard::new(move |_, call| {
