@@ -70,6 +70,7 @@ impl Broker {
         let log = |replica: &Replica| (replica.log.end(), replica.high_watermark);
         let members = self.coordinator.members().to_vec();
         Probe::Logs {
+            broker_epoch: self.config.broker_epoch,
             logs: self.replicas.iter().map(log).collect(),
             members,
             state: self.coordinator.digest(),

@@ -113,7 +113,7 @@ impl Coordinator {
     /// Begins a generation. Its members learn about it when the next request of their old one is refused.
     fn rebalance(&mut self, at: Offset, cx: &mut Cx<'_>) {
         self.generation = Generation(self.generation.0 + 1);
-        cx.probe(Probe::Group { at, generation: self.generation });
+        cx.probe(Probe::Group { at, generation: self.generation, members: self.members.len() });
     }
 
     /// The partitions of a member, each with the next offset to process. The members take turns.
@@ -140,7 +140,7 @@ impl Coordinator {
             if !is_member && !cx.has(REBALANCE_DELIVERS_TWICE) {
                 return Err(illegal_generation());
             }
-            cx.probe(Probe::Group { at, generation });
+            cx.probe(Probe::Group { at, generation, members: self.members.len() });
         }
         cx.probe(Probe::Offsets { at, offsets: offsets.clone() });
         self.offsets.extend(offsets.iter().map(|(key, offset)| (key.clone(), *offset)));

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{Invariant, NodeId};
 
-use super::protocol::{End, Generation, LeaderEpoch, Offset, Origin, PartitionId, Probe, ProducerId};
+use super::protocol::{
+    BrokerEpoch, End, Generation, LeaderEpoch, Offset, Origin, PartitionId, PartitionState, Probe, ProducerId,
+};
 use crate::chapter::{Claims, all_equal, remember};
 
 /// All invariants of the queue.
@@ -21,6 +23,8 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         generations_are_fenced(),
         in_sync_on_disk(),
         joins_complete(),
+        commits_wait(),
+        versions_rise(),
         leader_in_sync(),
         fully_replicated(),
         silent_members_leave(),
@@ -142,20 +146,24 @@ fn producers_are_fenced() -> Invariant<Probe> {
     )
 }
 
+/// This needs a new generation for each change of the members.
 fn generations_are_fenced() -> Invariant<Probe> {
-    let mut generations: BTreeMap<Offset, Generation> = BTreeMap::new();
+    let mut generations: BTreeMap<Offset, (Generation, usize)> = BTreeMap::new();
     Invariant::new(
         "generations-are-fenced",
         "the coordinator accepts offsets from members of the latest generation only",
         move |_, _, probe| {
-            let Probe::Group { at, generation } = probe else { return Ok(()) };
-            remember(&mut generations, *at, || *generation);
-            let latest = generations.range(..at).next_back().filter(|(_, latest)| *latest > generation);
-            latest.map_or(Ok(()), |(_, latest)| {
-                Err(format!(
+            let Probe::Group { at, generation, members } = probe else { return Ok(()) };
+            remember(&mut generations, *at, || (*generation, *members));
+            match generations.range(..at).next_back() {
+                Some((_, (latest, _))) if latest > generation => Err(format!(
                     "the coordinator accepted offsets of generation {generation} at {at}, after generation {latest} had begun"
-                ))
-            })
+                )),
+                Some((_, (latest, before))) if latest == generation && before != members => {
+                    Err(format!("generation {generation} had {before} members, and has {members} at {at}"))
+                }
+                _ => Ok(()),
+            }
         },
     )
 }
@@ -173,7 +181,7 @@ fn in_sync_on_disk() -> Invariant<Probe> {
                 *latest = (*latest).max((end, leader));
             }
             match probe {
-                Probe::Replicated { partition, end, in_sync } => {
+                Probe::Replicated { partition, end, in_sync, .. } => {
                     for replica in in_sync {
                         claims.add(*replica, at, (*partition, *end, node));
                     }
@@ -203,7 +211,7 @@ fn joins_complete() -> Invariant<Probe> {
         "a replica that becomes in sync has all that may be committed: what its leader began with, and what that has \
          committed since (KAFKA-7128)",
         |_, node, probe| match probe {
-            Probe::Rejoin { partition, replica, matched, start, high_watermark }
+            Probe::Rejoin { partition, replica, matched, start, high_watermark, .. }
                 if matched < start.max(high_watermark) =>
             {
                 Err(format!(
@@ -212,6 +220,61 @@ fn joins_complete() -> Invariant<Probe> {
                 ))
             }
             _ => Ok(()),
+        },
+    )
+}
+
+/// The controller may accept a proposal until the partition has another version, or the leader another process.
+fn commits_wait() -> Invariant<Probe> {
+    // The basis of the last proposal, by leader and proposed replica.
+    let mut proposals: BTreeMap<(NodeId, PartitionId, NodeId), (BrokerEpoch, u64)> = BTreeMap::new();
+    Invariant::new(
+        "commits-wait",
+        "a leader waits for every replica that the controller may count as in sync (KIP-497)",
+        move |_, node, probe| {
+            if let Probe::Rejoin { partition, replica, basis, .. } = probe {
+                proposals.insert((node, *partition, *replica), *basis);
+            }
+            let Probe::Replicated { partition, end, in_sync, behind, basis } = probe else { return Ok(()) };
+            for replica in behind {
+                if in_sync.contains(replica) || proposals.get(&(node, *partition, *replica)) == Some(basis) {
+                    return Err(format!(
+                        "{node} committed partition {partition} up to {end:?} without {replica}, which may be in sync"
+                    ));
+                }
+            }
+            Ok(())
+        },
+    )
+}
+
+/// Nodes recognise late messages by these numbers.
+fn versions_rise() -> Invariant<Probe> {
+    let mut starts: BTreeMap<NodeId, BrokerEpoch> = BTreeMap::new();
+    let mut versions: BTreeMap<(NodeId, PartitionId), u64> = BTreeMap::new();
+    let mut published: Vec<PartitionState> = Vec::new();
+    Invariant::new(
+        "versions-rise",
+        "every start of a broker and every state of a partition has a higher number, and no node goes back (KIP-380)",
+        move |_, node, probe| {
+            let wrong = match probe {
+                Probe::Logs { broker_epoch, .. } => starts
+                    .insert(node, *broker_epoch)
+                    .filter(|old| old >= broker_epoch)
+                    .map(|old| format!("{node} starts with broker epoch {broker_epoch} after {old}")),
+                Probe::Replicated { partition, basis: (_, new), .. }
+                | Probe::Rejoin { partition, basis: (_, new), .. } => versions
+                    .insert((node, *partition), *new)
+                    .filter(|old| old > new)
+                    .map(|old| format!("{node} leads partition {partition} in version {new} after {old}")),
+                Probe::Cluster { partitions } => std::mem::replace(&mut published, partitions.clone())
+                    .into_iter()
+                    .zip(partitions)
+                    .find(|(old, new)| old != *new && old.version >= new.version)
+                    .map(|(old, new)| format!("{node} publishes {new:?} after {old:?}")),
+                _ => None,
+            };
+            wrong.map_or(Ok(()), Err)
         },
     )
 }
@@ -320,7 +383,6 @@ pub(super) fn one_copy() -> Invariant<Probe> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::super::protocol::PartitionState;
     use super::*;
     use crate::chapter;
     use crate::kv::Digest;
@@ -343,6 +405,38 @@ mod tests {
             Origin { producer: ProducerId::Name(producer.0.to_owned()), epoch: producer.1, sequence: 1 };
         let (offset, epoch) = (Offset(offset), LeaderEpoch(epoch));
         (2, Probe::Commit { partition: PARTITION, offset, epoch, during: epoch, origin: Some(origin) })
+    }
+
+    fn started(logs: Vec<(End, Offset)>, members: Vec<u64>, state: u64) -> Probe {
+        Probe::Logs { broker_epoch: BrokerEpoch(1), logs, members, state: Digest(state) }
+    }
+
+    /// Node 2 commits up to `5@2`, while node 3 is in sync.
+    fn replicated(behind: u16, process: u64, version: u64) -> (u16, Probe) {
+        let (end, in_sync) = (End { epoch: LeaderEpoch(2), offset: Offset(5) }, [2, 3].map(NodeId).into());
+        let (behind, basis) = (vec![NodeId(behind)], (BrokerEpoch(process), version));
+        (2, Probe::Replicated { partition: PARTITION, end, in_sync, behind, basis })
+    }
+
+    #[test]
+    fn a_leader_does_not_wait_for_a_replica() {
+        let (partition, replica, start, basis) = (PARTITION, NodeId(4), Offset(0), (BrokerEpoch(1), 1));
+        let join = Probe::Rejoin { partition, replica, matched: start, start, high_watermark: start, basis };
+        assert_eq!(violated(&[(2, join.clone()), replicated(4, 2, 1), replicated(4, 2, 2)]), [""; 0]);
+        assert_eq!(violated(&[(2, join), replicated(4, 1, 1)]), ["commits-wait"]);
+        assert_eq!(violated(&[replicated(3, 1, 1)]), ["commits-wait"]);
+    }
+
+    #[test]
+    fn a_number_falls_or_is_used_twice() {
+        let state = |epoch, version| {
+            let state = PartitionState { epoch: LeaderEpoch(epoch), version, ..PartitionState::default() };
+            (1, Probe::Cluster { partitions: vec![state] })
+        };
+        assert_eq!(violated(&[state(1, 1), state(1, 1), state(2, 3)]), [""; 0]);
+        assert_eq!(violated(&[state(1, 1), state(2, 1)]), ["versions-rise"]);
+        assert_eq!(violated(&[replicated(4, 1, 2), replicated(4, 2, 1)]), ["versions-rise"]);
+        assert_eq!(violated(&[2, 2].map(|node| (node, started(vec![], vec![], 0)))), ["versions-rise"]);
     }
 
     #[test]
@@ -384,7 +478,11 @@ mod tests {
             [""; 0]
         );
         assert_eq!(violated(&[commit(1, 1, ("p", 2)), commit(3, 1, ("p", 1))]), ["producers-are-fenced"]);
-        let group = |at, generation| (2, Probe::Group { at: Offset(at), generation: Generation(generation) });
+        let sized = |at, generation, members| {
+            (2, Probe::Group { at: Offset(at), generation: Generation(generation), members })
+        };
+        assert_eq!(violated(&[sized(1, 2, 2), sized(3, 2, 1)]), ["generations-are-fenced"]);
+        let group = |at, generation| sized(at, generation, 1);
         assert_eq!(violated(&[group(1, 1), group(2, 2), group(3, 2), group(1, 1)]), [""; 0]);
         assert_eq!(violated(&[group(1, 1), group(2, 2), group(3, 1)]), ["generations-are-fenced"]);
     }
@@ -393,10 +491,9 @@ mod tests {
     fn a_replica_in_sync_lacks_committed_records() {
         let end = |epoch, offset| End { epoch: LeaderEpoch(epoch), offset: Offset(offset) };
         let in_sync: BTreeSet<NodeId> = [NodeId(2), NodeId(3)].into();
-        let replicated = Probe::Replicated { partition: PARTITION, end: end(2, 5), in_sync: in_sync.clone() };
         let restart = |at, node, end| {
-            let logs = Probe::Logs { logs: vec![(end, Offset(0))], members: vec![], state: Digest(0) };
-            chapter::violated(all(), &[(5, 2, replicated.clone()), (at, node, logs)])
+            let logs = started(vec![(end, Offset(0))], vec![], 0);
+            chapter::violated(all(), &[(5, 2, replicated(4, 1, 1).1), (at, node, logs)])
         };
         assert_eq!(restart(6, 3, end(2, 5)), [""; 0]);
         assert_eq!(restart(6, 3, end(2, 4)), ["in-sync-on-disk"]);
@@ -406,8 +503,8 @@ mod tests {
 
         let join = |matched| {
             let (partition, replica, matched) = (PARTITION, NodeId(4), Offset(matched));
-            let (start, high_watermark) = (Offset(5), Offset(4));
-            violated(&[(2, Probe::Rejoin { partition, replica, matched, start, high_watermark })])
+            let (start, high_watermark, basis) = (Offset(5), Offset(4), (BrokerEpoch(1), 1));
+            violated(&[(2, Probe::Rejoin { partition, replica, matched, start, high_watermark, basis })])
         };
         assert_eq!((join(5), join(4)), (vec![], vec!["joins-complete"]));
 
@@ -421,16 +518,14 @@ mod tests {
 
     #[test]
     fn the_states_of_two_brokers_differ() {
-        let broker = |state| Probe::Logs { logs: vec![], members: vec![], state: Digest(state) };
+        let broker = |state| started(vec![], vec![], state);
         let judge = |one, two| chapter::not_recovered(all(), &[broker(one), broker(two)]);
         assert_eq!((judge(1, 1), judge(1, 2)), (vec![], vec!["same-state"]));
     }
 
     #[test]
     fn a_silent_member_stays() {
-        let judge = |members| {
-            chapter::not_recovered(all(), &[Probe::Logs { logs: vec![], members, state: Digest(0) }])
-        };
+        let judge = |members| chapter::not_recovered(all(), &[started(vec![], members, 0)]);
         assert_eq!((judge(vec![]), judge(vec![7])), (vec![], vec!["silent-members-leave"]));
     }
 
@@ -441,7 +536,7 @@ mod tests {
             let state = PartitionState { leader: Some(NodeId(2)), epoch: LeaderEpoch(1), isr, version: 1 };
             let log = |(end, high_watermark)| {
                 let end = End { epoch: LeaderEpoch(1), offset: Offset(end) };
-                Probe::Logs { logs: vec![(end, Offset(high_watermark))], members: vec![], state: Digest(0) }
+                started(vec![(end, Offset(high_watermark))], vec![], 0)
             };
             let status = [Probe::Cluster { partitions: vec![state] }, log(logs[0]), log(logs[1])];
             chapter::not_recovered(all(), &status).is_empty()

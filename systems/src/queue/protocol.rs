@@ -287,17 +287,32 @@ pub enum Probe {
     /// A follower removes the records from `to` on.
     Truncate { partition: PartitionId, to: Offset, high_watermark: Offset },
     /// The coordinator applies a record of its log. It accepts the offsets of a member in `generation`, or begins that.
-    Group { at: Offset, generation: Generation },
+    /// The group then has this number of `members`.
+    Group { at: Offset, generation: Generation, members: usize },
     /// The leader raises its high watermark to `end`. So these replicas, which are in sync, have all records before it on disk.
-    Replicated { partition: PartitionId, end: End, in_sync: BTreeSet<NodeId> },
+    /// The followers in `behind` have not acknowledged them. `basis` is the leader's process and the version of its state.
+    Replicated {
+        partition: PartitionId,
+        end: End,
+        in_sync: BTreeSet<NodeId>,
+        behind: Vec<NodeId>,
+        basis: (BrokerEpoch, u64),
+    },
     /// The leader, whose log ended at `start` when it began to lead, proposes to add a replica that has the records up to
     /// `matched` to those in sync.
-    Rejoin { partition: PartitionId, replica: NodeId, matched: Offset, start: Offset, high_watermark: Offset },
+    Rejoin {
+        partition: PartitionId,
+        replica: NodeId,
+        matched: Offset,
+        start: Offset,
+        high_watermark: Offset,
+        basis: (BrokerEpoch, u64),
+    },
     /// The controller publishes the states of all partitions. This is also its status.
     Cluster { partitions: Vec<PartitionState> },
     /// A broker starts with these logs: the end and the high watermark of each. This is also its status, together with the
     /// members of the consumer group, and the digest of all that the coordinator's log says.
-    Logs { logs: Vec<(End, Offset)>, members: Vec<u64>, state: Digest },
+    Logs { broker_epoch: BrokerEpoch, logs: Vec<(End, Offset)>, members: Vec<u64>, state: Digest },
     /// The coordinator applies a record of its log, with the last offsets that a consumer has processed, by key.
     Offsets { at: Offset, offsets: BTreeMap<String, u64> },
 }

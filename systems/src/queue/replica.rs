@@ -187,6 +187,7 @@ impl Replica {
                 matched,
                 start: leadership.start,
                 high_watermark: self.high_watermark,
+                basis: (self.config.broker_epoch, self.state.version),
             });
             if !leadership.proposed.contains(&from) {
                 cx.set_timer(Timer::Lagging(self.partition, from), self.config.replica_lag);
@@ -225,17 +226,27 @@ impl Replica {
     fn advance(&mut self, cx: &mut Cx<'_>) {
         let Some(leadership) = &self.leadership else { return };
         let needed = self.state.isr.union(&leadership.proposed).filter(|replica| **replica != cx.me());
-        let matched =
-            needed.map(|replica| leadership.followers.get(replica).map_or(Offset(0), |p| p.matched));
+        let matched = needed.map(|replica| self.matched(*replica));
         let (end, before) = (self.log.end().offset, self.high_watermark);
-        self.commit(matched.min().unwrap_or(end), cx);
+        let committed = matched.min().unwrap_or(end);
+        self.commit(committed, cx);
         if self.high_watermark > before {
+            let followers = self.config.brokers.iter().copied().filter(|broker| *broker != cx.me());
+            let behind = followers.filter(|follower| self.matched(*follower) < self.high_watermark).collect();
             cx.probe(Probe::Replicated {
                 partition: self.partition,
                 end: self.log.end_at(self.high_watermark),
                 in_sync: self.state.isr.clone(),
+                behind,
+                basis: (self.config.broker_epoch, self.state.version),
             });
         }
+    }
+
+    /// Leader: the offset up to which a follower has acknowledged the log.
+    fn matched(&self, follower: NodeId) -> Offset {
+        let progress = self.leadership.as_ref().and_then(|leadership| leadership.followers.get(&follower));
+        progress.map_or(Offset(0), |progress| progress.matched)
     }
 
     /// Raises the high watermark.

@@ -316,6 +316,8 @@ mod tests {
             })
         };
         assert_eq!(digest(&mut from), digest(&mut to));
+        run(&mut from, &Command::Discard(Move { epoch: Epoch(1), ..parts[0].id })).unwrap();
+        assert_eq!(from.leaving().count(), 1, "that confirms an earlier move");
         run(&mut from, &Command::Discard(parts[0].id)).unwrap();
         assert_eq!(from.elsewhere("x"), Some(Group(2)));
     }

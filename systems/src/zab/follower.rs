@@ -73,6 +73,7 @@ impl Server {
                 if counts {
                     self.accepted = epoch;
                     cx.persist(Record::Accepted(epoch));
+                    cx.probe(Probe::Epoch { stored: self.stored() });
                 }
                 let ends = self.log.ends();
                 self.send_to_leader(Packet::AckEpoch { counts, current: self.current, ends }, cx);
@@ -86,6 +87,7 @@ impl Server {
             Packet::NewLeader(epoch) => {
                 self.current = epoch;
                 cx.persist(Record::Current(epoch));
+                cx.probe(Probe::Epoch { stored: self.stored() });
                 self.send_to_leader(Packet::AckLeader, cx);
             }
             Packet::CommitLeader(zxid) => {

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use rashomon_core::rpc::RequestId;
 use rashomon_core::{Invariant, NodeId, Time};
 
-use super::protocol::{Epoch, Probe, Zxid};
-use crate::chapter::{all_equal, remember};
+use super::protocol::{Epoch, Probe, Stored, Zxid};
+use crate::chapter::{Claims, all_equal, remember};
 
 /// All invariants of Zab.
 pub(super) fn all() -> Vec<Invariant<Probe>> {
@@ -19,21 +19,38 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         primary_integrity(),
         acknowledged_stays(),
         committed_stays(),
+        epochs_rise(),
+        quorum_is_majority(),
+        quorum_has_stored(),
         all_synchronised(),
+        sessions_expire(),
     ]
 }
 
 fn all_synchronised() -> Invariant<Probe> {
     Invariant::once_recovered(
         "all-synchronised",
-        "once the faults are over, every server has the whole history (IV)",
+        "once the faults are over, all have one epoch and deliver the whole history (IV)",
         |status| {
-            all_equal(status.iter().filter_map(|(node, probe)| match probe {
-                Probe::Boot { last } => Some((*node, *last)),
-                _ => None,
-            }))
+            let mut states = Vec::new();
+            for (node, probe) in status {
+                let Probe::Status { stored, delivered, .. } = probe else { continue };
+                if *delivered != stored.last {
+                    return Err(format!("{node} has {}, and has delivered {delivered}", stored.last));
+                }
+                states.push((*node, *stored));
+            }
+            all_equal(states.into_iter())
         },
     )
+}
+
+fn sessions_expire() -> Invariant<Probe> {
+    let promise = "once all clients are silent, their sessions end (ATC 2.1)";
+    Invariant::once_recovered("sessions-expire", promise, |status| {
+        let open = status.iter().find(|(_, probe)| matches!(probe, Probe::Status { sessions: 1.., .. }));
+        open.map_or(Ok(()), |(node, _)| Err(format!("{node} still has an open session")))
+    })
 }
 
 fn one_leader_per_epoch() -> Invariant<Probe> {
@@ -115,7 +132,7 @@ fn acknowledged_stays() -> Invariant<Probe> {
                 }
                 Ok(())
             }
-            Probe::Boot { last } => match copied.get(&node) {
+            Probe::Boot { stored: Stored { last, .. }, .. } => match copied.get(&node) {
                 Some((since, zxid)) if *since < at && last < zxid => Err(format!(
                     "{node} restarts with a history that ends with {last}, but had acknowledged {zxid}, which is committed"
                 )),
@@ -137,6 +154,58 @@ fn committed_stays() -> Invariant<Probe> {
             _ => Ok(()),
         },
     )
+}
+
+fn epochs_rise() -> Invariant<Probe> {
+    let mut disks: BTreeMap<NodeId, Stored> = BTreeMap::new();
+    let promise = "the epochs of a server never fall, not even when it restarts";
+    Invariant::new("epochs-rise", promise, move |_, node, probe| {
+        let (Probe::Boot { stored, .. } | Probe::Epoch { stored }) = probe else { return Ok(()) };
+        let before = disks.insert(node, *stored).unwrap_or_default();
+        if stored.accepted < before.accepted || stored.current < before.current {
+            return Err(format!("{node} had {before:?}, and now has {stored:?}"));
+        }
+        Ok(())
+    })
+}
+
+fn quorum_is_majority() -> Invariant<Probe> {
+    let mut all: Vec<NodeId> = Vec::new();
+    let promise = "a leader ends a phase or commits only with a majority of the voters";
+    Invariant::new("quorum-is-majority", promise, move |_, node, probe| {
+        if let Probe::Boot { voters, .. } = probe {
+            all.clone_from(voters);
+        } else if let Probe::Quorum { followers: copies, .. } | Probe::Commit { copies, .. } = probe {
+            let count = all.iter().filter(|voter| **voter == node || copies.contains(*voter)).count();
+            if !all.is_empty() && count <= all.len() / 2 {
+                return Err(format!("{node} has only {count} of {} voters for {probe:?}", all.len()));
+            }
+        }
+        Ok(())
+    })
+}
+
+fn quorum_has_stored() -> Invariant<Probe> {
+    let mut disks: BTreeMap<NodeId, Stored> = BTreeMap::new();
+    let mut claims: Claims<Stored> = Claims::default();
+    let promise = "a server that counts for a phase has its epoch and history on disk";
+    Invariant::new("quorum-has-stored", promise, move |at, node, probe| {
+        if let Probe::Quorum { stored, followers } = probe {
+            for server in followers.iter().chain([&node]) {
+                claims.add(*server, at, *stored);
+            }
+        }
+        let (Probe::Boot { stored, .. } | Probe::Epoch { stored }) = probe else { return Ok(()) };
+        // A server that starts may have lost its last probes.
+        let had = disks.insert(node, *stored).filter(|_| matches!(probe, Probe::Epoch { .. }));
+        let had = had.unwrap_or(*stored);
+        for claim in claims.due(node, at) {
+            if had.accepted < claim.accepted || had.current < claim.current || had.last < claim.last {
+                return Err(format!("a leader counted {node} for {claim:?}, but it had {had:?}"));
+            }
+        }
+        Ok(())
+    })
 }
 
 /// Does not hold, since servers answer reads on their own. See the control `stale-read`.
@@ -202,6 +271,33 @@ mod tests {
         Probe::Commit { zxid, copies: BTreeSet::from([NodeId(1), NodeId(2)]) }
     }
 
+    fn stored(accepted: u64, current: u64, counter: u64) -> Stored {
+        Stored { accepted: Epoch(accepted), current: Epoch(current), last: zxid(1, counter) }
+    }
+
+    fn start(stored: Stored) -> Probe {
+        Probe::Boot { stored, voters: (1..=3).map(NodeId).collect() }
+    }
+
+    #[test]
+    fn a_server_forgets_an_epoch() {
+        let probes = [(0, 1, Probe::Epoch { stored: stored(2, 1, 5) }), (1, 1, start(stored(1, 1, 5)))];
+        assert_eq!(violated(all(), &probes), ["epochs-rise"]);
+    }
+
+    #[test]
+    fn a_leader_ends_a_phase_too_early() {
+        let (old, new) = (stored(2, 1, 4), stored(2, 2, 5));
+        let judge = |follower, at, probe| {
+            let quorum = Probe::Quorum { stored: new, followers: BTreeSet::from([NodeId(follower)]) };
+            violated(all(), &[(0, 2, start(old)), (5, 1, quorum), (at, 2, probe)])
+        };
+        assert_eq!(judge(2, 4, Probe::Epoch { stored: new }), [""; 0]);
+        assert_eq!(judge(2, 6, start(new)), [""; 0], "it lost a probe");
+        assert_eq!(judge(2, 6, Probe::Epoch { stored: new }), ["quorum-has-stored"]);
+        assert_eq!(judge(4, 6, start(new)), ["quorum-is-majority"], "n4 is an observer");
+    }
+
     #[test]
     fn an_epoch_has_two_leaders() {
         let start = leader(1, Zxid::default());
@@ -233,7 +329,7 @@ mod tests {
 
     #[test]
     fn a_server_loses_what_it_had() {
-        let boot = |counter| Probe::Boot { last: zxid(1, counter) };
+        let boot = |counter| start(stored(1, 1, counter));
         let committed = (5, 1, commit(zxid(1, 5)));
         assert_eq!(violated(all(), &[committed.clone(), (6, 2, boot(5)), (6, 3, boot(1))]), [""; 0]);
         assert_eq!(violated(all(), &[committed.clone(), (6, 2, boot(4))]), ["acknowledged-stays"]);
@@ -245,9 +341,12 @@ mod tests {
 
     #[test]
     fn a_server_is_left_behind() {
-        let judge = |one, two| not_recovered(all(), &[Probe::Boot { last: one }, Probe::Boot { last: two }]);
-        assert_eq!(judge(zxid(1, 3), zxid(1, 3)), [""; 0]);
-        assert_eq!(judge(zxid(1, 3), zxid(1, 2)), ["all-synchronised"]);
+        let status = |stored, sessions| Probe::Status { stored, delivered: zxid(1, 3), sessions };
+        let judge = |other| not_recovered(all(), &[status(stored(2, 2, 3), 0), other]);
+        assert_eq!(judge(status(stored(2, 2, 3), 0)), [""; 0]);
+        assert_eq!(judge(status(stored(2, 1, 3), 0)), ["all-synchronised"]);
+        assert_eq!(not_recovered(all(), &[status(stored(2, 2, 4), 0)]), ["all-synchronised"]);
+        assert_eq!(judge(status(stored(2, 2, 3), 1)), ["sessions-expire"]);
     }
 
     #[test]

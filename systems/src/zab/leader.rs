@@ -9,7 +9,7 @@ use rashomon_core::rpc::RequestId;
 use super::bugs::{ACTIVE_BEFORE_QUORUM, EPHEMERAL_OUTLIVES_SESSION, NO_TRUNCATION};
 use super::node::{Role, Server};
 use super::protocol::{
-    Ask, Change, Epoch, Message, Packet, Probe, Record, Refusal, SessionId, Timer, Transaction, Zxid,
+    Ask, Change, Epoch, Message, Packet, Probe, Record, Refusal, SessionId, Stored, Timer, Transaction, Zxid,
 };
 use super::system::{Config, Cx};
 use super::tree::Tree;
@@ -172,6 +172,7 @@ impl Server {
             cx.persist(Record::Accepted(self.accepted));
             leadership.phase = Phase::Discovery;
             leadership.send_if(|follower| follower.accepted.is_some(), &Packet::NewEpoch(self.accepted), cx);
+            cx.probe(Probe::Epoch { stored: self.stored() });
             self.synchronise(cx);
         }
     }
@@ -185,8 +186,12 @@ impl Server {
                 return;
             }
             leadership.phase = Phase::Synchronisation;
+            let stored = Stored { accepted: self.accepted, ..Stored::default() };
+            cx.probe(Probe::Quorum { stored, followers: leadership.accepted.clone() });
             self.current = self.accepted;
             cx.persist(Record::Current(self.current));
+            let stored = Stored { current: self.current, last: self.log.last(), ..stored };
+            cx.probe(Probe::Epoch { stored });
         }
         for (node, follower) in &mut leadership.followers {
             let Some(ends) = follower.ends.take() else { continue };
@@ -215,6 +220,9 @@ impl Server {
         }
         leadership.phase = Phase::Broadcast;
         let last = self.log.last();
+        let followers = leadership.followers.iter().filter(|(_, follower)| follower.acknowledged.is_some());
+        let followers = followers.map(|(node, _)| *node).collect();
+        cx.probe(Probe::Quorum { stored: Stored { current: self.accepted, ..self.stored() }, followers });
         cx.probe(Probe::Leader { epoch: self.current, last });
         self.deliver(last, cx);
         let Role::Leading(leadership) = &mut self.role else { return };

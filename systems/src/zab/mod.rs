@@ -53,7 +53,11 @@
 //! | `primary-integrity`    | a leader begins with every transaction that was committed in earlier epochs    | III     |
 //! | `acknowledged-stays`   | a server that restarts has the committed transactions that it has acknowledged | IV      |
 //! | `committed-stays`      | a server never removes transactions that it has delivered                      | III     |
-//! | `all-synchronised`     | once the faults are over, every server has the whole history                   | IV      |
+//! | `epochs-rise`          | the epochs of a server never fall, not even when it restarts                   | IV      |
+//! | `quorum-is-majority`   | a leader ends a phase or commits only with a majority of the voters            | IV      |
+//! | `quorum-has-stored`    | a server that counts for a phase has its epoch and history on disk             | IV      |
+//! | `all-synchronised`     | once the faults are over, all have one epoch and deliver the whole history     | IV      |
+//! | `sessions-expire`      | once all clients are silent, their sessions end                                | ATC 2.1 |
 //!
 //! What clients are promised is judged by the workload `znodes` from their histories alone: writes in one order, views that never
 //! go back, watches, ephemeral and sequential nodes.
@@ -110,6 +114,6 @@ mod system;
 pub use crate::chapter::Frame;
 pub use protocol::{
     Answer, Ask, Change, Client, Epoch, Message, Mode, Packet, Probe, Record, Refusal, Reply, Request,
-    SessionId, Stat, Timer, Transaction, View, Vote, ZabProtocol, Znode, Zxid,
+    SessionId, Stat, Stored, Timer, Transaction, View, Vote, ZabProtocol, Znode, Zxid,
 };
 pub use system::Zab;

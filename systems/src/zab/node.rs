@@ -10,8 +10,8 @@ use super::follower::Following;
 use super::leader::Leadership;
 use super::log::Log;
 use super::protocol::{
-    Ask, Epoch, Message, Packet, Probe, Record, Request, SessionId, Timer, Transaction, Vote, ZabProtocol,
-    Zxid,
+    Ask, Epoch, Message, Packet, Probe, Record, Request, SessionId, Stored, Timer, Transaction, Vote,
+    ZabProtocol, Zxid,
 };
 use super::system::{Config, Cx};
 use rashomon_core::rpc::RequestId;
@@ -59,6 +59,11 @@ impl Server {
         Server { config, accepted, current, log, clients: Clients::default(), election, role: Role::Looking }
     }
 
+    /// What the server has persisted.
+    pub(super) fn stored(&self) -> Stored {
+        Stored { accepted: self.accepted, current: self.current, last: self.log.last() }
+    }
+
     /// Delivers the transactions up to this one, which are committed.
     pub(super) fn deliver(&mut self, to: Zxid, cx: &mut Cx<'_>) {
         let from = self.clients.zxid();
@@ -89,7 +94,7 @@ impl Server {
 
 impl Node<ZabProtocol> for Server {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        cx.probe(Probe::Boot { last: self.log.last() });
+        cx.probe(Probe::Boot { stored: self.stored(), voters: self.config.voters.clone() });
         if cx.has(UNCOMMITTED_AFTER_RESTART) {
             self.deliver(self.log.last(), cx);
         }
@@ -130,7 +135,8 @@ impl Node<ZabProtocol> for Server {
     }
 
     fn status(&self) -> Option<Probe> {
-        Some(Probe::Boot { last: self.log.last() })
+        let sessions = self.clients.tree.sessions().len();
+        Some(Probe::Status { stored: self.stored(), delivered: self.clients.zxid(), sessions })
     }
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {

@@ -260,13 +260,28 @@ pub enum Record {
     Truncate(Zxid),
 }
 
+/// What a server has on disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stored {
+    /// It accepts no earlier epoch.
+    pub accepted: Epoch,
+    /// It has the history with which this epoch began.
+    pub current: Epoch,
+    /// The last transaction of its history.
+    pub last: Zxid,
+}
+
 /// What servers report about themselves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields are named like those of messages")]
 pub enum Probe {
-    /// A server starts with this history. This is also its status.
-    Boot { last: Zxid },
+    /// A server starts with this state. Only `voters` count in quorums.
+    Boot { stored: Stored, voters: Vec<NodeId> },
+    /// A server has written its accepted or its current epoch to disk.
+    Epoch { stored: Stored },
+    /// A leader ends discovery or synchronisation, because it and these followers have at least this on disk.
+    Quorum { stored: Stored, followers: BTreeSet<NodeId> },
     /// A server follows a leader, or tries to.
     Follower { leader: NodeId },
     /// A leader begins to broadcast after this history.
@@ -283,6 +298,8 @@ pub enum Probe {
     Sync { id: RequestId },
     /// It answers the request from this state.
     Synced { id: RequestId, zxid: Zxid },
+    /// The status of a server, with the last transaction that it has delivered and the number of open sessions.
+    Status { stored: Stored, delivered: Zxid, sessions: usize },
 }
 
 /// A client's request.

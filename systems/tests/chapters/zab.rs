@@ -13,7 +13,12 @@ impl Scenario<Zab> {
                 Message::Vote { .. } | Message::Leading => false,
                 Message::Packet(frame) => !matches!(frame.content, Packet::Ping(_)),
             })
-            .with_probes(|probe| !matches!(probe, Probe::Deliver { .. } | Probe::Commit { .. }))
+            .with_probes(|probe| {
+                !matches!(
+                    probe,
+                    Probe::Deliver { .. } | Probe::Commit { .. } | Probe::Epoch { .. } | Probe::Quorum { .. }
+                )
+            })
     }
 
     /// These servers elect the last one, which has the latest history, and synchronise.
