@@ -230,6 +230,8 @@ impl Client {
             _ => {
                 let file = operation.file.clone();
                 self.forget(&file);
+                // A primary gives up its lease a tenth before the master does. Soon after, there can be another one.
+                cx.set_timer(Timer::Retry(attempt.op), self.config.lease / 8);
             }
         }
     }
