@@ -10,7 +10,6 @@ use rashomon_core::{FaultId, Value};
 use rashomon_results::{RunFolder, ScheduleEntry, ScheduleEvent};
 
 use crate::plan::{self, Nemesis, PlanError, PlanFile, RecordedFault};
-use crate::registry;
 
 /// The plan of a run, with the faults that were injected instead of those that were planned.
 ///
@@ -24,14 +23,15 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
         .schedule()
         .map_err(|error| wrong(error.to_string()))?
         .ok_or_else(|| wrong("the run has no schedule to replay".to_owned()))?;
+    if matches!(file.nemesis, Some(Nemesis::Recorded(_))) {
+        return Ok(file);
+    }
     let mut faults = recorded(&schedule.entries);
-    // A plan counts from the moment at which clients begin. The schedule includes the seconds that a program takes to start.
-    if file.system.as_deref().is_some_and(registry::is_program) {
-        let start = first_event(&folder.history_file()).unwrap_or_default();
-        for fault in &mut faults {
-            fault.at = fault.at.saturating_sub(start);
-            fault.until = fault.until.map(|until| until.saturating_sub(start));
-        }
+    // A plan counts from the moment at which clients begin. The schedule includes the time that the nodes took to start.
+    let start = first_event(&folder.history_file()).unwrap_or_default();
+    for fault in &mut faults {
+        fault.at = fault.at.saturating_sub(start);
+        fault.until = fault.until.map(|until| until.saturating_sub(start));
     }
     // The plan repeats a failover by itself, and no other fault begins after the time limit.
     faults.pop_if(|last| file.failover == Some(true) && Some(last.at) > file.time_limit);
