@@ -39,6 +39,9 @@ const SYSTEMS: [(&str, &[&str]); 13] = [
     ("zab", &["zab"]),
 ];
 
+/// Systems that share their code with one of those above. A mistake that is not found in the first is tried in the second.
+const VARIANTS: [(&str, &str); 1] = [("consistent_hashing", "dynamo")];
+
 /// Files that describe a system, judge it, or parse requests.
 const NO_PROTOCOL: [&str; 7] =
     ["bugs.rs", "digest.rs", "invariants.rs", "mod.rs", "request.rs", "system.rs", "views.rs"];
@@ -48,10 +51,10 @@ pub(crate) struct Arguments {
     /// Only these systems [default: all].
     systems: Vec<String>,
     /// The number of mistakes for each system.
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = 20)]
     sample: usize,
     /// Draws the mistakes. Take a new one after the search was improved with the results of this one.
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = 5)]
     seed: u64,
     /// The seeds of each sweep.
     #[arg(long, default_value_t = 300)]
@@ -143,8 +146,9 @@ fn measure(
     }
     let binary = Workspace::new(root).build(&mut files)?;
     results.seeds = arguments.seeds;
-    let correct: BTreeMap<&str, Correct> =
-        subjects.iter().map(|subject| (subject.name, Correct::default())).collect();
+    let variant = |system| VARIANTS.iter().find(|(first, _)| *first == system).map(|(_, second)| *second);
+    let systems = subjects.iter().flat_map(|subject| [Some(subject.name), variant(subject.name)]).flatten();
+    let correct: BTreeMap<&str, Correct> = systems.map(|system| (system, Correct::default())).collect();
     let sweeps = |system| Sweeps { binary: &binary, system, seeds: arguments.seeds };
     let results = Mutex::new(results);
     runs::in_parallel(sample, arguments.jobs, |(_, system, switch)| {
@@ -154,7 +158,13 @@ fn measure(
         if results.lock().expect("no job panics").systems[system].iter().any(|known| known.name == *name) {
             return Ok(());
         }
-        let outcome = sweeps(system).judge(switch, &correct[system])?;
+        let mut outcome = sweeps(system).judge(switch, &correct[system])?;
+        if let Some(variant) = variant(system).filter(|_| !outcome.is_found()) {
+            let second = sweeps(variant).judge(switch, &correct[variant])?;
+            if second.is_found() || matches!(outcome, Outcome::NotReached) {
+                outcome = second;
+            }
+        }
         eprintln!("{system}, {name}\n    {outcome:?}");
         let mut results = results.lock().expect("no job panics");
         let judgement = Judgement { name: name.clone(), kind: *kind, outcome };

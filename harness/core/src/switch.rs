@@ -52,6 +52,18 @@ pub struct LinkRule {
 /// The longest time for which a message is held back if the rule does not say.
 const SHORT_HOLD: Duration = Duration::from_millis(30);
 
+impl LinkRule {
+    /// The longest time for which the rule holds a message back, without the time that its bytes need on a slow link.
+    pub fn longest_delay(&self) -> Duration {
+        let holds = u32::from(self.reorder > 0) + u32::from(self.duplicate > 0);
+        self.delay + self.jitter + self.queue + self.longest_hold() * holds
+    }
+
+    fn longest_hold(&self) -> Duration {
+        if self.hold.is_zero() { SHORT_HOLD } else { self.hold }
+    }
+}
+
 /// One arrival of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delivery {
@@ -220,7 +232,7 @@ impl Switch {
                 (one_of(rule.loss), one_of(rule.duplicate), one_of(rule.reorder), one_of(rule.corrupt));
             let mut up_to =
                 |limit: Duration| Duration::from_nanos(rng.random_range(0..=limit.as_nanos() as u64));
-            let hold = if rule.hold.is_zero() { SHORT_HOLD } else { rule.hold };
+            let hold = rule.longest_hold();
             let (jitter, overtaken, repeated) = (up_to(rule.jitter), up_to(hold), up_to(hold));
             let bit = rng.random_range(0..(bytes.max(1) as u64) * 8);
             let mut changed = lost;

@@ -8,6 +8,7 @@
 
 mod ending;
 mod faults;
+mod liveness;
 mod membership;
 mod record;
 mod state;
@@ -30,6 +31,7 @@ use crate::nemesis::{FaultCommand, FaultScheduler};
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
 pub use faults::Faults;
+use liveness::Liveness;
 pub use record::{Files, Record, Sink};
 pub use state::StateRecorder;
 
@@ -78,6 +80,8 @@ pub struct Interpreter<'a> {
     controls: Vec<(&'static str, Invariant<AnyProbe>)>,
     /// The nodes that have crashed. They stay down.
     crashed: BTreeSet<NodeId>,
+    /// The liveness check, while it runs.
+    liveness: Option<Liveness>,
     index: u64,
     last_flush: Time,
     record: Record,
@@ -89,6 +93,7 @@ struct Open {
     invocation: Invocation,
     /// The node that was asked first.
     first: NodeId,
+    invoked: Time,
 }
 
 /// A client thread: one process after the other.
@@ -144,6 +149,7 @@ impl<'a> Interpreter<'a> {
             free: (0..plan.concurrency).collect(),
             next_process: plan.concurrency as u64,
             crashed: BTreeSet::new(),
+            liveness: None,
             index: 0,
             last_flush: Time::ZERO,
             record: Record::new(plan.kinds()),
@@ -190,11 +196,18 @@ impl<'a> Interpreter<'a> {
 
     fn phases(&mut self) -> Result<Ended, InterpreterError> {
         self.observer.event(&Event::Phase(Phase::Main));
-        let ended = self.main()?;
+        if self.faults.aims_at_syncs() {
+            self.world.report_syncs();
+        }
+        let mut ended = self.run_clients(self.plan.time_limit)?;
         self.observer.event(&Event::Phase(Phase::Draining));
         self.drain()?;
         self.observer.event(&Event::Phase(Phase::Healing));
-        if self.heal()? && ended != Ended::Interrupted {
+        let healed = self.heal()?;
+        if self.plan.liveness && ended == Ended::TimeLimit && self.record.problems.is_empty() {
+            ended = self.check_liveness()?;
+        }
+        if healed && ended != Ended::Interrupted {
             self.idle(self.plan.system.settle)?;
             self.observer.event(&Event::Phase(Phase::FinalReads));
             self.record.final_reads = self.final_reads(&[])?;
@@ -207,11 +220,9 @@ impl<'a> Interpreter<'a> {
         Ok(ended)
     }
 
-    fn main(&mut self) -> Result<Ended, InterpreterError> {
-        if self.faults.aims_at_syncs() {
-            self.world.report_syncs();
-        }
-        let end = self.world.now() + self.plan.time_limit;
+    /// Runs the workload and the nemesis for this long.
+    fn run_clients(&mut self, duration: Duration) -> Result<Ended, InterpreterError> {
+        let end = self.world.now() + duration;
         loop {
             if self.interrupted.load(Ordering::Relaxed) {
                 return Ok(Ended::Interrupted);
@@ -311,7 +322,7 @@ impl<'a> Interpreter<'a> {
         let op = self.write(op)?;
         self.clients.update(thread, &op);
         let call = Call { process, sequence, nodes, read_only: request.read_only, body: request.body };
-        self.open.insert(process, Open { thread, invocation, first });
+        self.open.insert(process, Open { thread, invocation, first, invoked: op.time });
         self.world.call(call);
         Ok(())
     }
@@ -427,6 +438,9 @@ impl<'a> Interpreter<'a> {
         let op = self.op(kind, process, &open.invocation, value, error, node);
         let op = self.write(op)?;
         self.clients.update(open.thread, &op);
+        if let Some(liveness) = &mut self.liveness {
+            liveness.observe(open.invoked, &op);
+        }
         let totals = &mut self.record.totals;
         totals.duration = op.time;
         match kind {

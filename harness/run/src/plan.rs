@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
 use rashomon_core::{
-    Fault, FaultKind, FoundIn, Map, NodeId, Roles, Seed, Setup, SystemInfo, Tolerance, Value,
+    Fault, FaultKind, FoundIn, Map, NodeId, Roles, Seed, Setup, SystemInfo, Tolerance, Unit, Value,
 };
 
 use rashomon_live::FabricKind;
@@ -126,6 +126,8 @@ pub struct Plan {
     pub simulation: Simulation,
     /// Which faults, and when.
     pub nemesis: Nemesis,
+    /// Whether clients continue after the faults, and the system must serve them.
+    pub liveness: bool,
     /// Whether the final reads are repeated after as many nodes were killed as the system tolerates.
     pub failover: bool,
 }
@@ -150,6 +152,7 @@ fn overlay(base: PlanFile, over: PlanFile) -> PlanFile {
         options,
         simulation: over.simulation.or(base.simulation),
         nemesis: over.nemesis.or(base.nemesis),
+        liveness: over.liveness.or(base.liveness),
         failover: over.failover.or(base.failover),
         command: None,
     }
@@ -168,8 +171,15 @@ fn onto_mixture(mut mixture: PlanFile, asked: PlanFile, system: &SystemInfo, fau
     }
     // Faults, options and bugs that were asked for may need more nodes than one or two.
     let has_faults = faults.kinds.is_some() || asked.nemesis.is_some() || asked.failover == Some(true);
-    if !has_faults && asked.options.is_empty() && asked.bugs.is_empty() && asked.control.is_none() {
+    let is_plain = asked.options.is_empty() && asked.bugs.is_empty() && asked.control.is_none();
+    if is_plain && !has_faults {
         mixture.nodes = small_cluster(&mixture, system).or(mixture.nodes);
+    }
+    // Every eighth seed checks liveness, unless the plan asks for something that can overload the system.
+    let has_load = asked.rate.is_some() || asked.concurrency.is_some() || asked.simulation.is_some();
+    let is_drawn = is_plain && !has_script && !has_load && mixture.seed.is_some_and(|seed| seed % 8 == 3);
+    if asked.liveness.unwrap_or(is_drawn) {
+        mixture = with_liveness(mixture, system);
     }
     if let (Some(Nemesis::Random(random)), Some(nodes)) =
         (&mut mixture.nemesis, asked.nodes.or(mixture.nodes))
@@ -177,6 +187,14 @@ fn onto_mixture(mut mixture: PlanFile, asked: PlanFile, system: &SystemInfo, fau
         random.kinds.retain(|kind| makes_sense(*kind, system, nodes));
     }
     overlay(mixture, asked)
+}
+
+/// Adds a liveness check to a mixture. A system is live only if it keeps up with its clients and its timeouts are long enough.
+fn with_liveness(mut mixture: PlanFile, system: &SystemInfo) -> PlanFile {
+    for option in system.options.iter().filter(|option| option.unit == Unit::Milliseconds) {
+        mixture.options.remove(option.name);
+    }
+    PlanFile { liveness: Some(true), rate: Some(50), simulation: None, ..mixture }
 }
 
 /// Every 16th seed has one node or two, if the system can run with so few. Then a quorum is one node alone, or all of them.
@@ -316,12 +334,16 @@ impl Plan {
             options: asked.options,
             simulation,
             nemesis,
+            liveness: asked.liveness.unwrap_or(false),
             failover: asked.failover.unwrap_or(false),
         };
         // A failover needs a node that can fail. Without one, it is left out if the mixture drew it.
-        let failover = plan.failover && plan.tolerances().iter().any(|group| group.failures > 0);
+        let can_fail = || plan.tolerances().iter().any(|group| group.failures > 0);
+        // Final lookups must agree, and a failover changes the owners of keys.
+        let failover = plan.failover && workload != "lookup" && can_fail();
         if needs_failover && !failover {
-            let reason = format!("{name} promises no failover with {nodes} nodes and these options");
+            let reason =
+                format!("{name} promises no failover with {nodes} nodes, this workload and these options");
             return Err(wrong("\"failover\"", reason));
         }
         Ok(Plan { failover, ..plan })
@@ -367,6 +389,7 @@ impl Plan {
             options: self.options.clone(),
             simulation: Some(self.simulation).filter(|simulation| *simulation != Simulation::default()),
             nemesis: Some(self.nemesis.clone()),
+            liveness: self.liveness.then_some(true),
             failover: self.failover.then_some(true),
             command: None,
         }

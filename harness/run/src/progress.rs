@@ -13,6 +13,8 @@ pub enum Phase {
     Draining,
     /// Every fault is healed.
     Healing,
+    /// Clients continue without faults.
+    Liveness,
     /// Every key is read through every node.
     FinalReads,
     /// Some nodes are killed, and every key is read through the others.
@@ -33,6 +35,7 @@ impl Phase {
             Phase::Main => "running",
             Phase::Draining => "waiting for open ops",
             Phase::Healing => "healing",
+            Phase::Liveness => "liveness check",
             Phase::FinalReads => "final reads",
             Phase::Failover => "failover",
             Phase::Stopping => "stopping nodes",

@@ -70,6 +70,7 @@ impl Schedule {
         let plan = Plan {
             nemesis: Nemesis::Recorded(recorded(entries)),
             time_limit,
+            liveness: false,
             failover: false,
             ..plan.clone()
         };

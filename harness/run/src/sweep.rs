@@ -132,6 +132,36 @@ mod tests {
         assert!(plan_of(15, &zab).unwrap().nodes > 2, "this seed draws observers");
     }
 
+    #[test]
+    fn every_eighth_seed_checks_liveness() {
+        let flags = PlanFile { system: Some("raft".to_owned()), ..PlanFile::default() };
+        let seeds = |flags: PlanFile| -> Vec<u64> {
+            (0..16).filter(|seed| plan_of(*seed, &flags).unwrap().liveness).collect()
+        };
+        assert_eq!(seeds(flags.clone()), [3, 11]);
+        assert_eq!(seeds(PlanFile { liveness: Some(false), ..flags.clone() }), [0; 0]);
+        assert_eq!(seeds(PlanFile { rate: Some(5000), ..flags }), [0; 0]);
+    }
+
+    #[test]
+    fn a_liveness_check_shows_a_system_that_loses_requests() {
+        let judge = |fields: &str| {
+            let text =
+                format!(r#"{{"version": 1, "system": "lock", "nemesis": {{"kinds": ["kill"]}}, {fields}}}"#);
+            let file = crate::plan::parse("plan", &text).unwrap();
+            judge(
+                &Plan::assemble(PlanFile { rate: Some(50), ..file }, None, None, Faults::default(), 1)
+                    .unwrap(),
+            )
+        };
+        assert_eq!(judge(r#""liveness": true"#).valid, Validity::Valid);
+        // Clients wait so long for the lock that many give up.
+        assert_eq!(judge(r#""options": {"work": 100}"#).valid, Validity::Valid);
+        let verdict = judge(r#""options": {"work": 100}, "liveness": true"#);
+        assert!(verdict.valid == Validity::Unknown && !is_vacuous(&verdict));
+        assert!(verdict.problems[0].contains("`work` got no result"), "{:?}", verdict.problems);
+    }
+
     fn with_failover(system: &str, nodes: u16) -> Result<Plan, PlanError> {
         let flags = PlanFile {
             system: Some(system.to_owned()),

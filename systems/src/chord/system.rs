@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use rashomon_core::{BootError, Invariant, Node, OptionInfo, Setup, StateView, System, SystemInfo, Unit};
+use rashomon_core::{
+    BootError, Invariant, Node, OptionInfo, Setup, StateView, System, SystemInfo, Tolerance, Unit,
+};
 
 use super::bugs::{BUGS, CONTROLS};
 use super::invariants;
@@ -48,6 +50,10 @@ impl System for Chord {
             // Lookups write nothing, so faults of disks have no effect on them.
             workloads: &["set", "lookup"],
             membership: true,
+            // Each successor list must keep a member that is alive.
+            tolerates: Some(|setup| {
+                Ok(vec![Tolerance::up_to(setup.positive(&SUCCESSORS)? as usize - 1, &setup.nodes)])
+            }),
             settle: Duration::from_secs(4),
             options: &[SUCCESSORS, STABILIZE, TIMEOUT],
             bugs: BUGS,

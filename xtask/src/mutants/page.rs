@@ -72,7 +72,6 @@ struct Count {
     missed: u32,
     slower: u32,
     harmless: u32,
-    not_reached: u32,
     unexplained: u32,
 }
 
@@ -85,10 +84,10 @@ impl Count {
             (_, Some((Class::Missed, _))) => &mut self.missed,
             (_, Some((Class::Slower, _))) | (Outcome::LessAvailable(_), None) => &mut self.slower,
             (_, Some((Class::Harmless, _))) => &mut self.harmless,
-            (Outcome::NotReached, None) => &mut self.not_reached,
-            (Outcome::Survived | Outcome::NoDifference | Outcome::OutOfTime(_), None) => {
-                &mut self.unexplained
-            }
+            (
+                Outcome::Survived | Outcome::NotReached | Outcome::NoDifference | Outcome::OutOfTime(_),
+                None,
+            ) => &mut self.unexplained,
         };
         *counter += 1;
     }
@@ -102,19 +101,19 @@ impl Count {
             let percent = (100 * part + harmful / 2).checked_div(harmful);
             percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent}%"))
         };
-        let judged = harmful + self.slower + self.harmless + self.not_reached;
-        let Count { history, stopped, invariant, slower, harmless, not_reached, .. } = self;
+        let judged = harmful + self.slower + self.harmless;
+        let Count { history, stopped, invariant, slower, harmless, .. } = self;
         let missed = self.missed + self.unexplained;
         format!(
-            "| {name} | {judged} | {harmless} | {slower} | {not_reached} | {harmful} | {history} | {stopped} | {invariant} | {missed} | {} | {} |\n",
+            "| {name} | {judged} | {harmless} | {slower} | {harmful} | {history} | {stopped} | {invariant} | {missed} | {} | {} |\n",
             share(found),
             share(by_clients),
         )
     }
 }
 
-const COLUMNS: &str = "| | planted | harmless | only slower | never reached | harmful | found by histories | stopped | found by invariants only | missed | found | without invariants |
-|---|---|---|---|---|---|---|---|---|---|---|---|
+const COLUMNS: &str = "| | planted | harmless | only slower | harmful | found by histories | stopped | found by invariants only | missed | found | without invariants |
+|---|---|---|---|---|---|---|---|---|---|---|
 ";
 
 /// The page. `exists` says whether a mistake can still be planted.
@@ -177,11 +176,12 @@ pub(super) fn write(results: &Results, explanations: &Explanations, exists: impl
 
 const MEANING: &str = "\n\n- *Harmless*: the system keeps its promises all the same, and `systems/mutants.toml` says why.
 - *Only slower*: nothing was wrong, but less than 98% of the usual operations succeeded, or that file says what takes longer.
-- *Never reached*: no run executed the place. A chapter is run as its first system, so this includes the code of `dynamo`.
-- *Stopped*: a node crashed, the system did not recover or survive a failover, or most runs proved nothing. Such a sweep fails
-  with exit code 2 and needs no invariant. So *without invariants* counts these, and those that histories show.
+- *Stopped*: a node crashed, the system did not recover, it failed a liveness check or a failover, or most runs proved nothing.
+  Such a sweep fails with exit code 2 and needs no invariant. So *without invariants* counts these, and those that histories show.
 
-Everything else that was not found counts as missed. The command fails if a correct system is accused of anything.
+Everything else that was not found counts as missed, also if no run reached it, or if it breaks only liveness. The row of
+`consistent_hashing` includes `dynamo`. The command fails if a correct system is accused of anything.
+[figures.md](figures.md#mistakes-that-were-not-seeded) has the results of earlier samples.
 
 ";
 
@@ -198,7 +198,7 @@ fn result(judgement: &Judgement, explanation: Option<&str>) -> Option<String> {
         });
     }
     Some(match &judgement.outcome {
-        Outcome::NotReached => "never reached".to_owned(),
+        Outcome::NotReached => "**missed**: never reached".to_owned(),
         Outcome::NoDifference => {
             "**missed**: as many operations succeeded as usual, and it is not explained yet".to_owned()
         }

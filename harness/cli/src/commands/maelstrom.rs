@@ -116,6 +116,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         seed: Seed(arguments.seed.unwrap_or_else(fresh_seed)),
         bugs: Vec::new(),
         control: None,
+        liveness: false,
         failover: false,
         options: Map::new(),
         simulation: Simulation::default(),

@@ -57,6 +57,7 @@ impl Request {
             options,
             simulation: None,
             nemesis: None,
+            liveness: arguments.liveness,
             failover: arguments.failover,
             command: None,
         };
@@ -158,6 +159,7 @@ pub(super) fn flags(arguments: &PlanArguments) -> Vec<(&'static str, String)> {
         ("--time-limit", time(time_limit)),
         ("--rate", rate.map(|rate| rate.to_string())),
         ("--concurrency", concurrency.map(|clients| clients.to_string())),
+        ("--liveness", arguments.liveness.map(|liveness| liveness.to_string())),
         ("--failover", arguments.failover.map(|failover| failover.to_string())),
         ("--seed", seed.map(|seed| seed.to_string())),
     ];

@@ -3,7 +3,7 @@
 //! Open operations have one more deadline to end; the rest becomes `info`. The interpreter heals every fault, verifies that,
 //! and gives the system its settle time. Then new processes read every key through every node that serves it, with retries.
 //! If no read succeeds, the system has not recovered. At last it judges the invariants that must hold again once the faults
-//! are over.
+//! are over. A plan can ask for a liveness check before the settle time: see `liveness.rs`.
 //!
 //! A system that has left a replica behind passes the final reads, and stops at the next failure. A *failover* shows this to
 //! clients: it kills as many nodes as the system tolerates, and repeats the final reads through the others.
@@ -36,7 +36,8 @@ impl Interpreter<'_> {
     pub(super) fn drain(&mut self) -> Result<(), InterpreterError> {
         let end = self.world.now() + self.world.call_limit() + TICK;
         while !self.open.is_empty() && self.world.now() < end {
-            self.wait(end)?;
+            // As before the time limit, so that the schedule of the run repeats it.
+            self.change_membership(end)?;
         }
         let late: Vec<u64> = self.open.keys().copied().collect();
         for process in late {
@@ -55,7 +56,20 @@ impl Interpreter<'_> {
             return Ok(false);
         }
         self.restore_membership()?;
+        if self.faults.membership_is_settled()
+            && let Some(arrived) = self.faults.expect_late_changes()
+        {
+            self.idle(arrived.since(self.world.now()) + TICK)?;
+            self.restore_membership()?;
+        }
         Ok(true)
+    }
+
+    /// Requests the membership change that is due, and waits for an event or for the next change.
+    fn change_membership(&mut self, until: Time) -> Result<(), InterpreterError> {
+        self.faults.administer(self.world);
+        // Faults that the nemesis still planned no longer matter here.
+        self.wait(self.faults.change_due().map_or(until, |due| until.min(due)))
     }
 
     /// Makes every node a member of the cluster again.
@@ -70,10 +84,7 @@ impl Interpreter<'_> {
                 ));
                 break;
             }
-            self.faults.administer(self.world);
-            let wake = end.min(now + TICK);
-            // Faults that the nemesis still planned no longer matter here.
-            self.wait(self.faults.change_due().map_or(wake, |due| wake.min(due)))?;
+            self.change_membership(end.min(now + TICK))?;
         }
         Ok(())
     }

@@ -17,6 +17,7 @@ use crate::progress::{Event, Observer};
 /// The nemesis, the faults in force, and the state of the cluster.
 pub struct Faults {
     scheduler: FaultScheduler,
+    stopped: bool,
     nodes: Vec<NodeId>,
     /// The same as a set, to describe partitions as groups.
     all: BTreeSet<NodeId>,
@@ -31,6 +32,8 @@ pub struct Faults {
     /// The highest number of a fault so far.
     last_id: Option<FaultId>,
     membership: Membership,
+    /// When the last request can arrive that a fault held back.
+    late_until: Option<Time>,
 }
 
 impl Faults {
@@ -42,6 +45,7 @@ impl Faults {
     ) -> Faults {
         Faults {
             scheduler,
+            stopped: false,
             all: nodes.iter().copied().collect(),
             membership: Membership::new(nodes.clone()),
             nodes,
@@ -51,11 +55,22 @@ impl Faults {
             terms: BTreeSet::new(),
             in_force: BTreeMap::new(),
             last_id: None,
+            late_until: None,
         }
     }
 
     pub(super) fn next_due(&self) -> Option<Time> {
-        self.scheduler.next_due().into_iter().chain(self.membership.next_due()).min()
+        self.scheduler
+            .next_due()
+            .into_iter()
+            .chain(self.membership.next_due())
+            .min()
+            .filter(|_| !self.stopped)
+    }
+
+    /// From now on, nothing is due.
+    pub(super) fn stop(&mut self) {
+        self.stopped = true;
     }
 
     pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
@@ -119,6 +134,22 @@ impl Faults {
         self.membership.is_settled()
     }
 
+    /// If a request to leave may have been late: when the last one has arrived. Those nodes are then to be added again.
+    pub(super) fn expect_late_changes(&mut self) -> Option<Time> {
+        self.late_until.take().filter(|_| self.membership.forget_answers())
+    }
+
+    /// The longest time for which the faults in force hold a request back.
+    fn request_delay(&self) -> Duration {
+        let delay = |disruption: &Disruption| match disruption {
+            Disruption::Links { links, rule, .. } if links.iter().any(|link| link.is_of_clients()) => {
+                rule.longest_delay()
+            }
+            _ => Duration::ZERO,
+        };
+        self.in_force.values().map(delay).sum()
+    }
+
     /// The faults in force.
     pub(super) fn in_force(&self) -> Vec<FaultId> {
         self.in_force.keys().copied().collect()
@@ -168,6 +199,10 @@ impl Faults {
                 Ok(vec![begun, op(world.now(), "start", &disruption, &description)])
             }
             FaultCommand::Heal { id } => {
+                let delay = self.request_delay();
+                if !delay.is_zero() {
+                    self.late_until = self.late_until.max(Some(world.now() + delay));
+                }
                 let Some(disruption) = self.in_force.remove(&id) else { return Ok(Vec::new()) };
                 let description = disruption::resolved(&disruption, &self.all);
                 let begun = op(world.now(), "stop", &disruption, &description);

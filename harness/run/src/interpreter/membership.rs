@@ -3,7 +3,7 @@
 //! A membership change is a request to the system, repeated at one node after the other until the system confirms it.
 //! So it also reaches nodes that wrongly believe that they lead. Changes of two nodes are requested at the same time, as by
 //! two administrators: a system that can make only one at a time must refuse the other. A change without an answer may still
-//! take effect after the next.
+//! take effect after the next, and so may the late copy of a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,6 +25,8 @@ pub(super) struct Membership {
     wanted: BTreeMap<FaultId, WantedSteps>,
     /// Whether each node is a member, by the system's last answer; `None` if the last request about it got no answer.
     known: BTreeMap<NodeId, Option<bool>>,
+    /// The nodes that were ever asked to leave.
+    asked_to_leave: BTreeSet<NodeId>,
     /// The next change to request.
     pending: Option<MembershipChange>,
     open: Vec<Open>,
@@ -56,6 +58,7 @@ impl Membership {
             known: nodes.iter().map(|node| (*node, Some(true))).collect(),
             nodes,
             wanted: BTreeMap::new(),
+            asked_to_leave: BTreeSet::new(),
             pending: None,
             open: Vec::new(),
             next_try: Time::ZERO,
@@ -75,6 +78,13 @@ impl Membership {
         let changes = self.wanted.remove(&id).map_or(0, |steps_wanted| steps_wanted.changes);
         self.advance();
         changes
+    }
+
+    /// Stops trusting the answers about nodes that were asked to leave, so they are added again. Returns whether there are any.
+    pub(super) fn forget_answers(&mut self) -> bool {
+        self.known.extend(self.asked_to_leave.iter().map(|node| (*node, None)));
+        self.advance();
+        !self.asked_to_leave.is_empty()
     }
 
     /// The next change towards the wanted membership that is not requested yet: nodes join before others leave.
@@ -123,6 +133,9 @@ impl Membership {
         let first = self.nodes[(self.calls % self.nodes.len() as u64) as usize];
         let nodes = NodeId::starting_at(first, &self.nodes);
         self.calls += 1;
+        if let MembershipChange::Remove(node) = change {
+            self.asked_to_leave.insert(node);
+        }
         let asked_for = self.wanted.keys().last().copied();
         self.open.push(Open { process, change, asked_for });
         self.pending = self.next_change();

@@ -60,6 +60,9 @@ pub struct PlanFile {
     /// Which faults, and when.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nemesis: Option<Nemesis>,
+    /// Whether a liveness check follows the faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub liveness: Option<bool>,
     /// Whether the run ends with a failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<bool>,

@@ -1,6 +1,6 @@
 //! Shrinking as a whole, on seeds that fail.
 
-use rashomon_core::{Disruption, Fault, NodeId, Target};
+use rashomon_core::{Disruption, Fault, FaultKind, NodeId, Target};
 
 use super::*;
 use crate::plan::{DEFAULT_KINDS, Nemesis, PlanFile, Random, RecordedFault};
@@ -52,6 +52,21 @@ fn a_run_repeated_from_its_schedule_is_the_same_run() {
     let list = Schedule::of(&plan, &run.history, &run.schedule);
     assert!(list.ops.len() > 50 && !list.faults().is_empty());
     assert_eq!(description(&list).history.ops(), run.history.ops());
+}
+
+#[test]
+fn a_schedule_repeats_membership_changes_after_the_time_limit() {
+    let kinds = vec![FaultKind::Membership, FaultKind::Partition];
+    let random = Random { kinds, interval: Some(Duration::from_millis(200)), ..Random::default() };
+    let nemesis = Some(Nemesis::Random(random));
+    let flags = PlanFile { nemesis, nodes: Some(5), failover: Some(false), ..flags("local-read") };
+    for seed in 0..10 {
+        let plan = plan_of(seed, &flags).unwrap();
+        let never = AtomicBool::new(false);
+        let run = simulate(Source::Plan(&plan), Limits::default(), None, &mut NoObserver, &never).unwrap();
+        let repeated = description(&Schedule::of(&plan, &run.history, &run.schedule));
+        assert!(repeated.history.ops() == run.history.ops(), "seed {seed}");
+    }
 }
 
 #[test]

@@ -145,6 +145,7 @@ pub fn describe(plan: &Plan) -> String {
         Nemesis::Script(_) => text.push_str("; faults by script"),
         Nemesis::Recorded(_) => text.push_str("; recorded faults"),
     }
+    text.push_str(if plan.liveness { ", then a liveness check" } else { "" });
     text.push_str(if plan.failover { ", then a failover" } else { "" });
     let Timing { message, sync, .. } = plan.simulation.timing;
     let _ = write!(text, "; messages up to {:?}, syncs up to {:?}", message.at_most, sync.at_most);

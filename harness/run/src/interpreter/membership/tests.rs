@@ -140,6 +140,30 @@ fn the_latest_fault_wins() {
     );
 }
 
+fn verdict(plan: &str) -> rashomon_results::RunVerdict {
+    let file = crate::plan::parse("plan", plan).unwrap();
+    let plan = crate::Plan::assemble(file, None, None, crate::plan::Faults::default(), 1).unwrap();
+    let never = std::sync::atomic::AtomicBool::new(false);
+    crate::in_memory(&plan, crate::judge::Limits::default(), &never).unwrap()
+}
+
+#[test]
+fn a_node_that_a_late_request_removes_is_added_again() {
+    // The second fault's request to leave arrives after 5 s: during the run, or after its time limit.
+    for time_limit in ["8s", "4s"] {
+        let text = r#"{
+            "version": 1, "system": "raft", "nodes": 3, "rate": 50, "time-limit": "LIMIT", "seed": 1, "failover": true,
+            "nemesis": { "script": [
+                { "at": "1s", "do": { "fault": "membership" }, "for": "200ms" },
+                { "at": "2s", "do": { "fault": "delay", "target": "clients", "by": "3s" }, "for": "1200ms" },
+                { "at": "2001ms", "do": { "fault": "membership" }, "for": "200ms" }
+            ] }
+        }"#;
+        let verdict = verdict(&text.replace("LIMIT", time_limit));
+        assert_eq!(verdict.valid, rashomon_core::Validity::Valid, "{time_limit}: {:?}", verdict.problems);
+    }
+}
+
 #[test]
 fn a_late_step_does_not_delay_the_restoration() {
     // The second step is due when the membership is restored, and will never be injected.
@@ -150,10 +174,7 @@ fn a_late_step_does_not_delay_the_restoration() {
             { "at": "2001ms", "do": { "fault": "kill" } }
         ] }
     }"#;
-    let file = crate::plan::parse("plan", text).unwrap();
-    let plan = crate::Plan::assemble(file, None, None, crate::plan::Faults::default(), 1).unwrap();
-    let never = std::sync::atomic::AtomicBool::new(false);
-    let verdict = crate::in_memory(&plan, crate::judge::Limits::default(), &never).unwrap();
+    let verdict = verdict(text);
     let problems = verdict.problems.join("; ");
     assert!(!problems.contains("not recovered"), "{problems}");
     assert!(

@@ -1,0 +1,136 @@
+//! The liveness check: clients continue after the faults, and a system that has recovered must serve them.
+//!
+//! Under faults any operation may fail. So nothing else accuses a system that serves reads and no writes, loses some requests,
+//! or keeps electing leaders.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rashomon_core::{Kind, Op, Time};
+use rashomon_results::Ended;
+
+use super::{Interpreter, InterpreterError};
+use crate::progress::{Event, Phase};
+
+/// The time that a system gets to recover while clients continue, in addition to its settle time.
+const GRACE: Duration = Duration::from_secs(6);
+/// How long it must then serve them.
+const CHECKED: Duration = Duration::from_secs(5);
+/// A system may refuse an operation for what it asks, but not so many of one kind without any success.
+const MOST_REFUSED: u32 = 30;
+
+/// What came of the operations that began during the check.
+pub(super) struct Liveness {
+    since: Time,
+    /// An operation that fails after this long has waited in vain.
+    patience: Duration,
+    unanswered: Option<String>,
+    /// For each kind of operation: how many were refused, or `None` after a success.
+    refused: BTreeMap<String, Option<u32>>,
+}
+
+impl Liveness {
+    fn new(since: Time, patience: Duration) -> Liveness {
+        Liveness { since, patience, unanswered: None, refused: BTreeMap::new() }
+    }
+
+    /// Counts the completion of an operation.
+    pub(super) fn observe(&mut self, invoked: Time, op: &Op) {
+        if invoked < self.since {
+            return;
+        }
+        let refused = self.refused.entry(op.f.clone()).or_insert(Some(0));
+        match op.kind {
+            Kind::Ok => *refused = None,
+            Kind::Fail if op.time.since(invoked) < self.patience => *refused = refused.map(|count| count + 1),
+            _ => {
+                let (f, index, error) = (&op.f, op.index, op.error.as_deref().unwrap_or_default());
+                self.unanswered.get_or_insert_with(|| format!("`{f}` got no result in op {index} ({error})"));
+            }
+        }
+    }
+
+    /// Why the system did not serve its clients.
+    fn problem(self) -> Option<String> {
+        self.unanswered.or_else(|| {
+            let (f, _) = self.refused.iter().find(|(_, count)| **count > Some(MOST_REFUSED))?;
+            Some(format!("every `{f}` was refused"))
+        })
+    }
+}
+
+impl Interpreter<'_> {
+    /// Lets the clients continue without faults, and judges the last seconds.
+    pub(super) fn check_liveness(&mut self) -> Result<Ended, InterpreterError> {
+        self.observer.event(&Event::Phase(Phase::Liveness));
+        self.faults.stop();
+        let grace = GRACE + self.plan.system.settle;
+        let mut ended = self.run_clients(grace)?;
+        let leader_changes = self.faults.leader_changes();
+        if ended == Ended::TimeLimit {
+            self.liveness = Some(Liveness::new(self.world.now(), self.world.call_limit() / 2));
+            ended = self.run_clients(CHECKED)?;
+        }
+        self.drain()?;
+        let Some(liveness) = self.liveness.take() else { return Ok(ended) };
+        if liveness.refused.is_empty() {
+            self.problem("vacuous: no operation began during the liveness check".to_owned());
+        }
+        let election =
+            (self.faults.leader_changes() != leader_changes).then(|| "the leader changed".to_owned());
+        if let Some(problem) = liveness.problem().or(election) {
+            self.problem(format!(
+                "not recovered: {problem}, more than {} s after all faults were healed",
+                grace.as_secs()
+            ));
+        }
+        Ok(ended)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{Process, Value};
+
+    use super::*;
+
+    /// Judges writes, each with the milliseconds at which it began and ended. The check begins at 1000.
+    fn problem(writes: impl IntoIterator<Item = (u64, u64, Kind)>) -> Option<String> {
+        let at = |millis| Time::ZERO + Duration::from_millis(millis);
+        let mut liveness = Liveness::new(at(1000), Duration::from_millis(500));
+        for (began, ended, kind) in writes {
+            let (process, f, error) = (Process::Client(0), "write".to_owned(), Some("no".to_owned()));
+            let op = Op {
+                index: 7,
+                time: at(ended),
+                kind,
+                process,
+                f,
+                value: Value::Null,
+                key: None,
+                error,
+                node: None,
+            };
+            liveness.observe(at(began), &op);
+        }
+        liveness.problem()
+    }
+
+    #[test]
+    fn every_operation_needs_a_result() {
+        assert_eq!(
+            problem([(999, 2000, Kind::Info), (1000, 1900, Kind::Ok), (1000, 1010, Kind::Fail)]),
+            None
+        );
+        for write in [(1000, 1010, Kind::Info), (1000, 2000, Kind::Fail)] {
+            assert_eq!(problem([write]).unwrap(), "`write` got no result in op 7 (no)");
+        }
+    }
+
+    #[test]
+    fn every_kind_of_operation_needs_a_success() {
+        let refused = [(1000, 1010, Kind::Fail); 31];
+        assert_eq!(problem(refused).unwrap(), "every `write` was refused");
+        assert_eq!(problem([(1000, 1005, Kind::Ok)].into_iter().chain(refused)), None);
+    }
+}
