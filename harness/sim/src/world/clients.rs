@@ -3,14 +3,14 @@
 //! The outcome rules are the core's. A dead process refuses a request at once. A request in progress when its process dies,
 //! or not answered in time, has an unknown outcome, and a late answer is ignored.
 //!
-//! The switch can deliver a request twice, as if a proxy had repeated it. Such a proxy forwards the first success. It
-//! forwards a refusal only if every copy was refused: otherwise the client would take the request for refused, and the
-//! other copy could still be executed.
+//! The switch can deliver a request twice, as if a proxy had repeated it. Such a proxy forwards the first success, or
+//! an error that leaves the outcome open. It forwards a refusal only if every copy was refused: otherwise the client would take
+//! the request for refused, and the other copy could still be executed.
 
 use std::collections::BTreeMap;
 
 use rashomon_core::client::{Attempt, Attempts, Policy, Step};
-use rashomon_core::rpc::{RpcError, parse_reply, parse_request};
+use rashomon_core::rpc::{Meaning, RpcError, parse_reply, parse_request};
 use rashomon_core::{Call, Event, Link, NodeId, Protocol, Seed, System, Ticket, Time, TraceEvent, Value};
 use serde::Serialize;
 
@@ -226,7 +226,7 @@ impl<S: System> SimWorld<S> {
         if current.number != attempt || current.node != node {
             return;
         }
-        if matches!(end, Attempt::Error(_)) {
+        if matches!(end, Attempt::Error(error) if error.code.meaning() != Meaning::Doubtful) {
             current.open_copies = current.open_copies.saturating_sub(1);
             if current.open_copies > 0 {
                 return;

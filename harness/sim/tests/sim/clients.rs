@@ -136,6 +136,15 @@ fn a_refusal_of_one_copy_says_nothing_about_the_other() {
 }
 
 #[test]
+fn a_refusal_of_one_copy_does_not_hide_a_doubt_about_the_other() {
+    let mut cluster = TestCluster::new(with_sessions(4));
+    let twice = LinkRule { duplicate: 100, hold: Duration::from_micros(1), ..LinkRule::default() };
+    cluster.world.inject(FAULT, &on(&[TO_NODE], twice)).unwrap();
+    let outcome = cluster.call(1, json!({"type": "doubt-once"}));
+    assert!(matches!(&outcome, Outcome::Info(reason) if reason.contains("may yet happen")), "{outcome:?}");
+}
+
+#[test]
 fn requests_and_replies_can_be_late() {
     let mut cluster = TestCluster::new(config(5));
     let late = LinkRule { delay: 100 * MILLISECOND, ..LinkRule::default() };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::client::Policy;
-use rashomon_core::rpc::{Body, RpcError};
+use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{
     BootError, BugInfo, Call, Context, Event, FoundIn, Node, NodeId, OptionInfo, Outcome, ProbeRecord,
     Protocol, Seed, Setup, System, SystemInfo, Ticket, Time, Unit, Value, World,
@@ -61,6 +61,8 @@ pub(crate) enum Request {
     Read,
     /// Refuse the first such request, and write the value for every other.
     RefuseOnce { value: u64 },
+    /// Leave the outcome of the first such request open, and refuse every other.
+    DoubtOnce,
     /// Never reply.
     Ignore,
     /// Send a text to another node.
@@ -138,6 +140,11 @@ impl Node<TestSystem> for TestNode {
                 cx.refuse(ticket, RpcError::unavailable("not now", None));
             }
             Request::RefuseOnce { value } => self.on_request(ticket, Request::Write { value }, cx),
+            Request::DoubtOnce if !self.has_refused => {
+                self.has_refused = true;
+                cx.refuse(ticket, RpcError::new(ErrorCode::Crash, "it may yet happen"));
+            }
+            Request::DoubtOnce => cx.refuse(ticket, RpcError::unavailable("not now", None)),
             Request::Ignore => {}
             Request::Send { to, text } => {
                 cx.send(NodeId(to), Message { text, fraction: 0.5 });
