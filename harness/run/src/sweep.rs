@@ -162,6 +162,20 @@ mod tests {
         assert!(verdict.problems[0].contains("`work` got no result"), "{:?}", verdict.problems);
     }
 
+    #[test]
+    fn seeds_that_once_failed_pass() {
+        // Equal election timeouts; a write that waited for its timeout after each refusal.
+        for (system, seed) in [("raft", 12_791), ("gfs", 123)] {
+            let flags = PlanFile { system: Some(system.to_owned()), ..PlanFile::default() };
+            let verdict = judge(&plan_of(seed, &flags).unwrap());
+            assert!(
+                verdict.valid == Validity::Valid || is_vacuous(&verdict),
+                "{system}: {}",
+                verdict.summary
+            );
+        }
+    }
+
     fn with_failover(system: &str, nodes: u16) -> Result<Plan, PlanError> {
         let flags = PlanFile {
             system: Some(system.to_owned()),

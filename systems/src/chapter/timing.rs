@@ -21,7 +21,7 @@ pub(crate) const ELECTION_MIN: OptionInfo = OptionInfo {
 };
 pub(crate) const ELECTION_MAX: OptionInfo = OptionInfo {
     name: "election-max",
-    summary: "longest election timeout, in milliseconds",
+    summary: "longest election timeout, in milliseconds; at least 5/4 of the shortest is used",
     unit: Unit::Milliseconds,
     default: 600,
     range: (400, 1600),
@@ -54,6 +54,8 @@ impl Timing {
     pub(crate) fn election_timeout(&self, factor: u64, rng: &mut Rng) -> Duration {
         let shortest = self.election_min.as_nanos() as u64;
         let longest = (self.election_max.as_nanos() as u64).saturating_mul(factor);
+        // With equal timeouts, candidates split the vote again and again (Ongaro and Ousterhout, 9.3).
+        let longest = longest.max(shortest.saturating_add(shortest / 4));
         Duration::from_nanos(rng.random_range(shortest..=longest))
     }
 }
