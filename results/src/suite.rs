@@ -86,15 +86,28 @@ const INVARIANTS: &str = "invariants";
 /// What is wrong in a case, without what differs from seed to seed. The same finding probably has the same cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signature {
-    /// The first violated invariant, or else the anomaly, with the number of operations' events that show it.
+    /// The first violated invariant, or else the anomaly, with the number of operations' events that show it. Without
+    /// either, the first problem.
     pub finding: String,
     /// How many events had happened by then. The fewer, the simpler is the case.
     pub events: u64,
 }
 
 impl Signature {
-    /// The finding of a run, if it is invalid.
+    /// The finding of a run that is invalid, crashed or did not recover.
     fn new(verdict: &RunVerdict) -> Option<Signature> {
+        Signature::of_anomaly(verdict).or_else(|| {
+            let problem = verdict.problems.iter().find(|problem| !problem.contains("vacuous"))?;
+            // Nodes, keys and times differ from seed to seed.
+            let words = problem.lines().next()?.split(' ');
+            let mut words: Vec<&str> =
+                words.map(|word| if word.contains(char::is_numeric) { "*" } else { word }).collect();
+            words.dedup();
+            Some(Signature { finding: format!("\"{}\"", words.join(" ")), events: verdict.totals.ops })
+        })
+    }
+
+    fn of_anomaly(verdict: &RunVerdict) -> Option<Signature> {
         let found = |checker: &Verdict| Some((checker.checker.clone(), checker.anomalies.first()?.clone()));
         let invariants = verdict.checkers.iter().filter(|checker| checker.checker == INVARIANTS);
         let (checker, anomaly) = invariants.chain(&verdict.checkers).find_map(found)?;
@@ -124,7 +137,7 @@ pub struct Case {
     /// Whether it proves nothing and counts neither way: a seed that drew a fault which never took effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub vacuous: bool,
-    /// What is wrong, if it is an invalid run.
+    /// What is wrong, if the run failed.
     #[serde(flatten, default, skip_serializing_if = "Option::is_none")]
     pub finding: Option<Signature>,
     /// What else the command found out.
@@ -225,10 +238,10 @@ impl Suite {
         cases
     }
 
-    /// The invalid cases by what is wrong in them, the most frequent first. Each group begins with its simplest case.
+    /// The failed cases by what is wrong in them, the worst and most frequent first. Each group begins with its simplest case.
     pub fn findings(&self) -> Vec<(&str, Vec<&Case>)> {
         let mut groups: Vec<(&str, Vec<&Case>)> = Vec::new();
-        for case in self.cases.iter().filter(|case| case.valid == Validity::Invalid) {
+        for case in self.cases.iter().filter(|case| case.valid != Validity::Valid) {
             let Some(Signature { finding, .. }) = &case.finding else { continue };
             let same = groups
                 .iter_mut()
@@ -241,7 +254,7 @@ impl Suite {
         for (_, cases) in &mut groups {
             cases.sort_by_key(|case| case.finding.as_ref().map(|signature| signature.events));
         }
-        groups.sort_by_key(|(_, cases)| std::cmp::Reverse(cases.len()));
+        groups.sort_by_key(|(_, cases)| std::cmp::Reverse((cases[0].valid, cases.len())));
         groups
     }
 
@@ -450,5 +463,22 @@ mod tests {
             suite.write_beside_runs(out.path()).unwrap();
         }
         assert_eq!(Suite::read_all(out.path()).unwrap(), vec![suite; 3]);
+    }
+
+    #[test]
+    fn runs_that_did_not_recover_in_the_same_way_are_one_finding() {
+        let problems = [
+            "n1 crashed: no",
+            "not recovered after 3 s: n1 n2",
+            "not recovered after 4 s: n5",
+            "vacuous: kill",
+        ];
+        let cases = problems.map(|problem| {
+            let (problems, totals) = (vec![problem.to_owned()], crate::Totals::default());
+            Case::new("", &RunVerdict::new(Vec::new(), Vec::new(), problems, totals, crate::Ended::TimeLimit))
+        });
+        let suite = Suite::new("sim", RunInfo::default(), 4, cases.to_vec(), Vec::new());
+        let found: Vec<_> = suite.findings().iter().map(|(finding, cases)| (*finding, cases.len())).collect();
+        assert_eq!(found, [("\"not recovered after * s: *\"", 2), ("\"* crashed: no\"", 1)]);
     }
 }

@@ -109,9 +109,8 @@ pub(super) fn print_suite(suite: &Suite) {
         print_paragraph("", &format!("{} {runs} with {finding}, the simplest:", cases.len()));
         print_case(cases[0]);
     }
-    let is_listed = |case: &&Case| case.valid == Validity::Invalid && case.finding.is_some();
     let failed = suite.cases.iter().filter(|case| case.valid != Validity::Valid && !case.vacuous);
-    let mut others: Vec<&Case> = failed.filter(|case| !is_listed(case)).collect();
+    let mut others: Vec<&Case> = failed.filter(|case| case.finding.is_none()).collect();
     others.sort_by_key(|case| std::cmp::Reverse(case.valid));
     others.iter().take(FAILURES).for_each(|case| print_case(case));
     match findings.len().saturating_sub(FAILURES) + others.len().saturating_sub(FAILURES) {

@@ -171,8 +171,9 @@ fn many(
     let mut suite =
         Suite::new(format!("sim {}", plan.system.name), info.timed(elapsed), expected, cases, Vec::new());
     suite.shard = shard.part();
-    // One run of each finding is kept.
-    let simplest = suite.findings().into_iter().take(KEPT).filter_map(|(_, cases)| cases[0].info.seed);
+    // One run of each violation is kept.
+    let violations = suite.findings().into_iter().filter(|(_, cases)| cases[0].valid == Validity::Invalid);
+    let simplest = violations.take(KEPT).filter_map(|(_, cases)| cases[0].info.seed);
     let mut kept = Vec::new();
     for seed in simplest.collect::<Vec<_>>() {
         match keep(arguments, request, seed, interrupted) {
