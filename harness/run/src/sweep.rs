@@ -164,8 +164,8 @@ mod tests {
 
     #[test]
     fn seeds_that_once_failed_pass() {
-        // Equal election timeouts; a write that waited for its timeout after each refusal.
-        for (system, seed) in [("raft", 12_791), ("gfs", 123)] {
+        // `docs/figures.md` lists their causes.
+        for (system, seed) in [("raft", 12_791), ("gfs", 123), ("gfs", 371), ("gfs", 7219)] {
             let flags = PlanFile { system: Some(system.to_owned()), ..PlanFile::default() };
             let verdict = judge(&plan_of(seed, &flags).unwrap());
             assert!(

@@ -1,6 +1,6 @@
 //! A chunkserver: it keeps replicas of chunks, and orders the mutations of those for which it has the lease.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rand::RngExt;
 use rashomon_core::{BootError, Node, NodeId};
@@ -24,8 +24,8 @@ pub(super) struct Chunkserver {
     replicas: BTreeMap<Handle, Replica>,
     /// The versions of deleted replicas. A late message must not create one again, without the mutations that it had.
     deleted: BTreeMap<Handle, Version>,
-    /// What clients have pushed, and no mutation has used.
-    buffer: BTreeMap<Attempt, Data>,
+    /// What clients have pushed, and no mutation has used. The oldest is first, and is dropped first (3.1).
+    buffer: VecDeque<(Attempt, Data)>,
     /// The last replica that a heartbeat has named.
     reported: Option<Handle>,
     journal: Journal,
@@ -61,6 +61,12 @@ struct Pending {
     attempt: Attempt,
     at: u32,
     waiting: BTreeSet<NodeId>,
+}
+
+impl Pending {
+    fn refuse(&self, cx: &mut Cx<'_>) {
+        cx.send(self.client, Message::Refused { attempt: self.attempt, is_full: false });
+    }
 }
 
 /// A mutation that the primary has ordered.
@@ -109,7 +115,7 @@ impl Chunkserver {
                 }
             }
         }
-        Ok(Chunkserver { config, replicas, deleted, buffer: BTreeMap::new(), reported: None, journal })
+        Ok(Chunkserver { config, replicas, deleted, buffer: VecDeque::new(), reported: None, journal })
     }
 
     /// Logs a change that the replicas already have.
@@ -211,13 +217,17 @@ impl Chunkserver {
         cx: &mut Cx<'_>,
     ) {
         if self.buffer.len() == MOST_BUFFERED {
-            self.buffer.pop_first();
+            self.buffer.pop_front();
         }
-        self.buffer.insert(attempt, data);
+        self.buffer.push_back((attempt, data));
         match pipeline.pop() {
             Some(next) => cx.send(next, Message::Push { attempt, data, client, pipeline }),
             None => cx.send(client, Message::Pushed { attempt }),
         }
+    }
+
+    fn buffered(&self, attempt: Attempt) -> Option<Data> {
+        self.buffer.iter().rfind(|(other, _)| *other == attempt).map(|(_, data)| *data)
     }
 
     /// Applies a mutation to the own replica.
@@ -242,7 +252,7 @@ impl Chunkserver {
     ) {
         let chunk_size = self.config.chunk_size;
         let refused = |is_full| Message::Refused { attempt, is_full };
-        let data = self.buffer.get(&attempt).copied();
+        let data = self.buffered(attempt);
         let Some(replica) = self.replica(chunk, version) else { return cx.send(client, refused(false)) };
         let (Some(lease), Some(data)) = (&mut replica.lease, data) else {
             return cx.send(client, refused(false));
@@ -261,7 +271,7 @@ impl Chunkserver {
         let secondaries = lease.secondaries.clone();
         let waiting = secondaries.iter().copied().collect();
         lease.pending.insert(serial, Pending { client, attempt, at, waiting });
-        self.buffer.remove(&attempt);
+        self.buffer.retain(|(other, _)| *other != attempt);
         self.apply(chunk, Mutation { attempt, serial, at, data, is_record }, cx);
         for secondary in secondaries {
             cx.send(secondary, Message::Apply { attempt, chunk, version, serial, at, is_record });
@@ -282,12 +292,12 @@ impl Chunkserver {
         let Some(replica) = self.replicas.get_mut(&chunk) else { return };
         let is_current = replica.version == version || cx.has(LATE_MUTATION_APPLIED);
         if !is_current || mutation.serial <= replica.serial {
-            return;
+            return cx.send(primary, Message::Failed { chunk, version, serial: mutation.serial });
         }
         if mutation.is_record && cx.has(RECORD_AT_OWN_END) {
             mutation.at = replica.blocks.len() as u32;
         }
-        self.buffer.remove(&mutation.attempt);
+        self.buffer.retain(|(other, _)| *other != mutation.attempt);
         self.apply(chunk, mutation, cx);
         cx.send(primary, Message::Applied { chunk, version, serial: mutation.serial });
     }
@@ -297,6 +307,15 @@ impl Chunkserver {
         if let Some(pending) = lease.and_then(|lease| lease.pending.get_mut(&serial)) {
             pending.waiting.remove(&from);
             self.acknowledge(chunk, version, serial, cx);
+        }
+    }
+
+    /// Primary: reports the error of a secondary to the client (3.1), unless a copy of the message was applied there.
+    fn on_failed(&mut self, from: NodeId, chunk: Handle, version: Version, serial: u64, cx: &mut Cx<'_>) {
+        let lease = self.replica(chunk, version).and_then(|replica| replica.lease.as_ref());
+        let pending = lease.and_then(|lease| lease.pending.get(&serial));
+        if let Some(pending) = pending.filter(|pending| pending.waiting.contains(&from)) {
+            pending.refuse(cx);
         }
     }
 
@@ -364,12 +383,14 @@ impl Node<GfsProtocol> for Chunkserver {
                 self.on_write(from, attempt, chunk, version, at, cx);
             }
             Message::Apply { attempt, chunk, version, serial, at, is_record } => {
-                // Without the data, the mutation fails here.
-                if let Some(data) = self.buffer.get(&attempt).copied() {
+                if let Some(data) = self.buffered(attempt) {
                     let mutation = Mutation { attempt, serial, at, data, is_record };
                     self.on_apply(from, chunk, version, mutation, cx);
+                } else {
+                    cx.send(from, Message::Failed { chunk, version, serial });
                 }
             }
+            Message::Failed { chunk, version, serial } => self.on_failed(from, chunk, version, serial, cx),
             Message::Applied { chunk, version, serial } => self.on_applied(from, chunk, version, serial, cx),
             Message::Read { attempt, chunk, version } => {
                 let replica = self.replicas.get(&chunk).filter(|replica| replica.version >= version);
@@ -404,7 +425,10 @@ impl Node<GfsProtocol> for Chunkserver {
             Timer::LeaseOver(chunk, round) => {
                 let Some(replica) = self.replicas.get_mut(&chunk) else { return };
                 replica.rounds.remove(&round);
-                if replica.lease.take_if(|lease| lease.round == round).is_some() {
+                if let Some(lease) = replica.lease.take_if(|lease| lease.round == round) {
+                    for pending in lease.pending.values() {
+                        pending.refuse(cx);
+                    }
                     // No late message begins it again: the primary has forgotten which attempts it has executed.
                     replica.rounds.clear();
                 }

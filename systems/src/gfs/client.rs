@@ -18,6 +18,8 @@ use super::system::{Config, Cx};
 const LONGEST_FILE: u32 = 4096;
 /// How often a client tries the same thing. Each time, it waits twice as long.
 const MOST_TRIES: u32 = 3;
+/// How often a mutation may be refused before that counts as a try. Leases end, and mutations overtake each other, without any fault.
+const MOST_REFUSALS: u32 = 8;
 /// The most operations that are open at a time.
 const MOST_OPEN: usize = 1000;
 
@@ -41,6 +43,7 @@ struct Operation {
     number: u32,
     /// How often the same thing was tried.
     tries: u32,
+    refusals: u32,
     /// Whether a primary may have begun to change something.
     may_have_effect: bool,
 }
@@ -72,7 +75,8 @@ impl Client {
             self.operations.pop_first();
         }
         let op = OpId(cx.rng().random());
-        let operation = Operation { ticket, file, task, number: 0, tries: 0, may_have_effect: false };
+        let operation =
+            Operation { ticket, file, task, number: 0, tries: 0, refusals: 0, may_have_effect: false };
         self.operations.insert(op, operation);
         self.attempt(op, cx);
     }
@@ -228,6 +232,10 @@ impl Client {
             }
             Task::Read { .. } => self.retry(attempt.op, cx),
             _ => {
+                operation.refusals += 1;
+                if operation.refusals <= MOST_REFUSALS {
+                    operation.tries = 0;
+                }
                 let file = operation.file.clone();
                 self.forget(&file);
                 // A primary gives up its lease a tenth before the master does. Soon after, there can be another one.

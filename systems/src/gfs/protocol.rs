@@ -140,6 +140,8 @@ pub enum Message {
     Apply { attempt: Attempt, chunk: Handle, version: Version, serial: u64, at: u32, is_record: bool },
     /// Secondary to primary: done.
     Applied { chunk: Handle, version: Version, serial: u64 },
+    /// Secondary to primary: the mutation came too late, or its data is missing.
+    Failed { chunk: Handle, version: Version, serial: u64 },
     /// Primary to client: every replica has written the data here.
     Written { attempt: Attempt, at: u32 },
     /// Chunkserver to client: this did not work, perhaps because the chunk is full.
