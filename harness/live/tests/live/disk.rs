@@ -116,6 +116,8 @@ fn a_slow_disk_has_no_effect_on_a_process_that_never_got_the_order() {
     let first = cluster.inject(&slow(&[1], 60_000));
     cluster.begin(1, &json!({"type": "write", "value": "two"}));
     cluster.until("written", |cluster| length(cluster, 1) > synced);
+    // A late report of this sync would count for the second fault.
+    cluster.until("reported", |cluster| cluster.world.network().unwrap().nodes[&NodeId(1)].slow_syncs == 1);
     let pause = cluster.inject(&Disruption::Pause { nodes: nodes(&[1]) });
     // The process is paused. Only its next sync would be delayed by this fault.
     let second = cluster.inject(&slow(&[1], 60_000));
