@@ -141,7 +141,7 @@ fn a_refusal_of_one_copy_does_not_hide_a_doubt_about_the_other() {
     let twice = LinkRule { duplicate: 100, hold: Duration::from_micros(1), ..LinkRule::default() };
     cluster.world.inject(FAULT, &on(&[TO_NODE], twice)).unwrap();
     let outcome = cluster.call(1, json!({"type": "doubt-once"}));
-    assert!(matches!(&outcome, Outcome::Info(reason) if reason.contains("may yet happen")), "{outcome:?}");
+    assert!(matches!(&outcome, Outcome::Info(reason) if reason.starts_with("n1: it may")), "{outcome:?}");
 }
 
 #[test]
