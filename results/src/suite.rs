@@ -185,6 +185,24 @@ pub struct Suite {
     pub cases: Vec<Case>,
 }
 
+/// Names a workload of which hardly any case proves something, as when one of its operations never succeeds.
+fn untested_workload(cases: &[Case]) -> Option<String> {
+    /// Fewer cases may all be vacuous by chance.
+    const ENOUGH: usize = 20;
+    let mut workloads: BTreeMap<&str, Vec<&Case>> = BTreeMap::new();
+    for case in cases {
+        workloads.entry(case.info.workload.as_deref()?).or_default().push(case);
+    }
+    workloads.into_iter().find_map(|(workload, mut cases)| {
+        let all = cases.len();
+        cases.retain(|case| case.vacuous);
+        (all >= ENOUGH && cases.len() * 4 > all * 3).then(|| {
+            let (count, Case { name, summary, .. }) = (cases.len(), cases[0]);
+            format!("{count} of {all} cases of the workload {workload} prove nothing; {name}: {summary}")
+        })
+    })
+}
+
 impl Suite {
     /// Combines the verdicts on cases.
     pub fn new(
@@ -202,6 +220,8 @@ impl Suite {
         let vacuous = count(&|case| case.vacuous);
         if vacuous * 2 > cases.len() {
             problems.push(format!("{vacuous} of {ran} cases prove nothing: a fault never took effect"));
+        } else {
+            problems.extend(untested_workload(&cases));
         }
         let worst =
             cases.iter().filter(|case| !case.vacuous).map(|case| case.valid).max().unwrap_or_default();
@@ -412,6 +432,20 @@ mod tests {
         for wrong in ["0/4", "5/4", "1", "1/0", "a/b", "/"] {
             assert!(wrong.parse::<Shard>().unwrap_err().contains("is not a shard such as 2/4"), "{wrong}");
         }
+    }
+
+    #[test]
+    fn other_workloads_do_not_hide_one_that_proves_nothing() {
+        let problems = |vacuous: u64| {
+            let cases = (0..100).map(|seed| {
+                let mut case = Case { vacuous: seed < vacuous, ..case(seed, Valid) };
+                case.info.workload = Some(if seed < 20 { "set" } else { "register" }.to_owned());
+                case
+            });
+            Suite::new("x", RunInfo::default(), 100, cases.collect(), vec![]).problems
+        };
+        assert!(problems(15).is_empty());
+        assert!(problems(16)[0].starts_with("16 of 20 cases of the workload set prove nothing"));
     }
 
     #[test]

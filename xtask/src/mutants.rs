@@ -40,7 +40,7 @@ const SYSTEMS: [(&str, &[&str]); 13] = [
 ];
 
 /// Systems that share their code with one of those above. A mistake that is not found in the first is tried in the second.
-const VARIANTS: [(&str, &str); 1] = [("consistent_hashing", "dynamo")];
+const VARIANTS: [(&str, &str); 2] = [("consistent_hashing", "dynamo"), ("lock", "redlock")];
 
 /// Files that describe a system, judge it, or parse requests.
 const NO_PROTOCOL: [&str; 7] =

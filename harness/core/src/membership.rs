@@ -16,6 +16,12 @@ pub enum MembershipChange {
     Remove(NodeId),
 }
 
+impl std::fmt::Display for MembershipChange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {}", self.verb(), self.node())
+    }
+}
+
 impl MembershipChange {
     const TYPE: &'static str = "membership";
 
@@ -26,15 +32,18 @@ impl MembershipChange {
         }
     }
 
+    fn verb(self) -> &'static str {
+        match self {
+            MembershipChange::Add(_) => "add",
+            MembershipChange::Remove(_) => "remove",
+        }
+    }
+
     /// The request.
     pub fn body(self) -> Body {
-        let (verb, node) = match self {
-            MembershipChange::Add(node) => ("add", node),
-            MembershipChange::Remove(node) => ("remove", node),
-        };
         Body::from_iter([
             ("type".to_owned(), MembershipChange::TYPE.into()),
-            (verb.to_owned(), node.to_string().into()),
+            (self.verb().to_owned(), self.node().to_string().into()),
         ])
     }
 

@@ -65,6 +65,7 @@ pub struct Context<'a, P: Protocol> {
     me: NodeId,
     now: Time,
     bugs: &'a [String],
+    small_limits: bool,
     rng: &'a mut Rng,
     effects: &'a mut Vec<Effect<P>>,
 }
@@ -78,7 +79,18 @@ impl<'a, P: Protocol> Context<'a, P> {
         rng: &'a mut Rng,
         effects: &'a mut Vec<Effect<P>>,
     ) -> Self {
-        Context { me, now, bugs, rng, effects }
+        Context { me, now, bugs, small_limits: false, rng, effects }
+    }
+
+    /// Sets whether each [`limit`](Context::limit) is small.
+    #[must_use]
+    pub fn with_small_limits(self, small_limits: bool) -> Self {
+        Context { small_limits, ..self }
+    }
+
+    /// The size of a queue, a batch or a buffer. Some simulations make it `small`, so that they reach it.
+    pub fn limit(&self, usual: usize, small: usize) -> usize {
+        if self.small_limits { small } else { usual }
     }
 
     /// The node itself.
@@ -105,7 +117,8 @@ impl<'a, P: Protocol> Context<'a, P> {
     /// node has to carry out in the same order.
     pub fn inner<Q: Protocol>(&mut self, input: impl FnOnce(&mut Context<'_, Q>)) -> Vec<Effect<Q>> {
         let mut effects = Vec::new();
-        input(&mut Context::new(self.me, self.now, self.bugs, self.rng, &mut effects));
+        let inner = Context::new(self.me, self.now, self.bugs, self.rng, &mut effects);
+        input(&mut inner.with_small_limits(self.small_limits));
         effects
     }
 

@@ -215,6 +215,10 @@ impl<'a> Interpreter<'a> {
             if self.plan.failover && ended != Ended::Violation && self.record.problems.is_empty() {
                 self.failover()?;
             }
+            let can_shrink = self.plan.liveness && self.plan.system.membership;
+            if can_shrink && ended == Ended::TimeLimit && self.record.problems.is_empty() {
+                self.shrink_and_grow()?;
+            }
         }
         self.sink.flush()?;
         Ok(ended)

@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn seeds_that_once_failed_pass() {
         // `docs/figures.md` lists their causes.
-        for (system, seed) in [("raft", 12_791), ("gfs", 123), ("gfs", 371), ("gfs", 7219)] {
+        for (system, seed) in [("raft", 12_791), ("gfs", 123), ("gfs", 371), ("gfs", 7219), ("gfs", 11_436)] {
             let flags = PlanFile { system: Some(system.to_owned()), ..PlanFile::default() };
             let verdict = judge(&plan_of(seed, &flags).unwrap());
             assert!(

@@ -27,6 +27,8 @@ pub struct Config {
     /// This costs more than everything else together. It changes nothing unless a type does not survive its own encoding
     /// or a message is too large for a packet. It exists to find exactly these.
     pub through_json: bool,
+    /// Whether the [limits](rashomon_core::Context::limit) of the nodes are small.
+    pub small_limits: bool,
     /// The fates of single messages, whatever the seed and the rules of the links say. The key is the link and the number of
     /// messages that it carried before. Shrinking a run and replaying a shrunk run need it.
     pub overrides: BTreeMap<(Link, u64), Override>,
@@ -59,6 +61,7 @@ impl Config {
             policy: Policy::default(),
             timing: Timing::default(),
             through_json: false,
+            small_limits: false,
             overrides: BTreeMap::new(),
             trace: 0,
             trace_from: Time::ZERO,

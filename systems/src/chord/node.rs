@@ -122,7 +122,7 @@ impl ChordNode {
     /// Appends a record to the log, or replaces the log by the state when it has become long.
     pub(super) fn persist(&mut self, record: Record, cx: &mut Cx<'_>) {
         self.logged += 1;
-        if self.logged < CHECKPOINT_EVERY.max(4 * self.sets.len()) {
+        if self.logged < cx.limit(CHECKPOINT_EVERY, 8).max(4 * self.sets.len()) {
             return cx.persist(record);
         }
         let sets = self.sets.iter();

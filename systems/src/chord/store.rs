@@ -97,7 +97,7 @@ impl ChordNode {
         let is_own =
             |set: &Set| from.is_some_and(|from| set.position == me || set.position.is_between(from, me));
         let successors = self.ring.as_ref().map_or(&[][..], |ring| &ring.successors);
-        let mut left = MOST_SETS;
+        let mut left = cx.limit(MOST_SETS, 4);
         for (key, set) in self.sets.iter_mut().filter(|(_, set)| is_own(set)) {
             set.transferred = 0;
             for replica in successors {
@@ -136,7 +136,7 @@ impl ChordNode {
         let belongs =
             |set: &Set| set.position == first || set.position == end || set.position.is_between(first, end);
         let pending = self.sets.iter_mut().filter(|(_, set)| set.is_pending() && belongs(set));
-        for (key, set) in pending.take(MOST_SETS) {
+        for (key, set) in pending.take(cx.limit(MOST_SETS, 4)) {
             let transfer = Some(*set.transfer.get_or_insert_with(|| cx.rng().random()));
             let (key, elements) = (key.clone(), set.elements.clone());
             cx.send(owner, Message::Store { key, elements, transfer });

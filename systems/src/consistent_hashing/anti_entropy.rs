@@ -25,7 +25,7 @@ impl RingNode {
                 continue;
             }
             bytes += 6 * key.len() + 32 * (object.seen.len() + 4);
-            if bytes > MESSAGE_BYTES {
+            if bytes > cx.limit(MESSAGE_BYTES, 1000) {
                 cx.send(peer, Message::Compare { seen: std::mem::take(&mut seen) });
                 bytes = 0;
             }

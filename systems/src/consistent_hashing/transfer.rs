@@ -86,7 +86,7 @@ impl RingNode {
                 continue;
             }
             bytes += 6 * key.len() + object.bytes();
-            if bytes > MESSAGE_BYTES && !objects.is_empty() {
+            if bytes > cx.limit(MESSAGE_BYTES, 1000) && !objects.is_empty() {
                 more = true;
                 break;
             }

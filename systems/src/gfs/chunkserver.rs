@@ -216,7 +216,7 @@ impl Chunkserver {
         mut pipeline: Vec<NodeId>,
         cx: &mut Cx<'_>,
     ) {
-        if self.buffer.len() == MOST_BUFFERED {
+        if self.buffer.len() == cx.limit(MOST_BUFFERED, 8) {
             self.buffer.pop_front();
         }
         self.buffer.push_back((attempt, data));

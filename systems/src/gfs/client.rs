@@ -8,7 +8,7 @@ use rand::seq::SliceRandom;
 use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{Node, Ticket};
 
-use super::master::LOCATED_AT_ONCE;
+use super::master::located_at_once;
 use super::protocol::{
     Attempt, Blocks, Data, GfsProtocol, Handle, Location, Message, OpId, Reply, Request, Timer,
 };
@@ -71,7 +71,7 @@ impl Client {
     }
 
     fn begin(&mut self, ticket: Ticket, file: String, task: Task, cx: &mut Cx<'_>) {
-        if self.operations.len() == MOST_OPEN {
+        if self.operations.len() == cx.limit(MOST_OPEN, 8) {
             self.operations.pop_first();
         }
         let op = OpId(cx.rng().random());
@@ -133,7 +133,7 @@ impl Client {
         if let Task::Read { locations: known, .. } = &mut operation.task {
             let (count, expected) = (locations.len(), known.len() as u32);
             known.extend(locations.into_iter().skip_while(|location| location.index < expected));
-            if count == LOCATED_AT_ONCE {
+            if count == located_at_once(cx) {
                 let index = Some(known.len() as u32);
                 return cx
                     .send(self.config.master, Message::Locate { attempt, file, index, to_change: false });
@@ -227,7 +227,8 @@ impl Client {
         match &mut operation.task {
             Task::Append { index, .. } if is_full => {
                 *index = index.map(|index| index + 1);
-                operation.tries = 0;
+                // This try does not count. Earlier ones do, or an append whose answers always come late would never end.
+                operation.tries = operation.tries.saturating_sub(1);
                 self.attempt(attempt.op, cx);
             }
             Task::Read { .. } => self.retry(attempt.op, cx),

@@ -17,12 +17,15 @@ use crate::chapter::storage::Journal;
 
 /// How often the master asks a replica to confirm a version before it goes on without it.
 const ASKED_FOR_VERSION: u32 = 4;
-/// The most chunks that a client learns about at a time, as a message has to be small.
-pub(super) const LOCATED_AT_ONCE: usize = 32;
 /// The most clients that wait for a lease of one chunk.
 const MOST_WAITING: usize = 64;
 /// The most chunks whose repair begins at a time (4.3).
 const REPAIRED_AT_ONCE: usize = 16;
+
+/// The most chunks that a client learns about at a time, as a message has to be small.
+pub(super) fn located_at_once(cx: &Cx<'_>) -> usize {
+    cx.limit(32, 8)
+}
 
 /// The master.
 #[derive(Debug)]
@@ -133,13 +136,13 @@ impl Master {
             }
             let handle = self.files[file][index];
             let waiting = &mut self.chunk(handle).waiting;
-            if waiting.len() < MOST_WAITING {
+            if waiting.len() < cx.limit(MOST_WAITING, 2) {
                 waiting.push((client, attempt, index as u32));
             }
             self.answer_waiting(handle, cx);
             return self.raise_version(handle, cx);
         }
-        let handles = self.files.get(file).into_iter().flatten().skip(index).take(LOCATED_AT_ONCE);
+        let handles = self.files.get(file).into_iter().flatten().skip(index).take(located_at_once(cx));
         let locations: Vec<Location> =
             (index as u32..).zip(handles).map(|(index, handle)| self.location(index, *handle)).collect();
         // After a restart, the master does not know yet where chunks are. The client asks again.

@@ -36,7 +36,7 @@ impl Client {
 
     fn append(&mut self, ticket: Ticket, file: &str, value: i64, cx: &mut Cx<'_>) {
         if self.writer(|writer| writer.writes(file)).is_none() {
-            if self.writers.len() == MOST_WRITERS {
+            if self.writers.len() == cx.limit(MOST_WRITERS, 2) {
                 return cx.refuse(ticket, RpcError::unavailable("too many files are open", None));
             }
             self.writers.push(Writer::open(self.config, file.to_owned(), cx));
@@ -139,7 +139,7 @@ impl Node<HdfsProtocol> for Client {
                 Some(writer) => writer.close(Some(ticket), cx),
                 None => cx.reply(ticket, Reply::CloseFileOk),
             },
-            Request::ReadFile { .. } if self.readers.len() == MOST_READERS => {
+            Request::ReadFile { .. } if self.readers.len() == cx.limit(MOST_READERS, 4) => {
                 cx.refuse(ticket, RpcError::unavailable("too many files are open", None));
             }
             Request::ReadFile { key, replica } => {

@@ -216,7 +216,7 @@ impl NameNode {
         let lacks_replicas = |(_, block): &(&BlockId, &Block)| {
             !block.is_open && block.replicas.len() < self.config.copies.min(self.alive.len())
         };
-        for (block, state) in self.blocks.iter().filter(lacks_replicas).take(COPIED_AT_ONCE) {
+        for (block, state) in self.blocks.iter().filter(lacks_replicas).take(cx.limit(COPIED_AT_ONCE, 8)) {
             let from = state.replicas.iter().choose(cx.rng());
             let to = self.alive.difference(&state.replicas).choose(cx.rng());
             if let (Some(from), Some(to)) = (from, to) {

@@ -171,7 +171,7 @@ impl Writer {
 
     /// Appends a value, unless something is wrong at the moment.
     pub(super) fn append(&mut self, ticket: Ticket, value: i64, cx: &mut Cx<'_>) {
-        if self.tries > 1 || self.queue.len() == MOST_QUEUED {
+        if self.tries > 1 || self.queue.len() == cx.limit(MOST_QUEUED, 3) {
             return cx.refuse(ticket, RpcError::unavailable("the pipeline does not answer", None));
         }
         self.unused = 0;

@@ -32,7 +32,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
     ]
 }
 
-fn locks_free() -> Invariant<Probe> {
+pub(super) fn locks_free() -> Invariant<Probe> {
     Invariant::once_recovered(
         "locks-free",
         "once no client works any more, every section ends and every lock is free",

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rashomon_core::{Node, NodeId};
 
 use super::config::{Config, Cx};
-use super::protocol::{Action, Answer, LockProtocol, Message, Owner, Round, Timer};
+use super::protocol::{Action, Answer, LockProtocol, Message, Owner, Probe, Round, Timer};
 
 /// One of the lock servers.
 #[derive(Debug)]
@@ -49,6 +49,10 @@ impl Node<LockProtocol> for RedlockServer {
             Answer::Denied { round }
         };
         cx.send(owner.node, Message::Answer { owner, answer });
+    }
+
+    fn status(&self) -> Option<Probe> {
+        Some(Probe::Status { locks: self.leases.keys().cloned().collect() })
     }
 
     fn on_timer(&mut self, timer: Timer, _cx: &mut Cx<'_>) {

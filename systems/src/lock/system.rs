@@ -82,6 +82,6 @@ impl System for Redlock {
     }
 
     fn invariants() -> Vec<Invariant<Probe>> {
-        vec![invariants::sections_apart()]
+        vec![invariants::sections_apart(), invariants::locks_free()]
     }
 }

@@ -144,7 +144,7 @@ impl PaxosNode {
         let Role::Leading(leadership) = &mut self.proposer.role else {
             return cx.refuse(ticket, RpcError::unavailable("not the leader", hint));
         };
-        if leadership.waiting.len() + leadership.queue.len() >= MOST_WAITING {
+        if leadership.waiting.len() + leadership.queue.len() >= cx.limit(MOST_WAITING, 8) {
             return cx.refuse(ticket, RpcError::unavailable("too many requests wait already", None));
         }
         leadership.queue.push_back((ticket, request));
@@ -217,7 +217,7 @@ impl PaxosNode {
             cx.send(peer, Message::Heartbeat { ballot, chosen: self.learner.applied });
             let missing =
                 leadership.open.iter().filter(|(_, open)| open.due && !open.accepted.contains(&peer));
-            let missing = missing.map(|(slot, open)| (*slot, &open.value)).take(MOST_REPEATED);
+            let missing = missing.map(|(slot, open)| (*slot, &open.value)).take(cx.limit(MOST_REPEATED, 4));
             for (first, values) in batches(missing) {
                 cx.send(peer, Message::Accept { ballot, first, values });
             }

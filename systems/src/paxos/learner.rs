@@ -78,7 +78,7 @@ impl PaxosNode {
         let mut end = first.plus(count);
         // A leader counts all answers to its own proposals, however far it lags, because it does not ask for them again.
         if ballot != self.proposer.ballot {
-            end = end.min(self.learner.applied.plus(HORIZON));
+            end = end.min(self.learner.applied.plus(cx.limit(HORIZON, 16)));
         }
         for slot in (first.0..end.0).map(Slot) {
             if slot <= self.learner.applied || self.learner.chosen.contains_key(&slot) {
@@ -143,7 +143,10 @@ impl PaxosNode {
     ) {
         let before = self.learner.applied;
         for (slot, value) in (first.0..).map(Slot).zip(values) {
-            if slot > before && slot <= before.plus(HORIZON) && !self.learner.chosen.contains_key(&slot) {
+            if slot > before
+                && slot <= before.plus(cx.limit(HORIZON, 16))
+                && !self.learner.chosen.contains_key(&slot)
+            {
                 cx.probe(Probe::Learn { slot, origin: value.origin, digest: value.digest() });
                 self.choose(slot, value);
             }

@@ -111,7 +111,7 @@ impl Server {
     /// arrived. Then no other server was primary.
     pub(super) fn serve(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
         let Role::Primary(primary) = &mut self.role else { return };
-        if primary.waiting.len() >= MOST_WAITING {
+        if primary.waiting.len() >= cx.limit(MOST_WAITING, 8) {
             return cx.refuse(ticket, RpcError::unavailable("too many requests wait already", None));
         }
         let (answer, round, at_once) = match request.ask {
@@ -148,7 +148,7 @@ impl Server {
         let mut bytes = 0;
         let fits = |operation: &&Operation| {
             bytes += operation.bytes();
-            bytes <= MESSAGE_BYTES
+            bytes <= cx.limit(MESSAGE_BYTES, 1800)
         };
         let operations: Vec<Operation> = primary.unacknowledged.iter().take_while(fits).cloned().collect();
         if let Some(last) = operations.last() {

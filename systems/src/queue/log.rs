@@ -58,7 +58,7 @@ impl Log {
     }
 
     /// As many records from `from` on as fit into a message.
-    pub(super) fn batch(&self, from: Offset) -> Vec<Entry> {
+    pub(super) fn batch(&self, from: Offset, most: usize) -> Vec<Entry> {
         let mut left = MOST_BYTES;
         let entries = self.range(from, self.end().offset).map(|(_, entry)| entry);
         let fitting = entries.take_while(|entry| {
@@ -66,7 +66,7 @@ impl Log {
             left = fits.unwrap_or(0);
             fits.is_some()
         });
-        fitting.cloned().collect()
+        fitting.take(most).cloned().collect()
     }
 
     pub(super) fn append(&mut self, entries: Vec<Entry>) {

@@ -148,7 +148,7 @@ impl Replica {
         let progress =
             self.leadership.as_mut().and_then(|leadership| leadership.followers.get_mut(&follower));
         let Some(end) = progress.and_then(|progress| progress.fetch.take()) else { return };
-        let records = Records::Next(self.log.batch(end.offset));
+        let records = Records::Next(self.log.batch(end.offset, cx.limit(usize::MAX, 8)));
         self.send_records(follower, end, records, cx);
     }
 

@@ -50,7 +50,7 @@ impl<M: StateMachine> RaftNode<M> {
             let hint = self.leader.filter(|leader| *leader != self.config.me);
             return cx.refuse(ticket, RpcError::unavailable("not the leader", hint));
         };
-        if leadership.writes.len() + leadership.reads.len() >= MOST_WAITING {
+        if leadership.writes.len() + leadership.reads.len() >= cx.limit(MOST_WAITING, 8) {
             return cx.refuse(ticket, RpcError::unavailable("too many requests wait already", None));
         }
         match request {

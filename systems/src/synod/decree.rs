@@ -54,7 +54,7 @@ impl Decree {
     /// A repeated request proposes the same value again, here or at another node. That changes nothing, since a value is
     /// chosen once, however often it is proposed.
     pub(super) fn on_request(&mut self, ticket: Ticket, value: Option<Value>, cx: &mut Cx<'_>) {
-        if self.clients.len() >= MOST_WAITING {
+        if self.clients.len() >= cx.limit(MOST_WAITING, 2) {
             cx.refuse(ticket, RpcError::unavailable("too many clients wait for this decree", None));
             return;
         }

@@ -333,7 +333,7 @@ impl Node<TwoPhaseCommitProtocol> for Coordinator {
         // A repeated read is executed again.
         let id = id.filter(|_| operation.writes());
         match id.map_or(RequestState::New, |id| self.sessions.get(id)) {
-            RequestState::New if self.undecided.len() >= MOST_UNDECIDED => {
+            RequestState::New if self.undecided.len() >= cx.limit(MOST_UNDECIDED, 4) => {
                 cx.refuse(ticket, RpcError::unavailable("too many transactions are undecided", None));
             }
             RequestState::New => self.begin(ticket, id, operation, cx),

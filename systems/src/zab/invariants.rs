@@ -22,6 +22,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         epochs_rise(),
         quorum_is_majority(),
         quorum_has_stored(),
+        history_before_epoch(),
         all_synchronised(),
         sessions_expire(),
     ]
@@ -208,6 +209,25 @@ fn quorum_has_stored() -> Invariant<Probe> {
     })
 }
 
+/// Elections prefer the later current epoch, whatever the history is.
+fn history_before_epoch() -> Invariant<Probe> {
+    let mut initial: BTreeMap<Epoch, Zxid> = BTreeMap::new();
+    let promise = "a server has the history with which its current epoch began";
+    Invariant::new("history-before-epoch", promise, move |_, node, probe| {
+        if let Probe::Leader { epoch, last } = probe {
+            remember(&mut initial, *epoch, || *last);
+        } else if let Probe::Boot { stored, .. } | Probe::Epoch { stored } = probe
+            && let Some(first) = initial.get(&stored.current).filter(|first| stored.last < **first)
+        {
+            let Stored { current, last, .. } = stored;
+            return Err(format!(
+                "epoch {current} began after {first}; {node} is in it with a history that ends with {last}"
+            ));
+        }
+        Ok(())
+    })
+}
+
 /// Does not hold, since servers answer reads on their own. See the control `stale-read`.
 pub(super) fn latest_read() -> Invariant<Probe> {
     let mut latest = (Time::ZERO, Zxid::default());
@@ -296,6 +316,14 @@ mod tests {
         assert_eq!(judge(2, 6, start(new)), [""; 0], "it lost a probe");
         assert_eq!(judge(2, 6, Probe::Epoch { stored: new }), ["quorum-has-stored"]);
         assert_eq!(judge(4, 6, start(new)), ["quorum-is-majority"], "n4 is an observer");
+    }
+
+    #[test]
+    fn a_server_has_an_epoch_without_its_history() {
+        let judge = |stored| violated(all(), &[(0, 1, leader(2, zxid(1, 5))), (1, 2, start(stored))]);
+        assert_eq!(judge(stored(2, 1, 4)), [""; 0]);
+        assert_eq!(judge(stored(2, 2, 5)), [""; 0]);
+        assert_eq!(judge(stored(2, 2, 4)), ["history-before-epoch"]);
     }
 
     #[test]

@@ -56,6 +56,7 @@
 //! | `epochs-rise`          | the epochs of a server never fall, not even when it restarts                   | IV      |
 //! | `quorum-is-majority`   | a leader ends a phase or commits only with a majority of the voters            | IV      |
 //! | `quorum-has-stored`    | a server that counts for a phase has its epoch and history on disk             | IV      |
+//! | `history-before-epoch` | a server has the history with which its current epoch began                    | IV      |
 //! | `all-synchronised`     | once the faults are over, all have one epoch and deliver the whole history     | IV      |
 //! | `sessions-expire`      | once all clients are silent, their sessions end                                | ATC 2.1 |
 //!

@@ -70,8 +70,7 @@ impl Sweeps<'_> {
         let runs = self.run(switch)?;
         let findings: Vec<Outcome> = runs.iter().filter_map(found).collect();
         let by_clients = findings.iter().find(|finding| !matches!(finding, Outcome::Invariant { .. }));
-        let idle = proves_nothing(&runs);
-        if let Some(finding) = by_clients.or(idle.as_ref()).or(findings.first()) {
+        if let Some(finding) = by_clients.or(findings.first()) {
             return Ok(finding.clone());
         }
         if (runs.len() as u64) < self.seeds {
@@ -98,7 +97,7 @@ impl Sweeps<'_> {
 
     fn correct(&self) -> Result<Vec<Value>> {
         let runs = self.run(0)?;
-        if let Some(outcome) = runs.iter().find_map(found).or_else(|| proves_nothing(&runs)) {
+        if let Some(outcome) = runs.iter().find_map(found) {
             bail!("the correct {} is accused: {outcome:?}", self.system);
         }
         Ok(runs.into_iter().map(|run| run["totals"].clone()).collect())
@@ -131,13 +130,6 @@ impl Sweeps<'_> {
         }
         Ok(runs)
     }
-}
-
-/// A sweep fails if most of its runs prove nothing, as when some kind of operation never succeeds in them.
-fn proves_nothing(runs: &[Value]) -> Option<Outcome> {
-    let causes: Vec<&str> = runs.iter().filter_map(|run| run["vacuous"].as_str()).collect();
-    (causes.len() * 2 > runs.len())
-        .then(|| Outcome::Stopped { seed: 0, why: format!("in most runs, {}", causes[0]) })
 }
 
 /// What one run shows.

@@ -6,13 +6,17 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::Validity;
+use rashomon_results::{Case, RunInfo, Suite};
 use rashomon_run::judge::Limits;
-use rashomon_run::plan::PlanFile;
+use rashomon_run::plan::{self, PlanFile};
 use rashomon_run::sweep::plan_of;
 use serde_json::json;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Redlock is known to fail if processes pause or crash, or messages are late. It gets only the faults that it is meant for.
+const REDLOCK: &str = r#"{"version": 1, "rate": 50, "options": {"work": 10}, "simulation": {}, "nemesis": {"kinds": ["loss", "isolate"]}}"#;
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
@@ -20,7 +24,9 @@ fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     // A sweep waits for other programs, and only its processor time is limited.
     let limits = Limits { time: Duration::from_hours(1), ..Limits::default() };
-    let flags = PlanFile { version: 1, system: Some(system.clone()), ..PlanFile::default() };
+    let given = if system == "redlock" { plan::parse(system, REDLOCK).expect("a plan") } else { PlanFile::default() };
+    let flags = PlanFile { version: 1, system: Some(system.clone()), ..given };
+    let mut cases = Vec::new();
     for seed in 0..seeds.parse().expect("a number of seeds") {
         let plan = plan_of(seed, &flags).expect("a system");
         let verdict = match rashomon_run::in_memory(&plan, limits, &AtomicBool::new(false)) {
@@ -38,9 +44,8 @@ fn main() -> ExitCode {
         };
         let histories = anomalies(histories);
         // Not by the verdict of the run: a violated invariant would hide that the system has stopped, too.
-        let causes = verdict.problems.iter().chain(verdict.checkers.iter().flat_map(|checker| &checker.unknown));
-        let stopped = causes.clone().find(|cause| !cause.contains("vacuous"));
-        let vacuous = causes.clone().find(|cause| cause.contains("vacuous"));
+        let mut causes = verdict.problems.iter().chain(verdict.checkers.iter().flat_map(|checker| &checker.unknown));
+        let stopped = causes.find(|cause| !cause.contains("vacuous"));
         let ends = stopped.is_some() || !histories.is_empty();
         println!(
             "{}",
@@ -49,14 +54,23 @@ fn main() -> ExitCode {
                 "histories": histories,
                 "invariants": anomalies(invariants),
                 "stopped": stopped,
-                "vacuous": vacuous,
                 "totals": verdict.totals,
                 "reached": rashomon_systems::mutants::reached(),
             })
         );
         if ends {
-            break;
+            return ExitCode::SUCCESS;
         }
+        // As it would be without invariants.
+        let mut verdict = verdict;
+        verdict.checkers.retain(|checker| checker.checker != "invariants");
+        let is_doubtful = verdict.checkers.iter().any(|checker| checker.valid == Validity::Unknown);
+        let vacuous = is_doubtful || !verdict.problems.is_empty();
+        cases.push(Case { vacuous, info: rashomon_run::info(&plan), ..Case::new(format!("seed {seed}"), &verdict) });
+    }
+    // A sweep also fails if too many of its runs prove nothing.
+    if let Some(problem) = Suite::new(system, RunInfo::default(), 0, cases, Vec::new()).problems.first() {
+        println!("{}", json!({ "stopped": problem }));
     }
     ExitCode::SUCCESS
 }

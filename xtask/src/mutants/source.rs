@@ -315,7 +315,10 @@ impl Finder<'_> {
 
     fn match_expression(&mut self, expression: &syn::ExprMatch, is_statement: bool) {
         self.visit_expr(&expression.expr);
+        let (before, mut after) = (self.has_recorded, self.has_recorded);
         for arm in &expression.arms {
+            // The record of another arm is not above this one.
+            self.has_recorded = before;
             let mut value = None;
             if let Some((_, guard)) = &arm.guard {
                 self.condition(guard);
@@ -324,7 +327,9 @@ impl Finder<'_> {
             if value != Some(false) {
                 if is_statement { self.statement(&arm.body) } else { self.visit_expr(&arm.body) }
             }
+            after |= self.has_recorded;
         }
+        self.has_recorded = after;
     }
 
     /// A block, whose value is not used if it is a statement.

@@ -55,12 +55,12 @@ impl Interpreter<'_> {
             self.problem(error.to_string());
             return Ok(false);
         }
-        self.restore_membership()?;
+        self.await_membership("restored")?;
         if self.faults.membership_is_settled()
             && let Some(arrived) = self.faults.expect_late_changes()
         {
             self.idle(arrived.since(self.world.now()) + TICK)?;
-            self.restore_membership()?;
+            self.await_membership("restored")?;
         }
         Ok(true)
     }
@@ -72,15 +72,15 @@ impl Interpreter<'_> {
         self.wait(self.faults.change_due().map_or(until, |due| until.min(due)))
     }
 
-    /// Makes every node a member of the cluster again.
-    fn restore_membership(&mut self) -> Result<(), InterpreterError> {
+    /// Changes the membership until it is as the faults in force want it. Without any, every node is a member.
+    pub(super) fn await_membership(&mut self, goal: &str) -> Result<(), InterpreterError> {
         let end = self.world.now() + FINAL_READS;
         while !self.faults.membership_is_settled() && !self.interrupted.load(Ordering::Relaxed) {
             let now = self.world.now();
             if now >= end {
                 let seconds = FINAL_READS.as_secs();
                 self.problem(format!(
-                    "not recovered: the membership was not restored within {seconds} s after all faults were healed"
+                    "not recovered: the membership was not {goal} within {seconds} s after all faults were healed"
                 ));
                 break;
             }

@@ -1,15 +1,21 @@
 //! The liveness check: clients continue after the faults, and a system that has recovered must serve them.
 //!
 //! Under faults any operation may fail. So nothing else accuses a system that serves reads and no writes, loses some requests,
-//! or keeps electing leaders.
+//! or keeps electing leaders. The same goes for changes of the membership.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rashomon_core::{Kind, Op, Time};
+use rand::seq::SliceRandom;
+use rashomon_core::{
+    Call, Disruption, Event as WorldEvent, Fault, Kind, MembershipChange, NodeId, Op, Outcome,
+    Reconfiguration, Time,
+};
 use rashomon_results::Ended;
 
-use super::{Interpreter, InterpreterError};
+use super::{Interpreter, InterpreterError, TICK};
+use crate::nemesis::FaultCommand;
 use crate::progress::{Event, Phase};
 
 /// The time that a system gets to recover while clients continue, in addition to its settle time.
@@ -85,6 +91,52 @@ impl Interpreter<'_> {
             ));
         }
         Ok(ended)
+    }
+
+    /// Removes all nodes but one, adds them again, and repeats the final reads. In between, the system must refuse to remove
+    /// its last member, and to add a node that does not exist.
+    pub(super) fn shrink_and_grow(&mut self) -> Result<(), InterpreterError> {
+        use MembershipChange::{Add, Remove};
+        self.observer.event(&Event::Phase(Phase::Liveness));
+        let mut nodes = self.nodes.clone();
+        nodes.shuffle(&mut self.plan.seed.split("shrink and grow").rng());
+        let steps = (1..=nodes.len()).rev().map(|members| nodes[..members].to_vec()).collect();
+        // Whether the faults of the plan took effect does not depend on this one.
+        let coverage = self.record.coverage.clone();
+        let (id, fault) = (self.faults.unused_id(), Fault::Membership { change: Reconfiguration::Shrink });
+        self.carry_out(FaultCommand::Inject { id, fault, disruption: Disruption::Membership { steps } })?;
+        self.await_membership("reduced to one node")?;
+        self.idle(self.plan.system.settle)?;
+        for change in [Remove(nodes[0]), Add(NodeId(self.plan.nodes + 1))] {
+            if self.faults.membership_is_settled() && matches!(self.request(change)?, Outcome::Ok(..)) {
+                self.problem(format!("with {} as its only member, the system agreed to {change}", nodes[0]));
+            }
+        }
+        self.heal()?;
+        self.record.coverage = coverage;
+        self.idle(self.plan.system.settle)?;
+        if self.interrupted.load(Ordering::Relaxed) {
+            self.problem("interrupted during the liveness check".to_owned());
+        }
+        if self.record.problems.is_empty() {
+            self.final_reads(&[])?;
+            self.judge_recovery()?;
+        }
+        Ok(())
+    }
+
+    /// Requests a change once, while no other call is open.
+    fn request(&mut self, change: MembershipChange) -> Result<Outcome, InterpreterError> {
+        let (process, nodes) = (self.next_process, self.nodes.clone());
+        self.next_process += 1;
+        self.world.call(Call { process, sequence: 1, nodes, read_only: false, body: change.body() });
+        loop {
+            match self.world.poll(self.world.now() + TICK) {
+                Some(WorldEvent::Completion { outcome, .. }) => return Ok(outcome),
+                Some(event) => drop(self.handle_event(event)?),
+                None => self.tick()?,
+            }
+        }
     }
 }
 

@@ -58,6 +58,8 @@ impl ClockError {
 pub(super) struct RandomFaults {
     interval: Duration,
     kinds: Bag<FaultKind>,
+    /// The faults that begin with the first one, and last until the time limit.
+    constant: Vec<Fault>,
     /// Whose messages a fault changes: those between nodes, or those of clients. Empty if it is always the former.
     messages: Bag<Target>,
     shapes: Bag<Shape>,
@@ -109,9 +111,23 @@ enum Aim {
 impl RandomFaults {
     pub(super) fn new(plan: &Random, time_limit: Duration) -> RandomFaults {
         let timetable = Timetable::new(time_limit, plan.interval);
+        let (mut kinds, mut constant) = (Vec::new(), Vec::new());
+        let up_to = plan.late.unwrap_or(LEAST_LATE);
+        for kind in &plan.kinds {
+            match kind {
+                FaultKind::Duplicate if plan.stragglers => {
+                    constant.push(Fault::Duplicate { target: Target::All, percent: 20, up_to });
+                }
+                FaultKind::Reorder if plan.stragglers => {
+                    constant.push(Fault::Reorder { target: Target::All, percent: 3, up_to });
+                }
+                _ => kinds.push(*kind),
+            }
+        }
         RandomFaults {
             interval: timetable.interval,
-            kinds: Bag::new(plan.kinds.clone()),
+            kinds: Bag::new(kinds),
+            constant,
             messages: Bag::new(if plan.clients { vec![Target::All, Target::Clients] } else { Vec::new() }),
             shapes: Bag::new(Shape::NAMED.iter().map(|(shape, _)| shape.clone()).collect()),
             directions: Bag::new(vec![
@@ -218,6 +234,13 @@ impl RandomFaults {
             commands.push(FaultCommand::Heal { id });
         }
         if self.next_start.is_some_and(|start| start <= now) {
+            for fault in std::mem::take(&mut self.constant) {
+                let id = self.fresh_id();
+                commands.push(match fault.resolve(cluster, rng) {
+                    Some(disruption) => FaultCommand::Inject { id, fault, disruption },
+                    None => FaultCommand::Skip { id, fault },
+                });
+            }
             if self.heals.len() + self.planned.len() >= self.most_active {
                 // The next fault can start when one is healed.
                 let ends =

@@ -92,6 +92,24 @@ fn messages_can_be_later_than_any_timeout() {
 }
 
 #[test]
+fn stragglers_last_while_other_faults_come_and_go() {
+    let kinds = vec![FaultKind::Kill, FaultKind::Duplicate, FaultKind::Reorder];
+    let plan = Random { kinds, stragglers: true, at_once: Some(1), ..Random::default() };
+    let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
+    let (mut in_force, mut kills) = (std::collections::BTreeMap::new(), 0);
+    for (_, command) in commands(&mut scheduler, RUN) {
+        if let FaultCommand::Inject { id, disruption, .. } = command {
+            in_force.insert(id, disruption.kind());
+        } else if let FaultCommand::Heal { id } = command {
+            assert_eq!(in_force.remove(&id), Some(FaultKind::Kill));
+            assert!(in_force.values().eq(&[FaultKind::Duplicate, FaultKind::Reorder]));
+            kills += 1;
+        }
+    }
+    assert!(kills > 2);
+}
+
+#[test]
 fn aimed_faults_follow_probes_and_meet_their_nodes() {
     let aimed = |aimed| {
         let plan = Random {

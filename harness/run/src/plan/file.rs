@@ -80,6 +80,9 @@ pub struct Simulation {
     /// Whether messages and records are converted to JSON and back, as on a real network and disk. This makes a
     /// simulation several times slower.
     pub through_json: bool,
+    /// Whether the [limits](rashomon_core::Context::limit) of the nodes are small.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub small_limits: bool,
 }
 
 /// Which faults are injected, and when.
@@ -128,6 +131,8 @@ pub struct Random {
     pub aimed: bool,
     /// The most faults in force at a time; by default 2.
     pub at_once: Option<u8>,
+    /// Whether `duplicate` and `reorder` make a few messages late all the time, instead of many for a while.
+    pub stragglers: bool,
 }
 
 /// Scripted faults.
@@ -153,6 +158,8 @@ struct NemesisFile {
     aimed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     at_once: Option<u8>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    stragglers: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     script: Option<Vec<ScriptStep>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -163,8 +170,9 @@ impl TryFrom<NemesisFile> for Nemesis {
     type Error = &'static str;
 
     fn try_from(file: NemesisFile) -> Result<Nemesis, &'static str> {
-        let NemesisFile { kinds, interval, clients, late, aimed, at_once, script, recorded } = file;
-        let options = Random { kinds: Vec::new(), interval, clients, late, aimed, at_once };
+        let NemesisFile { kinds, interval, clients, late, aimed, at_once, stragglers, script, recorded } =
+            file;
+        let options = Random { kinds: Vec::new(), interval, clients, late, aimed, at_once, stragglers };
         match (kinds, script, recorded) {
             (Some(kinds), None, None) => Ok(Nemesis::Random(Random { kinds, ..options })),
             (None, Some(steps), None) if options == Random::default() => {
@@ -179,15 +187,18 @@ impl TryFrom<NemesisFile> for Nemesis {
 impl From<Nemesis> for NemesisFile {
     fn from(nemesis: Nemesis) -> NemesisFile {
         match nemesis {
-            Nemesis::Random(Random { kinds, interval, clients, late, aimed, at_once }) => NemesisFile {
-                kinds: Some(kinds),
-                interval,
-                clients,
-                late,
-                aimed,
-                at_once,
-                ..NemesisFile::default()
-            },
+            Nemesis::Random(Random { kinds, interval, clients, late, aimed, at_once, stragglers }) => {
+                NemesisFile {
+                    kinds: Some(kinds),
+                    interval,
+                    clients,
+                    late,
+                    aimed,
+                    at_once,
+                    stragglers,
+                    ..NemesisFile::default()
+                }
+            }
             Nemesis::Script(Script { steps }) => {
                 NemesisFile { script: Some(steps), ..NemesisFile::default() }
             }

@@ -29,6 +29,11 @@ pub fn mixture(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> 
         // With every kind of fault at once, a system rarely makes progress.
         .filter(|_| rng.random_range(0..3_u8) == 0)
         .collect();
+    let stragglers = matches!(seed % 8, 5 | 6);
+    if stragglers {
+        kinds = kinds_with_stragglers(seed);
+        kinds.retain(|kind| makes_sense(*kind, system, nodes));
+    }
     let mut of = |values: &[u64]| *values.choose(&mut rng).expect("there is something to choose from");
     let mut interval = Duration::from_millis(of(&[200, 400, 700, 1000, 1500]));
     if let Some(time_limit) = time_limit.filter(|limit| *limit < TIME_LIMIT) {
@@ -55,11 +60,11 @@ pub fn mixture(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> 
     let through_json = of(&[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]) == 0;
     let (clients, aimed) = (of(&[0, 1]) == 1, of(&[0, 1]) == 1);
     let at_once = Some(of(&[1, 2, 2, 3, 4]) as u8);
-    let random = Random { kinds, interval: Some(interval), clients, late: None, aimed, at_once };
+    let random = Random { kinds, interval: Some(interval), clients, late: None, aimed, at_once, stragglers };
     PlanFile {
         version: 1,
         nodes: Some(nodes),
-        simulation: Some(Simulation { timing, through_json }),
+        simulation: Some(Simulation { timing, through_json, small_limits: seed % 8 == 6 }),
         time_limit: Some(TIME_LIMIT),
         rate: Some(rate),
         concurrency: Some(concurrency),
@@ -70,6 +75,18 @@ pub fn mixture(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> 
         failover: Some(Seed(seed).split("has failover").rng().random_ratio(1, 3)),
         ..PlanFile::default()
     }
+}
+
+/// Late messages matter if something has changed meanwhile. So they come with faults that change leaders, processes and members.
+fn kinds_with_stragglers(seed: u64) -> Vec<FaultKind> {
+    use FaultKind::{Duplicate, Isolate, Kill, Membership, Partition, Pause, PowerOff, Reorder, Restart};
+    let mut rng = Seed(seed).split("stragglers").rng();
+    let groups = [&[Partition, Isolate, Pause][..], &[Kill, Restart, PowerOff, PowerOff]];
+    let mut kinds: Vec<FaultKind> =
+        groups.iter().filter_map(|group| group.choose(&mut rng)).copied().collect();
+    kinds.extend([Duplicate, Reorder]);
+    kinds.extend(rng.random_bool(0.5).then_some(Membership));
+    kinds
 }
 
 /// The default workload in half of the seeds, and otherwise any. A stream of its own leaves the other draws of a seed as they
@@ -130,7 +147,7 @@ pub fn describe(plan: &Plan) -> String {
     }
     match &plan.nemesis {
         Nemesis::Random(random) if random.kinds.is_empty() => text.push_str("; no faults"),
-        Nemesis::Random(Random { kinds, interval, clients, late: _, aimed, at_once }) => {
+        Nemesis::Random(Random { kinds, interval, clients, late: _, aimed, at_once, stragglers }) => {
             let kinds: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
             let _ = write!(text, "; {}", kinds.join(" "));
             if let Some(interval) = interval {
@@ -141,6 +158,7 @@ pub fn describe(plan: &Plan) -> String {
             }
             text.push_str(if *aimed { ", aimed" } else { "" });
             text.push_str(if *clients { ", also at clients" } else { "" });
+            text.push_str(if *stragglers { ", with stragglers" } else { "" });
         }
         Nemesis::Script(_) => text.push_str("; faults by script"),
         Nemesis::Recorded(_) => text.push_str("; recorded faults"),
@@ -149,6 +167,7 @@ pub fn describe(plan: &Plan) -> String {
     text.push_str(if plan.failover { ", then a failover" } else { "" });
     let Timing { message, sync, .. } = plan.simulation.timing;
     let _ = write!(text, "; messages up to {:?}, syncs up to {:?}", message.at_most, sync.at_most);
+    text.push_str(if plan.simulation.small_limits { "; small limits" } else { "" });
     for (name, value) in &plan.options {
         let _ = write!(text, "; {name}={value}");
     }

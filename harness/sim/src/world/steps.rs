@@ -31,7 +31,8 @@ impl<S: System> SimWorld<S> {
         let ProcessState::Running(state) = &mut host.process else { return };
         let mut effects = std::mem::take(&mut self.effects);
         let bugs = &self.setup.bugs;
-        let mut cx = Context::new(node, host.wall.reading(now), bugs, &mut host.rng, &mut effects);
+        let mut cx = Context::new(node, host.wall.reading(now), bugs, &mut host.rng, &mut effects)
+            .with_small_limits(self.config.small_limits);
         // A node that panics is a process that crashed. Its state machine is never called again.
         let end = catch_unwind(AssertUnwindSafe(|| input(state.as_mut(), &mut cx)));
         let outcome = match end {
