@@ -163,9 +163,61 @@ mod tests {
     }
 
     #[test]
+    fn a_liveness_check_shows_a_system_whose_members_cannot_leave() {
+        let plan = |system: &str| {
+            plan_of(3, &PlanFile { system: Some(system.to_owned()), ..PlanFile::default() }).unwrap()
+        };
+        assert!(judge(&plan("raft")).problems.iter().all(|problem| problem.contains("vacuous")));
+        let mut paxos = plan("paxos");
+        paxos.system.membership = true;
+        let problems = judge(&paxos).problems;
+        assert!(problems.iter().any(|problem| problem.contains("not reduced to one node")), "{problems:?}");
+    }
+
+    #[test]
+    fn a_liveness_check_shows_a_leader_that_changes() {
+        let mut plan =
+            plan_of(3, &PlanFile { system: Some("raft".to_owned()), ..PlanFile::default() }).unwrap();
+        // As if each commit began a term.
+        plan.system.leads = Some(|probe| match probe.get()? {
+            rashomon_systems::raft::Probe::Commit { index, .. } => Some(index.0),
+            _ => None,
+        });
+        let problems = judge(&plan).problems;
+        assert!(problems.iter().any(|problem| problem.contains("the leader changed")), "{problems:?}");
+    }
+
+    #[test]
+    fn small_limits_reach_the_nodes() {
+        let succeeded = |small_limits| {
+            let flags = PlanFile {
+                system: Some("raft".to_owned()),
+                time_limit: Some(Duration::from_secs(2)),
+                concurrency: Some(50),
+                ..PlanFile::default()
+            };
+            let faults = Faults { kinds: Some(Vec::new()), ..Faults::default() };
+            let mut plan = Plan::assemble(flags, None, None, faults, 1).unwrap();
+            plan.simulation.timing.message = rashomon_core::DurationRange::micros(20_000, 40_000);
+            plan.simulation.small_limits = small_limits;
+            judge(&plan).totals.ok
+        };
+        assert!(succeeded(true) * 2 < succeeded(false), "a leader lets only eight requests wait");
+    }
+
+    #[test]
     fn seeds_that_once_failed_pass() {
         // `docs/figures.md` lists their causes.
-        for (system, seed) in [("raft", 12_791), ("gfs", 123), ("gfs", 371), ("gfs", 7219), ("gfs", 11_436)] {
+        for (system, seed) in [
+            ("raft", 12_791),
+            ("gfs", 123),
+            ("gfs", 371),
+            ("gfs", 7219),
+            ("gfs", 11_436),
+            ("paxos", 16_550),
+            ("paxos", 17_582),
+            ("synod", 16_670),
+        ] {
             let flags = PlanFile { system: Some(system.to_owned()), ..PlanFile::default() };
             let verdict = judge(&plan_of(seed, &flags).unwrap());
             assert!(

@@ -7,10 +7,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{Invariant, NodeId};
+use rashomon_core::{Invariant, NodeId, Time};
 
 use super::protocol::Probe;
 use super::ring::{Pointers, Position, is_between};
+use crate::chapter::remember;
 
 /// The shortest length of a complete successor list, whatever the options say.
 const SUCCESSORS: usize = 2;
@@ -24,6 +25,8 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         complete_lists(),
         base_of_principals(),
         complete_list_at_join(),
+        durable_sets(),
+        stays_responsible(),
         becomes_ideal(),
         keys_in_place(),
     ]
@@ -55,7 +58,7 @@ impl Ring {
                 self.is_judged |= is_first;
                 return is_first;
             }
-            Probe::Checked { .. } | Probe::Lookup { .. } | Probe::Status { .. } => return false,
+            _ => return false,
         }
         self.checks.clear();
         self.is_judged = false;
@@ -232,6 +235,62 @@ fn complete_list_at_join() -> Invariant<Probe> {
     )
 }
 
+/// What a node has confirmed is not sent to it again.
+fn durable_sets() -> Invariant<Probe> {
+    // The largest size that is known of each copy, and since when.
+    let mut sizes: BTreeMap<(NodeId, String), (usize, Time)> = BTreeMap::new();
+    Invariant::new(
+        "durable-sets",
+        "a node has elements on disk before it confirms them, and never loses them",
+        move |at, node, probe| {
+            let (holder, key, size) = match probe {
+                Probe::Grown { key, after, .. } => (node, key, *after),
+                Probe::Confirmed { by, key, count, .. } => (*by, key, *count),
+                _ => return Ok(()),
+            };
+            let entry = remember(&mut sizes, (holder, key.clone()), || (0, at));
+            let (known, since) = *entry;
+            if size > known {
+                *entry = (size, at);
+            }
+            match probe {
+                Probe::Grown { before, .. } if *before < known && since < at => {
+                    Err(format!("{node} had claimed {known} elements of key {key}, with {before} on disk"))
+                }
+                _ => Ok(()),
+            }
+        },
+    )
+}
+
+/// Otherwise two nodes may each rely on the other one. Lost probes do no harm: a node restarts responsible for all its sets.
+fn stays_responsible() -> Invariant<Probe> {
+    // For each copy: whether its node is responsible, and the transfer that it has begun since it last took over.
+    let mut copies: BTreeMap<(NodeId, String), (bool, Option<u32>)> = BTreeMap::new();
+    Invariant::new(
+        "stays-responsible",
+        "a node is responsible for a set until another one confirms a transfer that began after it took over",
+        move |_, node, probe| {
+            let (key, takes_over, confirmed, is_pending) = match probe {
+                Probe::Offered { key, transfer } => {
+                    copies.entry((node, key.clone())).or_default().1 = Some(*transfer);
+                    return Ok(());
+                }
+                Probe::Received { key, is_transfer, is_pending } => (key, *is_transfer, None, *is_pending),
+                Probe::Confirmed { key, transfer, is_pending, .. } => (key, false, *transfer, *is_pending),
+                _ => return Ok(()),
+            };
+            let copy = copies.entry((node, key.clone())).or_default();
+            let (was_responsible, offered) = if takes_over { (true, None) } else { *copy };
+            *copy = (is_pending, offered);
+            if was_responsible && !is_pending && (confirmed.is_none() || confirmed != offered) {
+                return Err(format!("{node} has given up key {key}, and no other node has taken it over"));
+            }
+            Ok(())
+        },
+    )
+}
+
 /// The invariants of a quiet ring say nothing about a ring whose pointers change for ever.
 fn becomes_ideal() -> Invariant<Probe> {
     Invariant::once_recovered(
@@ -255,7 +314,7 @@ fn becomes_ideal() -> Invariant<Probe> {
 fn keys_in_place() -> Invariant<Probe> {
     Invariant::once_recovered(
         "keys-in-place",
-        "once the faults are over, the owner of a key and its successors have all of it, and every transfer has ended",
+        "once the faults are over, the owner of a key and its successors have all of it, and the owner alone is responsible",
         |status| {
             for (node, probe) in status {
                 let Probe::Status { sizes, pending, length, .. } = probe else { continue };
@@ -264,6 +323,9 @@ fn keys_in_place() -> Invariant<Probe> {
                     holders.sort_by_key(|holder| Position::of_key(key).distance_to(Position::of(*holder)));
                     if holders[0] != *node && pending.contains(key) {
                         return Err(format!("{node} has not transferred key {key} to {}", holders[0]));
+                    }
+                    if holders[0] == *node && !pending.contains(key) {
+                        return Err(format!("{node} owns key {key}, and would not transfer it"));
                     }
                     for holder in holders.iter().take(length + 1) {
                         if matches!(status[holder], Probe::Status { sizes, .. } if sizes.get(key) < Some(size))
@@ -423,10 +485,38 @@ mod tests {
             sizes: [("x".to_owned(), size)].into(),
             pending: is_pending.then(|| "x".to_owned()).into_iter().collect(),
         };
-        let judge = |one, two| not_recovered(vec![keys_in_place()], &[one, two]);
-        assert_eq!(judge(status(3, false), status(3, false)), [""; 0]);
-        assert_eq!(judge(status(3, false), status(2, false)), ["keys-in-place"]);
+        let is_first = Position::of_key("x").is_between(Position::of(NodeId(2)), Position::of(NodeId(1)));
+        let judge = |owner: Probe, replica: Probe| {
+            let status = if is_first { [owner, replica] } else { [replica, owner] };
+            not_recovered(vec![keys_in_place()], &status)
+        };
+        assert_eq!(judge(status(3, true), status(3, false)), [""; 0]);
+        assert_eq!(judge(status(3, false), status(3, false)), ["keys-in-place"], "no one is responsible");
+        assert_eq!(judge(status(3, true), status(2, false)), ["keys-in-place"]);
         assert_eq!(judge(status(3, true), status(3, true)), ["keys-in-place"], "only one is the owner");
+    }
+
+    fn confirmed(transfer: Option<u32>) -> Probe {
+        Probe::Confirmed { by: NodeId(2), key: "x".to_owned(), count: 3, transfer, is_pending: false }
+    }
+
+    #[test]
+    fn elements_are_confirmed_too_early_or_lost() {
+        let grown = |at| (at, 2, Probe::Grown { key: "x".to_owned(), before: 2, after: 3 });
+        assert_eq!(violated(all(), &[(2, 1, confirmed(None)), grown(1)]), [""; 0]);
+        assert_eq!(violated(all(), &[(2, 1, confirmed(None)), grown(3)]), ["durable-sets"]);
+        assert_eq!(violated(all(), &[grown(1), grown(3)]), ["durable-sets"]);
+    }
+
+    #[test]
+    fn only_a_later_transfer_ends_a_responsibility() {
+        let taken = || Probe::Received { key: "x".to_owned(), is_transfer: true, is_pending: true };
+        let copy = Probe::Received { key: "x".to_owned(), is_transfer: false, is_pending: false };
+        let offered = || Probe::Offered { key: "x".to_owned(), transfer: 7 };
+        let judge = |probes: [Probe; 3]| violated(all(), &probes.map(|probe| (1, 1, probe)));
+        assert_eq!(judge([taken(), offered(), confirmed(Some(7))]), [""; 0]);
+        assert_eq!(judge([offered(), taken(), confirmed(Some(7))]), ["stays-responsible"]);
+        assert_eq!(judge([taken(), offered(), copy]), ["stays-responsible"]);
     }
 
     #[test]

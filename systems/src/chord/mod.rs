@@ -43,6 +43,8 @@
 //! | `complete-lists`        | in a quiet ring, each list has the next r members                                        |
 //! | `base-of-principals`    | in a quiet ring, at least r + 1 members are skipped by no list                           |
 //! | `complete-list-at-join` | a node that joins a quiet ring has r successors at once                                  |
+//! | `durable-sets`          | a node has elements on disk before it confirms them, and never loses them                |
+//! | `stays-responsible`     | a node is responsible for a set until another one confirms a later transfer              |
 //! | `becomes-ideal`         | once the faults are over, each member has the right predecessor and r successors         |
 //! | `keys-in-place`         | once the faults are over, the owner of a key and its successors have all of it           |
 //!

@@ -157,7 +157,7 @@ impl Node<ChordProtocol> for ChordNode {
             Message::NotMember { lookup: Some(lookup) } => self.on_not_member(from, lookup, cx),
             Message::NotMember { lookup: None } => self.on_absent(from, cx),
             Message::Store { key, elements, transfer } => self.on_store(from, key, &elements, transfer, cx),
-            Message::Stored { key, count, transfer } => self.on_stored(from, &key, count, transfer),
+            Message::Stored { key, count, transfer } => self.on_stored(from, &key, count, transfer, cx),
         }
     }
 

@@ -92,6 +92,14 @@ pub enum Probe {
     Checked { seen: Option<Pointers> },
     /// The owner of a client's key is found, after other nodes were asked this many times.
     Lookup { hops: u32 },
+    /// New elements of a set are on disk: its size before and after.
+    Grown { key: String, before: usize, after: usize },
+    /// A set has arrived, as a transfer or as a copy for a replica. `is_pending`: the node is responsible for it now.
+    Received { key: String, is_transfer: bool, is_pending: bool },
+    /// The node begins the transfer with this number.
+    Offered { key: String, transfer: u32 },
+    /// Another node has answered with `Stored`. `is_pending`: this node is still responsible for the set.
+    Confirmed { by: NodeId, key: String, count: usize, transfer: Option<u32>, is_pending: bool },
     /// The status of a member: its pointers, and r, the length of a complete successor list. Also the size of each of its
     /// sets, and those that it has not transferred to another node.
     Status { pointers: Pointers, length: usize, sizes: BTreeMap<String, usize>, pending: Vec<String> },

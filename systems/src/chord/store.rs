@@ -20,7 +20,7 @@ use rashomon_core::rand::RngExt;
 use super::bugs::KEYS_NOT_HANDED_OVER;
 use super::lookup::Purpose;
 use super::node::{ChordNode, Cx};
-use super::protocol::{Ask, Message, Record};
+use super::protocol::{Ask, Message, Probe, Record};
 use super::ring::Position;
 
 /// The most sets that a node sends at a time.
@@ -73,7 +73,9 @@ impl ChordNode {
         let set = self.sets.entry(key.to_owned()).or_insert_with(|| Set::new(key));
         let new: BTreeSet<i64> = elements.filter(|element| set.elements.insert(*element)).collect();
         if !new.is_empty() {
+            let (before, after) = (set.elements.len() - new.len(), set.elements.len());
             self.persist(Record::Elements { key: key.to_owned(), elements: new }, cx);
+            cx.probe(Probe::Grown { key: key.to_owned(), before, after });
         }
         self.sets.get_mut(key).expect("it was inserted above")
     }
@@ -137,7 +139,11 @@ impl ChordNode {
             |set: &Set| set.position == first || set.position == end || set.position.is_between(first, end);
         let pending = self.sets.iter_mut().filter(|(_, set)| set.is_pending() && belongs(set));
         for (key, set) in pending.take(cx.limit(MOST_SETS, 4)) {
-            let transfer = Some(*set.transfer.get_or_insert_with(|| cx.rng().random()));
+            let transfer = Some(*set.transfer.get_or_insert_with(|| {
+                let transfer: u32 = cx.rng().random();
+                cx.probe(Probe::Offered { key: key.clone(), transfer });
+                transfer
+            }));
             let (key, elements) = (key.clone(), set.elements.clone());
             cx.send(owner, Message::Store { key, elements, transfer });
         }
@@ -164,16 +170,27 @@ impl ChordNode {
         } else if !is_responsible && set.elements.len() == count {
             set.transferred = count;
         }
+        let is_pending = set.is_pending();
+        cx.probe(Probe::Received { key: key.clone(), is_transfer: transfer.is_some(), is_pending });
         cx.send(from, Message::Stored { key, count, transfer });
     }
 
     /// Another node has elements on disk.
-    pub(super) fn on_stored(&mut self, from: NodeId, key: &str, count: usize, transfer: Option<u32>) {
+    pub(super) fn on_stored(
+        &mut self,
+        from: NodeId,
+        key: &str,
+        count: usize,
+        transfer: Option<u32>,
+        cx: &mut Cx<'_>,
+    ) {
         let Some(set) = self.sets.get_mut(key) else { return };
         match transfer {
             None => drop(set.replicas.insert(from, count)),
             Some(_) if transfer == set.transfer => set.transferred = set.transferred.max(count),
             Some(_) => {}
         }
+        let is_pending = set.is_pending();
+        cx.probe(Probe::Confirmed { by: from, key: key.to_owned(), count, transfer, is_pending });
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn ring() -> StateView<Probe> {
                     members.remove(&node);
                     lanes.set(node.to_string(), "outside");
                 }
-                Probe::Checked { .. } | Probe::Lookup { .. } | Probe::Status { .. } => return,
+                _ => return,
             }
             let mut order: Vec<&NodeId> = members.keys().collect();
             order.sort_by_key(|node| Position::of(**node));

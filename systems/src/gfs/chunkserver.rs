@@ -366,7 +366,11 @@ impl Chunkserver {
 
 impl Node<GfsProtocol> for Chunkserver {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        cx.probe(Probe::Start);
+        let deleted = self.deleted.iter().map(|(chunk, version)| (*chunk, (*version, u64::MAX)));
+        let kept = self.replicas.iter().map(|(chunk, replica)| (*chunk, (replica.version, replica.serial)));
+        for probe in Probe::of_start(deleted.chain(kept)) {
+            cx.probe(probe);
+        }
         self.heartbeat(cx);
     }
 

@@ -17,6 +17,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         versions_rise(),
         replicas_advance(),
         on_every_replica(),
+        versions_durable(),
         only_stale_collected(),
         leases_end(),
         replicas_restored(),
@@ -111,6 +112,9 @@ fn on_every_replica() -> Invariant<Probe> {
         "on-every-replica",
         "when a client gets its answer, every replica has the mutation (3.1)",
         move |at, node, probe| {
+            if matches!(probe, Probe::Restore { .. }) {
+                return Ok(());
+            }
             // This probe is later than the claims that are due, so it does not confirm them.
             let lacking = confirmed.due(node, at).into_iter().find(|(chunk, version, serial)| {
                 applied.get(&(*chunk, *version, node)).is_some_and(|applied| !applied.contains(serial))
@@ -145,6 +149,51 @@ fn on_every_replica() -> Invariant<Probe> {
             }
         },
     )
+}
+
+fn versions_durable() -> Invariant<Probe> {
+    /// The version of each chunk, and the serial number in it.
+    type Disk = BTreeMap<Handle, (Version, u64)>;
+    // What each node has reported, and what it has read so far while it starts.
+    let mut disks: BTreeMap<NodeId, (Disk, Disk)> = BTreeMap::new();
+    let mut used: Claims<(Handle, (Version, u64))> = Claims::default();
+    let mut master: Option<NodeId> = None;
+    let promise = "a version is on the disks before it is used, and no restart goes back (2.6.3, 4.5)";
+    Invariant::new("versions-durable", promise, move |at, node, probe| {
+        let (disk, restored) = disks.entry(node).or_default();
+        if let Probe::Restore { chunks } = probe {
+            restored.extend(chunks.iter().copied());
+            return Ok(());
+        }
+        let mut needed = used.due(node, at);
+        if matches!(probe, Probe::Start) {
+            needed.extend(std::mem::replace(disk, std::mem::take(restored)));
+        }
+        let lacking =
+            needed.into_iter().find(|(chunk, least)| disk.get(chunk).copied().unwrap_or_default() < *least);
+        match (probe, master) {
+            (Probe::Version { chunk, version, replicas, .. }, _) => {
+                master = Some(node);
+                disk.insert(*chunk, (*version, 0));
+                for replica in replicas {
+                    used.add(*replica, at, (*chunk, (*version, 0)));
+                }
+            }
+            (Probe::Primary { chunk, version }, Some(master)) => {
+                used.add(master, at, (*chunk, (*version, 0)));
+            }
+            (Probe::Replica { chunk, version }, _) => {
+                disk.insert(*chunk, (*version, 0));
+            }
+            (Probe::Apply { chunk, version, serial, .. }, _) => {
+                disk.insert(*chunk, (*version, *serial));
+            }
+            _ => {}
+        }
+        lacking.map_or(Ok(()), |(chunk, (version, serial))| {
+            Err(format!("the disk of {node} lacks version {version} of chunk {chunk}, at mutation {serial}"))
+        })
+    })
 }
 
 fn only_stale_collected() -> Invariant<Probe> {
@@ -245,6 +294,24 @@ mod tests {
         (time, node, Probe::Apply { chunk, version, serial, attempt, at, is_record: true })
     }
 
+    fn restore(time: u64, node: u16, serial: u64) -> (u64, u16, Probe) {
+        (time, node, Probe::Restore { chunks: vec![(CHUNK, (VERSION, serial))] })
+    }
+
+    #[test]
+    fn a_version_is_not_on_a_disk() {
+        let version = |time, version| {
+            let (file, replicas) = ("f".to_owned(), BTreeSet::from([NodeId(4)]));
+            (time, 1, Probe::Version { chunk: CHUNK, file, version, replicas })
+        };
+        let (start, broken) = (|| (3, 4, Probe::Start), ["versions-durable"]);
+        assert_eq!(violated(&[version(1, VERSION), restore(2, 4, 0), start()]), [""; 0]);
+        assert_eq!(violated(&[version(1, VERSION), start()]), broken);
+        assert_eq!(violated(&[apply(1, 4, 2, 7, 0), restore(2, 4, 1), start()]), broken);
+        let primary = (2, 5, Probe::Primary { chunk: CHUNK, version: VERSION });
+        assert_eq!(violated(&[version(1, Version(1, 4)), primary, version(3, VERSION)]), broken);
+    }
+
     #[test]
     fn a_version_has_two_primaries_or_is_used_twice() {
         let primary = |node, number| (0, node, Probe::Primary { chunk: CHUNK, version: Version(1, number) });
@@ -271,7 +338,7 @@ mod tests {
         let copy = (2, 4, Probe::Replica { chunk: CHUNK, version: VERSION });
         for late in [copy, apply(2, 4, 1, 8, 0), apply(2, 4, 3, 7, 2)] {
             assert_eq!(
-                violated(&[apply(1, 4, 2, 7, 1), (2, 4, Probe::Start), late.clone()]),
+                violated(&[apply(1, 4, 2, 7, 1), restore(2, 4, 2), (2, 4, Probe::Start), late.clone()]),
                 ["replicas-advance"]
             );
             assert_eq!(violated(&[apply(1, 4, 2, 7, 1), late]), ["replicas-advance"]);
@@ -296,8 +363,9 @@ mod tests {
         let then = |probes: &[(u64, u16, Probe)]| violated(&[&before[..], probes].concat());
         assert_eq!(then(&[apply(2, 5, 1, 7, 0), answer(3), other(4)]), [""; 0]);
         assert_eq!(then(&[answer(3), other(4)]), ["on-every-replica"]);
-        assert_eq!(then(&[answer(3), (4, 5, Probe::Start), other(5)]), [""; 0]);
-        assert_eq!(then(&[(2, 5, Probe::Start), answer(3), other(5)]), [""; 0], "a probe was lost");
+        assert_eq!(then(&[answer(3), restore(4, 5, 1), (4, 5, Probe::Start), other(5)]), [""; 0]);
+        let restarted = [restore(2, 5, 1), (2, 5, Probe::Start), answer(3), other(5)];
+        assert_eq!(then(&restarted), [""; 0], "a probe was lost");
     }
 
     #[test]

@@ -349,6 +349,10 @@ impl Node<GfsProtocol> for Master {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.process += 1;
         self.log(Record::Start(self.process), cx);
+        let versions = self.chunks.iter().map(|chunk| (chunk.version, 0));
+        for probe in Probe::of_start((0..).map(Handle).zip(versions)) {
+            cx.probe(probe);
+        }
         cx.set_timer(Timer::Repair, self.config.server_timeout);
     }
 

@@ -204,7 +204,10 @@ pub enum Record {
 pub enum Probe {
     /// The master has a new version of a chunk on its disk. These chunkservers have confirmed it.
     Version { chunk: Handle, file: String, version: Version, replicas: BTreeSet<NodeId> },
-    /// A chunkserver starts.
+    /// A part of what a node has read from its disk: chunks, with their version and the last serial number in it. For a
+    /// deleted replica that is `u64::MAX`, since it takes nothing more in this version.
+    Restore { chunks: Vec<(Handle, (Version, u64))> },
+    /// The master or a chunkserver starts, and has reported all parts.
     Start,
     /// A chunkserver becomes the primary of a chunk.
     Primary { chunk: Handle, version: Version },
@@ -221,6 +224,15 @@ pub enum Probe {
     Chunks { copies: usize, versions: Vec<(Handle, Version)>, busy: Vec<Handle> },
     /// The status of a chunkserver: the version of each replica.
     Replicas { versions: Vec<(Handle, Version)> },
+}
+
+impl Probe {
+    /// The probes of a node that starts with these chunks. Each of them is small.
+    pub(super) fn of_start(chunks: impl Iterator<Item = (Handle, (Version, u64))>) -> Vec<Probe> {
+        let chunks: Vec<_> = chunks.collect();
+        let parts = chunks.chunks(64).map(|part| Probe::Restore { chunks: part.to_vec() });
+        parts.chain([Probe::Start]).collect()
+    }
 }
 
 /// A client's request.

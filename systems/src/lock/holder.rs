@@ -55,6 +55,9 @@ impl Holder {
         let acquiring = section.stage == Stage::Acquiring;
         let action = if acquiring { Action::Acquire } else { Action::Renew };
         for server in self.config.servers.iter().filter(|server| !section.claim.has_answer(**server)) {
+            if !acquiring {
+                cx.probe(Probe::Extend { owner: section.owner });
+            }
             cx.send(*server, section.lock_message(action));
         }
         if acquiring {
@@ -107,6 +110,8 @@ impl Holder {
             section.stage = Stage::Reading;
             cx.cancel_timer(Timer::Section(id, SectionTimer::GiveUp));
             self.access_resource(id, cx);
+        } else {
+            cx.probe(Probe::Extended { owner, round });
         }
     }
 
@@ -236,6 +241,8 @@ impl Node<LockProtocol> for Holder {
                 if acquiring && section.claim.round == round {
                     self.start_round(id, cx);
                 } else if !acquiring && without_lease {
+                    let lease_ms = self.config.lease.as_millis() as u64;
+                    cx.probe(Probe::Lapse { owner: section.owner, round, lease_ms });
                     self.abort(id, "its lease expired", cx);
                 }
             }

@@ -4,10 +4,11 @@
 //! violates an invariant.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use rashomon_core::{Invariant, NodeId, Time};
 
-use super::protocol::{Owner, Probe, Token};
+use super::protocol::{Owner, Probe, Round, Token};
 use crate::chapter::remember;
 
 /// A lock and the number of one of its grants.
@@ -27,6 +28,8 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         fence_holds(),
         durable_before_use(),
         no_work_past_lease(),
+        leases_renewed(),
+        owner_not_denied(),
         sections_apart(),
         locks_free(),
     ]
@@ -127,7 +130,7 @@ fn leases_end() -> Invariant<Probe> {
                 Ok(())
             }
             Probe::Renew { lock, token }
-            | Probe::Deny { lock, token }
+            | Probe::Deny { lock, token, .. }
             | Probe::Release { lock, token, .. }
                 if expired.get(lock) == Some(token) =>
             {
@@ -258,6 +261,54 @@ fn no_work_past_lease() -> Invariant<Probe> {
     invariant.if_nodes_are_timely()
 }
 
+/// Otherwise no work that takes longer than a lease is ever done.
+fn leases_renewed() -> Invariant<Probe> {
+    // When each section last asked for a renewal or got a lease, and its last round that was renewed.
+    let mut sections: BTreeMap<Owner, (Time, Round)> = BTreeMap::new();
+    let invariant = Invariant::new(
+        "leases-renewed",
+        "a holder lets a lease run out only while it tries to renew it, if clocks are right and no process pauses",
+        move |at, _, probe| {
+            let new = || (at, Round(0));
+            match *probe {
+                Probe::Act { owner, step: 0, .. } => {
+                    remember(&mut sections, owner, new);
+                }
+                Probe::Extend { owner } => remember(&mut sections, owner, new).0 = at,
+                Probe::Extended { owner, round } => *remember(&mut sections, owner, new) = (at, round),
+                Probe::Lapse { owner, round, lease_ms } => {
+                    let Some((last, renewed)) = sections.remove(&owner) else { return Ok(()) };
+                    if renewed > round {
+                        return Err(format!("{owner} gave up a lease that was renewed in round {renewed}"));
+                    }
+                    if at.since(last) > Duration::from_millis(lease_ms) / 2 {
+                        return Err(format!("{owner} lost its lease, and asked for no renewal after {last}"));
+                    }
+                }
+                _ => {}
+            }
+            Ok(())
+        },
+    );
+    invariant.if_nodes_are_timely()
+}
+
+fn owner_not_denied() -> Invariant<Probe> {
+    let mut last: BTreeMap<String, (Token, Owner)> = BTreeMap::new();
+    Invariant::new("owner-not-denied", "the owner of a lease in force may renew it", move |_, node, probe| {
+        match probe {
+            Probe::Grant { lock, token, owner } => {
+                *remember(&mut last, lock.clone(), || (*token, *owner)) = (*token, *owner);
+                Ok(())
+            }
+            Probe::Deny { lock, token, to } if last.get(lock) == Some(&(*token, *to)) => {
+                Err(format!("{node} denied lock {lock} to {to}, which has it with token {token}"))
+            }
+            _ => Ok(()),
+        }
+    })
+}
+
 pub(super) fn sections_apart() -> Invariant<Probe> {
     // The section whose access each key accepted last, and all sections before it.
     let mut sections: BTreeMap<String, (Owner, BTreeSet<Owner>)> = BTreeMap::new();
@@ -375,8 +426,8 @@ mod tests {
     fn an_expired_lease_that_still_counts() {
         let after = |probe: Probe| violated(all(), &[grant(1, 3), expire(2, 1), (3, 1, probe)]);
         let (lock, token) = (A.to_owned(), Token(1));
-        assert_eq!(after(Probe::Deny { lock: lock.clone(), token: Token(2) }), [""; 0]);
-        assert_eq!(after(Probe::Deny { lock: lock.clone(), token }), ["leases-end"]);
+        assert_eq!(after(Probe::Deny { lock: lock.clone(), token: Token(2), to: owner(4) }), [""; 0]);
+        assert_eq!(after(Probe::Deny { lock: lock.clone(), token, to: owner(4) }), ["leases-end"]);
         assert_eq!(after(Probe::Renew { lock: lock.clone(), token }), ["leases-end"]);
         let release = Probe::Release { lock, token, owner: owner(3), by: owner(3) };
         assert_eq!(after(release.clone()), ["leases-end"]);
@@ -417,6 +468,23 @@ mod tests {
         let written = (2, 2, accept(3, 4).2);
         assert_eq!(violated(all(), &[written.clone(), work(1)]), [""; 0]);
         assert_eq!(violated(all(), &[written, work(2)]), ["durable-before-use"]);
+    }
+
+    #[test]
+    fn a_lease_runs_out_needlessly() {
+        let (owner, at) = (owner(3), |ms| (Time::ZERO + Duration::from_millis(ms)).0);
+        let lapse = (at(180), 3, Probe::Lapse { owner, round: Round(1), lease_ms: 200 });
+        let after = |probe| violated(all(), &[act(0, 3, 1), (at(133), 3, probe), lapse.clone()]);
+        assert_eq!(after(Probe::Extend { owner }), [""; 0]);
+        assert_eq!(after(Probe::Extended { owner, round: Round(2) }), ["leases-renewed"]);
+        assert_eq!(violated(all(), &[act(0, 3, 1), lapse]), ["leases-renewed"]);
+    }
+
+    #[test]
+    fn a_lock_is_denied_to_its_owner() {
+        let deny = |to| (2, 1, Probe::Deny { lock: A.into(), token: Token(1), to: owner(to) });
+        assert_eq!(violated(all(), &[grant(1, 3), deny(4)]), [""; 0]);
+        assert_eq!(violated(all(), &[grant(1, 3), deny(3)]), ["owner-not-denied"]);
     }
 
     #[test]

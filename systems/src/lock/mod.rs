@@ -43,6 +43,8 @@
 //! | `fence-holds`         | the resource accepts no smaller token than before, also after restarts                   |
 //! | `durable-before-use`  | a holder relies on a grant, a read or a write only when it is on disk                    |
 //! | `no-work-past-lease`  | a holder does not use a lease that has expired, while clocks are right and no process pauses |
+//! | `leases-renewed`      | a holder lets a lease run out only while it tries to renew it, under the same conditions |
+//! | `owner-not-denied`    | the owner of a lease in force may renew it                                               |
 //! | `sections-apart`      | the reads and writes of two critical sections do not interleave at the resource          |
 //! | `locks-free`          | once no client works any more, every section ends and every lock is free                |
 //!

@@ -220,8 +220,8 @@ pub enum Probe {
     Grant { lock: String, token: Token, owner: Owner },
     /// The server renews a lease.
     Renew { lock: String, token: Token },
-    /// The server denies a lock, because the lease with this token is in force.
-    Deny { lock: String, token: Token },
+    /// The server denies a lock `to` a section, because the lease with this token is in force.
+    Deny { lock: String, token: Token, to: Owner },
     /// The server frees a lock of `owner` because `by` released it.
     Release { lock: String, token: Token, owner: Owner, by: Owner },
     /// A lease expires.
@@ -230,6 +230,12 @@ pub enum Probe {
     Act { lock: String, token: Option<Token>, owner: Owner, step: u64 },
     /// A holder has the value, or has written, and works before the write of this step.
     Work { lock: String, owner: Owner, step: u64 },
+    /// A holder asks a server to renew its lease.
+    Extend { owner: Owner },
+    /// A holder learns that its lease was renewed in this round.
+    Extended { owner: Owner, round: Round },
+    /// A holder aborts a section, because the lease of this round is over. A lease lasts `lease_ms` milliseconds.
+    Lapse { owner: Owner, round: Round, lease_ms: u64 },
     /// The resource accepts an access.
     Accept { lock: String, token: Option<Token>, owner: Owner, step: u64 },
     /// The status of the lock server or of a holder: these locks are taken, or wanted.

@@ -99,7 +99,7 @@ impl Server {
                 answer(owner, Answer::Granted { lock: name, token: Some(token), round }, cx);
             }
             Some(lease) => {
-                cx.probe(Probe::Deny { lock: name, token: lease.token });
+                cx.probe(Probe::Deny { lock: name, token: lease.token, to: owner });
                 answer(owner, Answer::Denied { round }, cx);
             }
             None => answer(owner, Answer::Denied { round }, cx),

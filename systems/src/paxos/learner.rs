@@ -220,7 +220,12 @@ impl PaxosNode {
 
     /// Adds a chunk of a snapshot, and installs the snapshot when it is complete.
     pub(super) fn on_state(&mut self, from: NodeId, chunk: SnapshotChunk<Slot>, cx: &mut Cx<'_>) {
-        if chunk.id <= self.learner.applied {
+        let applied = self.learner.applied;
+        if chunk.id <= applied {
+            // The sender lacks the snapshot that this node began to fetch from another one. Its log has the rest.
+            if self.learner.incoming.missing().is_some_and(|(at, _)| at > applied) {
+                cx.send(from, Message::Learn { from: applied.next() });
+            }
             return;
         }
         let at = chunk.id;
@@ -249,6 +254,8 @@ impl PaxosNode {
             leadership.skip_to(slot, cx);
         }
         self.apply(cx);
+        // The snapshot may have closed all open slots.
+        self.propose_queued(cx);
     }
 
     /// Reports the state from which the node continues.

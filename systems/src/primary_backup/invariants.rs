@@ -21,6 +21,8 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         same_sequence(),
         committed_stays(),
         copies_survive(),
+        operations_stay(),
+        reads_confirmed(),
         backed_up(),
     ]
 }
@@ -282,6 +284,68 @@ fn copies_survive() -> Invariant<Probe> {
     )
 }
 
+fn operations_stay() -> Invariant<Probe> {
+    let mut ends: BTreeMap<NodeId, (ViewNumber, OpNumber)> = BTreeMap::new();
+    Invariant::new(
+        "operations-stay",
+        "a server that has the state of a view loses no operation in that view, also not in a restart",
+        move |_, node, probe| {
+            let (before, view, op) = match *probe {
+                // It may start with the state of an earlier view.
+                Probe::Boot { view, op } => (ends.get(&node).copied(), view, op),
+                Probe::Apply { view, op, .. }
+                | Probe::Transfer { view, op, .. }
+                | Probe::Restore { view, op, .. } => (ends.insert(node, (view, op)), view, op),
+                _ => return Ok(()),
+            };
+            match before.filter(|(during, end)| *during == view && op < *end) {
+                Some((_, end)) => {
+                    Err(format!("{node} went back from operation {end} to {op} in view {view}"))
+                }
+                None => Ok(()),
+            }
+        },
+    )
+}
+
+/// The primary says when a read arrives and when it is answered. The backup itself says when it was in the view.
+fn reads_confirmed() -> Invariant<Probe> {
+    let mut arrivals: BTreeMap<(NodeId, u64), Time> = BTreeMap::new();
+    let mut acknowledged: BTreeMap<NodeId, (ViewNumber, Time)> = BTreeMap::new();
+    let mut answered: Claims<(ViewNumber, Time)> = Claims::default();
+    Invariant::new(
+        "reads-confirmed",
+        "a primary answers a read only if its backup was still in the view after the read arrived",
+        move |at, node, probe| {
+            let due = answered.due(node, at);
+            let last = acknowledged.get(&node).copied();
+            match *probe {
+                // A process that died may have sent an acknowledgement that it could not report.
+                Probe::Boot { view, .. } => {
+                    acknowledged.insert(node, (view, at));
+                    return Ok(());
+                }
+                Probe::Acknowledge { view } => {
+                    acknowledged.insert(node, (view, at));
+                }
+                Probe::Read { ticket } => *remember(&mut arrivals, (node, ticket), || at) = at,
+                Probe::Answer { ticket, view, backup } => {
+                    if let Some((arrival, backup)) = arrivals.remove(&(node, ticket)).zip(backup) {
+                        answered.add(backup, at, (view, arrival));
+                    }
+                }
+                _ => {}
+            }
+            match due.iter().find(|read| last.is_some_and(|last| last < **read)) {
+                Some((view, arrival)) => Err(format!(
+                    "a read that arrived at {arrival} was answered before {node} confirmed view {view}"
+                )),
+                None => Ok(()),
+            }
+        },
+    )
+}
+
 /// Does not hold: a primary can be replaced without knowing it. See the control `replaced-and-unaware`.
 pub(super) fn one_believer() -> Invariant<Probe> {
     // The servers that are the primary of the last view that they have entered, and that view.
@@ -423,6 +487,29 @@ mod tests {
         };
         assert_eq!([boot(6, 3, 7), boot(6, 4, 0), boot(4, 3, 6)], [[""; 0]; 3]);
         assert_eq!([boot(6, 3, 6), boot(6, 2, 6)], [["copies-survive"]; 2]);
+    }
+
+    #[test]
+    fn a_server_loses_an_operation() {
+        let restore =
+            |view, op| (3, Probe::Restore { view: ViewNumber(view), op: OpNumber(op), digest: Digest(op) });
+        let boot = |view, op| (3, Probe::Boot { view: ViewNumber(view), op: OpNumber(op) });
+        assert_eq!(violated(&[restore(1, 7), boot(2, 7), restore(2, 6)]), [""; 0]);
+        assert_eq!(violated(&[restore(1, 7), restore(1, 6)]), ["operations-stay"]);
+        assert_eq!(violated(&[restore(1, 7), boot(1, 6)]), ["operations-stay"]);
+    }
+
+    #[test]
+    fn a_read_relies_on_an_earlier_acknowledgement() {
+        let view = ViewNumber(1);
+        let judge = |at, next| {
+            let read = (2, 2, Probe::Read { ticket: 1 });
+            let answer = (4, 2, Probe::Answer { ticket: 1, view, backup: Some(NodeId(3)) });
+            chapter::violated(all(), &[read, answer, (at, 3, Probe::Acknowledge { view }), (5, 3, next)])
+        };
+        assert_eq!(judge(3, Probe::Acknowledge { view }), [""; 0]);
+        assert_eq!(judge(1, Probe::Boot { view, op: OpNumber(0) }), [""; 0], "a probe is missing");
+        assert_eq!(judge(1, Probe::Acknowledge { view }), ["reads-confirmed"]);
     }
 
     #[test]

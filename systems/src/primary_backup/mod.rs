@@ -44,6 +44,8 @@
 //! | `same-sequence`        | the primary and the backup of a view have the same state after the same operation        |
 //! | `committed-stays`      | the primary and the backup of a view begin with everything that was committed in earlier views |
 //! | `copies-survive`       | the primary and the backup have what is committed, also when they restart                |
+//! | `operations-stay`      | a server that has the state of a view loses no operation in that view                    |
+//! | `reads-confirmed`      | a primary answers a read only if its backup was still in the view after the read arrived |
 //! | `backed-up`            | once the faults are over, the primary has a backup, which has its state                  |
 //!
 //! # Disk

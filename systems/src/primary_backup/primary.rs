@@ -116,6 +116,7 @@ impl Server {
         }
         let (answer, round, at_once) = match request.ask {
             Ask::Query(query) => {
+                cx.probe(Probe::Read { ticket: ticket.0 });
                 primary.round += 1;
                 (Ok(self.machine.answer(&query)), Some(primary.round), cx.has(LOCAL_READ))
             }
@@ -231,7 +232,11 @@ impl Server {
         let is_ready = |waiting: &mut Waiting| {
             waiting.number <= acknowledged && waiting.round.is_none_or(|round| round <= confirmed)
         };
-        for Waiting { ticket, answer, .. } in primary.waiting.extract_if(.., is_ready) {
+        for Waiting { ticket, answer, round, .. } in primary.waiting.extract_if(.., is_ready) {
+            if round.is_some() {
+                let View { number: view, backup, .. } = self.view;
+                cx.probe(Probe::Answer { ticket: ticket.0, view, backup });
+            }
             respond(ticket, answer, cx);
         }
     }

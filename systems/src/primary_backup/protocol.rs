@@ -162,4 +162,10 @@ pub enum Probe {
     Apply { view: ViewNumber, op: OpNumber, digest: Digest },
     /// A primary learns that the backup has all operations up to this one.
     Commit { view: ViewNumber, op: OpNumber, backup: Option<NodeId> },
+    /// A primary executes the read with this ticket, and holds its answer back.
+    Read { ticket: u64 },
+    /// A backup sends an acknowledgement, and is in this view.
+    Acknowledge { view: ViewNumber },
+    /// A primary answers the read with this ticket.
+    Answer { ticket: u64, view: ViewNumber, backup: Option<NodeId> },
 }

@@ -168,6 +168,7 @@ impl Server {
         } else if view > self.view.number || !cx.has(SPLIT_BRAIN) {
             return;
         }
+        cx.probe(Probe::Acknowledge { view: self.view.number });
         cx.send(from, Message::Acknowledge { view, number: self.number, round: Some(round) });
     }
 
@@ -190,6 +191,7 @@ impl Server {
                 }
             }
         }
+        cx.probe(Probe::Acknowledge { view });
         cx.send(from, Message::Acknowledge { view, number: self.number, round: None });
     }
 }

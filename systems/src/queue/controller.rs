@@ -64,8 +64,9 @@ impl Controller {
             return;
         }
         if epoch > *latest {
-            *latest = epoch;
+            let before = std::mem::replace(latest, epoch);
             self.persist(cx);
+            cx.probe(Probe::Registered { broker: from, before, epoch });
         }
         self.mark_alive(from, cx);
         if !self.elect_leaders(cx) {
@@ -119,6 +120,7 @@ impl Controller {
         let Some(state) = self.partitions.get_mut(usize::from(partition.0)) else { return };
         let is_latest = state.version == version && self.brokers.get(&from) == Some(&broker_epoch);
         if is_latest && isr.difference(&state.isr).all(|joining| self.alive.contains(joining)) {
+            cx.probe(Probe::Accepted { partition, leader: from, basis: (broker_epoch, version) });
             state.isr = isr;
             state.version += 1;
             self.publish(cx);

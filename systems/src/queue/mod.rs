@@ -54,6 +54,8 @@
 //! | `in-sync-on-disk`        | a replica that is in sync has every committed record on disk             |         |
 //! | `joins-complete`         | a replica that becomes in sync has all that may be committed             | KAFKA-7128 |
 //! | `commits-wait`           | a leader waits for every replica that the controller may count as in sync | KIP-497 |
+//! | `proposals-expire`       | no proposal is accepted after a later state or process of its leader     | KIP-497 |
+//! | `brokers-are-known`      | the controller knows a process before that leads, and never forgets it   | KIP-380 |
 //! | `versions-rise`          | every start of a broker and every state of a partition has a higher number | KIP-380 |
 //! | `leader-in-sync`         | the leader of a partition is one of its in-sync replicas                 |         |
 //! | `fully-replicated`       | once the faults are over, every replica is in sync again                 | KAFKA-2729 |

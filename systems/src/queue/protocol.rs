@@ -310,6 +310,10 @@ pub enum Probe {
     },
     /// The controller publishes the states of all partitions. This is also its status.
     Cluster { partitions: Vec<PartitionState> },
+    /// The controller learns of a later process of a broker. Until now it took `before` for the latest.
+    Registered { broker: NodeId, before: BrokerEpoch, epoch: BrokerEpoch },
+    /// The controller accepts a proposal that the leader made on this `basis`. It publishes the result next.
+    Accepted { partition: PartitionId, leader: NodeId, basis: (BrokerEpoch, u64) },
     /// A broker starts with these logs: the end and the high watermark of each. This is also its status, together with the
     /// members of the consumer group, and the digest of all that the coordinator's log says.
     Logs { broker_epoch: BrokerEpoch, logs: Vec<(End, Offset)>, members: Vec<u64>, state: Digest },

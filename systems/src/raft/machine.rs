@@ -134,7 +134,9 @@ impl<M: StateMachine> RaftNode<M> {
             let Role::Leader(leadership) = &mut self.role else { return };
             let ready = |read: &mut PendingRead| read.round <= confirmed && read.index <= self.applied;
             while let Some(read) = leadership.reads.pop_front_if(ready) {
-                cx.probe(Probe::Read { index: self.applied });
+                let answered =
+                    leadership.followers.values().map(|progress| progress.round).max().unwrap_or(0);
+                cx.probe(Probe::Read { index: self.applied, round: leadership.round, answered });
                 respond(read.ticket, self.machine.answer(&read.query, cx).map(Reply::Store), cx);
             }
             let waits = leadership.reads.back().is_some_and(|read| read.round > leadership.round);
@@ -155,7 +157,8 @@ impl<M: StateMachine> RaftNode<M> {
         self.snapshot = Arc::new(Snapshot { id: prefix, chunks: self.machine.chunks(cx) });
         self.log.discard_to(previous);
         self.checkpoint(cx);
-        cx.probe(Probe::Snapshot { index: self.applied });
+        let Prefix { last, chain, members } = self.snapshot.id.clone();
+        cx.probe(Probe::Snapshot { index: last.index, term: last.term, chain, members });
     }
 
     /// Adds a chunk of the leader's snapshot, and installs the snapshot when it is complete.

@@ -38,6 +38,7 @@
 //! | `election-safety`      | at most one leader is elected in a term                              | 5.2      |
 //! | `one-vote`             | a node votes for at most one candidate in a term                     | 5.2      |
 //! | `votes-survive`        | a vote that elects a leader was given, and is not forgotten           | 5.2      |
+//! | `election-restriction` | a candidate's log is at least as up-to-date as those of its voters   | 5.4.1    |
 //! | `terms-never-fall`     | the term of a node never falls, restarts included                    | 5.1      |
 //! | `leader-append-only`   | a leader never overwrites or deletes entries of its log              | 5.3      |
 //! | `log-matching`         | logs with an entry of the same index and term are identical up to it | 5.3      |
@@ -45,6 +46,7 @@
 //! | `copies-survive`       | a node has the committed entries that the leader counted there       | 5.3    |
 //! | `majority-decides`     | elections and commits need a majority of the leader's configuration  | 5.2, 5.3 |
 //! | `own-term-first`       | a leader's commits, reads and membership changes wait for an entry of its term | 5.4.2, 8 |
+//! | `rounds-were-sent`     | a leader counts answers only to heartbeats that it sent in its term  | 8        |
 //! | `committed-stays`      | a node never removes what it knows to be committed                   | 5.3, 5.4 |
 //! | `state-machine-safety` | no two nodes apply different entries at the same index               | 5.4.3    |
 //! | `applied-in-order`     | a node applies the log in order, and its state never goes back       | 5.3, 7   |
@@ -53,7 +55,7 @@
 //!
 //! They are judged by the [probes](Probe). An `append` carries a digest of the whole log up to its last entry, and an `apply`
 //! one of the whole state after it, so equality is checked and not assumed. Matching logs must also lead to the same
-//! configuration. Followers do not report their commit index, so an assertion checks that it never falls.
+//! configuration, also in a snapshot. Followers do not report their commit index, so an assertion checks that it never falls.
 //!
 //! # Disk
 //!

@@ -159,7 +159,7 @@ impl<M: StateMachine> RaftNode<M> {
         (self.term, self.vote) = (self.term.next(), Some(me));
         self.persist_term(cx);
         cx.probe(Probe::Candidate { term: self.term });
-        cx.probe(Probe::Vote { term: self.term, candidate: me });
+        cx.probe(Probe::Vote { term: self.term, candidate: me, last: self.log.last() });
         self.role = Role::Candidate(BTreeSet::from([me]));
         self.reset_election_timer(cx);
         self.request_votes(cx);
@@ -215,7 +215,7 @@ impl<M: StateMachine> RaftNode<M> {
             if !cx.has(VOTE_NOT_PERSISTED) {
                 self.persist_term(cx);
             }
-            cx.probe(Probe::Vote { term, candidate: from });
+            cx.probe(Probe::Vote { term, candidate: from, last: self.log.last() });
             self.reset_election_timer(cx);
         }
         cx.send(from, Message::Voted { term: self.term, granted });

@@ -227,8 +227,8 @@ pub enum Probe {
     Follower { term: Term },
     /// A node starts an election.
     Candidate { term: Term },
-    /// A node votes.
-    Vote { term: Term, candidate: NodeId },
+    /// A node votes. Its own log ends at `last`.
+    Vote { term: Term, candidate: NodeId, last: Position },
     /// A node becomes leader with these votes. Its log ends at `last`.
     Leader { term: Term, last: Position, voters: BTreeSet<NodeId> },
     /// A node appends entries. `index` and `term` are those of the last one, and `chain` is the digest of the whole log.
@@ -242,10 +242,11 @@ pub enum Probe {
     Configuration { members: BTreeSet<NodeId>, before: BTreeSet<NodeId>, before_index: Index, commit: Index },
     /// A node applies an entry. `digest` is that of its state afterwards.
     Apply { index: Index, term: Term, digest: Digest },
-    /// A leader answers a read from its state after this entry.
-    Read { index: Index },
-    /// A node takes a snapshot up to this index.
-    Snapshot { index: Index },
+    /// A leader answers a read from its state after this entry. `round` is its latest round of heartbeats, and
+    /// `answered` the latest one that any follower answered.
+    Read { index: Index, round: u64, answered: u64 },
+    /// A node takes a snapshot up to this entry, with the digest and the configuration of the log up to there.
+    Snapshot { index: Index, term: Term, chain: Digest, members: BTreeSet<NodeId> },
     /// A node continues from a snapshot, after a start or from its leader.
     Restore { index: Index, term: Term, digest: Digest },
     /// The status of a node: the end of its log, and its state after the last entry that it applied.

@@ -27,7 +27,8 @@
 //!
 //! When a client asks a node for the chosen value and the node does not know it, its proposer issues a proposal, as the
 //! paper says (2.3). If a value may be chosen already, that proposal gets it chosen. If a majority has accepted nothing,
-//! there is no value to propose, and the answer is that none is chosen.
+//! there is no value to propose, and the answer is that none is chosen. That was true when the ballot began. A client that
+//! asks during the ballot gets the same answer, which may be out of date by then.
 //!
 //! # What must hold
 //!

@@ -15,6 +15,8 @@ use crate::paxos::Ballot;
 /// How often the waiting time doubles at most, with each lost ballot: competing proposers must leave each other time
 /// (2.4).
 const MOST_DOUBLINGS: u32 = 4;
+/// It does not grow beyond this, since clients wait meanwhile.
+const LONGEST_WAIT: Duration = Duration::from_secs(4);
 
 /// What a proposer knows. It is not on disk: see [`Decree::next_ballot`].
 #[derive(Debug, Default)]
@@ -142,7 +144,7 @@ impl Decree {
         let shortest = self.config.retry_min.as_nanos() as u64;
         let longest = (self.config.retry_max.as_nanos() as u64).saturating_mul(factor);
         let wait = Duration::from_nanos(cx.rng().random_range(shortest..=longest));
-        cx.set_timer(Timer::Retry(self.key.clone()), wait);
+        cx.set_timer(Timer::Retry(self.key.clone()), wait.min(LONGEST_WAIT.max(self.config.retry_max)));
     }
 
     /// Stops, since every client gets its answer.

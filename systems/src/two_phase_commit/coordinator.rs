@@ -92,6 +92,7 @@ impl Coordinator {
     fn begin(&mut self, ticket: Ticket, request: Option<RequestId>, operation: Operation, cx: &mut Cx<'_>) {
         self.begun += 1;
         let id = TransactionId { epoch: self.epoch, number: self.begun };
+        cx.probe(Probe::Begin { transaction: id, request });
         if let Some(request) = request {
             self.sessions.set(request, RequestState::Undecided(id));
         }
@@ -323,9 +324,8 @@ impl Node<TwoPhaseCommitProtocol> for Coordinator {
     }
 
     fn status(&self) -> Option<Probe> {
-        Some(Probe::Status {
-            unfinished: self.undecided.keys().chain(self.committed.keys()).copied().collect(),
-        })
+        let undecided = self.undecided.keys().chain(self.sessions.undecided());
+        Some(Probe::Status { unfinished: undecided.chain(self.committed.keys()).copied().collect() })
     }
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {

@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_core::rpc::RequestId;
 use rashomon_core::{Invariant, NodeId, Time};
 
 use super::account::AccountId;
@@ -22,6 +23,8 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         irreversible(),
         unanimity(),
         non_triviality(),
+        begun_once(),
+        executed_once(),
         steps_in_order(),
         votes_survive(),
         locks_held_in_doubt(),
@@ -149,6 +152,39 @@ fn non_triviality() -> Invariant<Probe> {
             _ => Ok(()),
         },
     )
+}
+
+/// Only a restart lets a request begin again, since it aborts what was undecided.
+fn begun_once() -> Invariant<Probe> {
+    let mut last = TransactionId::default();
+    let mut requests: BTreeMap<(u64, RequestId), TransactionId> = BTreeMap::new();
+    let promise = "every transaction has a new name, and a transfer begins at most one in an epoch";
+    Invariant::new("begun-once", promise, move |_, node, probe| {
+        let Probe::Begin { transaction, request } = probe else { return Ok(()) };
+        let before = std::mem::replace(&mut last, *transaction);
+        if *transaction <= before {
+            return Err(format!("{node} began transaction {transaction} after {before}"));
+        }
+        let Some(request) = request else { return Ok(()) };
+        let first = *remember(&mut requests, (transaction.epoch, *request), || *transaction);
+        if first != *transaction {
+            return Err(format!("{node} began the transactions {first} and {transaction} for one request"));
+        }
+        Ok(())
+    })
+}
+
+/// A request to vote names only the incarnation. After a second execution, the vote could be for one whose locks are gone.
+fn executed_once() -> Invariant<Probe> {
+    let mut executed: BTreeMap<(TransactionId, NodeId, u32), bool> = BTreeMap::new();
+    let promise = "an incarnation of a participant executes a transaction at most once";
+    Invariant::new("executed-once", promise, move |_, node, probe| {
+        let Probe::Execute { transaction, incarnation } = probe else { return Ok(()) };
+        if std::mem::replace(remember(&mut executed, (*transaction, node, *incarnation), || false), true) {
+            return Err(format!("transaction {transaction}: {node} executed it twice in one incarnation"));
+        }
+        Ok(())
+    })
 }
 
 /// The steps of a transaction that commits, in their order.
@@ -375,6 +411,23 @@ mod tests {
         assert_eq!(then(&[end(4), (5, 3, commit.clone())]), ["steps-in-order"]);
         assert_eq!(then(&[(3, 3, yes.clone())]), ["steps-in-order"], "n2 voted before n3 had its locks");
         assert_eq!(then(&[(3, 3, commit), (4, 3, lock.clone())]), ["ac2-irreversible"]);
+    }
+
+    #[test]
+    fn a_name_or_a_request_is_used_again() {
+        let begin = |transaction, sequence| {
+            (1, Probe::Begin { transaction, request: Some(RequestId { session: 1, sequence }) })
+        };
+        assert_eq!(violated(&[begin(T, 1), begin(TransactionId { epoch: 2, number: 1 }, 1)]), [""; 0]);
+        assert_eq!(violated(&[begin(T, 1), begin(OTHER, 1)]), ["begun-once"]);
+        assert_eq!(violated(&[begin(T, 1), begin(T, 2)]), ["begun-once"]);
+    }
+
+    #[test]
+    fn a_transaction_is_executed_again() {
+        let execute = |node, incarnation| (node, Probe::Execute { transaction: T, incarnation });
+        assert_eq!(violated(&[execute(2, 7), execute(3, 7), execute(2, 8)]), [""; 0]);
+        assert_eq!(violated(&[execute(2, 7), execute(2, 7)]), ["executed-once"]);
     }
 
     #[test]

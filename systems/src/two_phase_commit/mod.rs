@@ -84,6 +84,8 @@
 //! | `ac3-unanimity`       | the decision is to commit only if all voted yes (AC3)                                    |
 //! | `ac4-non-triviality`  | the coordinator does not abort a transaction for which all voted yes (AC4)               |
 //! | `ac5-termination`     | once the faults are over, all nodes decide, and release their locks (AC5)                |
+//! | `begun-once`          | every transaction has a new name, and a transfer begins at most one in an epoch          |
+//! | `executed-once`       | an incarnation of a participant executes a transaction at most once                      |
 //! | `steps-in-order`      | all lock, all vote, the coordinator commits, all writers commit, and then it forgets     |
 //! | `votes-survive`       | a participant that voted yes remembers it after a crash                                  |
 //! | `locks-held-in-doubt` | a participant that voted yes keeps its locks until it knows the decision                 |

@@ -102,6 +102,7 @@ impl Participant {
                     return self.answer(id, Answer::Refused(refusal), cx);
                 }
             }
+            cx.probe(Probe::Execute { transaction: id, incarnation: self.incarnation });
             cx.set_timer(Timer::Idle(id), self.config.idle);
         }
         let accounts = self.executed[&id].accounts.clone();

@@ -188,6 +188,10 @@ pub enum Probe {
     Boot { prepared: Vec<TransactionId>, committed: Vec<TransactionId>, aborted: Vec<TransactionId> },
     /// The coordinator accepts requests.
     Coordinator { epoch: u64 },
+    /// The coordinator begins a transaction. A transfer has the name of its request, if there is one.
+    Begin { transaction: TransactionId, request: Option<RequestId> },
+    /// This process of a participant has done its part, and holds the locks.
+    Execute { transaction: TransactionId, incarnation: u32 },
     /// A participant locks accounts.
     Lock { transaction: TransactionId, accounts: Vec<AccountId>, exclusive: bool },
     /// A participant releases all locks of a transaction.

@@ -41,6 +41,14 @@ impl Sessions {
         }
     }
 
+    /// The transactions for which a repeated request would wait.
+    pub(super) fn undecided(&self) -> impl Iterator<Item = &TransactionId> {
+        self.0.values().filter_map(|(_, state)| match state {
+            RequestState::Undecided(transaction) => Some(transaction),
+            _ => None,
+        })
+    }
+
     /// The latest requests that committed.
     pub(super) fn committed(&self) -> impl Iterator<Item = RequestId> + '_ {
         let committed = self.0.iter().filter(|(_, (_, state))| *state == RequestState::Committed);

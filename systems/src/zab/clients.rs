@@ -198,6 +198,11 @@ impl Clients {
         }
     }
 
+    /// How many requests wait for the leader.
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
     /// The last transaction that clients can see.
     pub(super) fn zxid(&self) -> Zxid {
         self.tree.zxid

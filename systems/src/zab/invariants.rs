@@ -22,9 +22,11 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         epochs_rise(),
         quorum_is_majority(),
         quorum_has_stored(),
+        quorum_has_promised(),
         history_before_epoch(),
         all_synchronised(),
         sessions_expire(),
+        requests_end(),
     ]
 }
 
@@ -51,6 +53,14 @@ fn sessions_expire() -> Invariant<Probe> {
     Invariant::once_recovered("sessions-expire", promise, |status| {
         let open = status.iter().find(|(_, probe)| matches!(probe, Probe::Status { sessions: 1.., .. }));
         open.map_or(Ok(()), |(node, _)| Err(format!("{node} still has an open session")))
+    })
+}
+
+fn requests_end() -> Invariant<Probe> {
+    let promise = "once the faults are over, no request is left waiting for a leader";
+    Invariant::once_recovered("requests-end", promise, |status| {
+        let stuck = status.iter().find(|(_, probe)| matches!(probe, Probe::Status { waiting: 1.., .. }));
+        stuck.map_or(Ok(()), |(node, _)| Err(format!("{node} still has a request without an answer")))
     })
 }
 
@@ -209,6 +219,48 @@ fn quorum_has_stored() -> Invariant<Probe> {
     })
 }
 
+/// The reason why an epoch has one leader, and why that has everything. A follower whose probe is late is not judged.
+fn quorum_has_promised() -> Invariant<Probe> {
+    let mut all: Vec<NodeId> = Vec::new();
+    let mut leaders: BTreeMap<NodeId, NodeId> = BTreeMap::new();
+    // What each server had when it accepted an epoch, and whom it last followed. None if it lost that probe.
+    let mut accepted = BTreeMap::new();
+    let promise = "a quorum accepts an epoch from its leader, and has no later history than that";
+    Invariant::new("quorum-has-promised", promise, move |_, node, probe| {
+        match probe {
+            Probe::Epoch { stored: Stored { accepted: epoch, current, last } } => {
+                let state = ((*current, *last), leaders.get(&node).copied());
+                remember(&mut accepted, (*epoch, node), || Some(state));
+            }
+            Probe::Boot { stored, voters } => {
+                all.clone_from(voters);
+                remember(&mut accepted, (stored.accepted, node), || None);
+            }
+            Probe::Follower { leader } => _ = leaders.insert(node, *leader),
+            // The end of discovery.
+            Probe::Quorum { stored: Stored { accepted: epoch, current, .. }, followers }
+                if current < epoch =>
+            {
+                let state = |server: NodeId| accepted.get(&(*epoch, server)).copied().flatten();
+                let Some((own, _)) = state(node) else { return Ok(()) };
+                for voter in all.iter().filter(|voter| followers.contains(*voter)) {
+                    let Some((history, leader)) = state(*voter) else { continue };
+                    if leader != Some(node) {
+                        return Err(format!("{node} counted {voter}, which has epoch {epoch} from another"));
+                    }
+                    if history > own {
+                        return Err(format!(
+                            "{node} began epoch {epoch} at {own:?}; {voter} had {history:?}"
+                        ));
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    })
+}
+
 /// Elections prefer the later current epoch, whatever the history is.
 fn history_before_epoch() -> Invariant<Probe> {
     let mut initial: BTreeMap<Epoch, Zxid> = BTreeMap::new();
@@ -327,6 +379,29 @@ mod tests {
     }
 
     #[test]
+    fn a_leader_counts_the_wrong_follower() {
+        let judge = |leader, counter| {
+            let probes = [
+                (0, 2, start(stored(1, 1, counter))),
+                (1, 2, Probe::Follower { leader: NodeId(leader) }),
+                (2, 1, Probe::Epoch { stored: stored(2, 1, 5) }),
+                (3, 2, Probe::Epoch { stored: stored(2, 1, counter) }),
+                (4, 1, Probe::Quorum { stored: stored(2, 0, 0), followers: BTreeSet::from([NodeId(2)]) }),
+            ];
+            violated(all(), &probes)
+        };
+        assert_eq!(judge(1, 5), [""; 0]);
+        assert_eq!(judge(3, 5), ["quorum-has-promised"]);
+        assert_eq!(judge(1, 6), ["quorum-has-promised"]);
+    }
+
+    #[test]
+    fn a_request_waits_forever() {
+        let stuck = Probe::Status { stored: stored(1, 1, 3), delivered: zxid(1, 3), sessions: 0, waiting: 1 };
+        assert_eq!(not_recovered(all(), &[stuck]), ["requests-end"]);
+    }
+
+    #[test]
     fn an_epoch_has_two_leaders() {
         let start = leader(1, Zxid::default());
         assert_eq!(violated(all(), &[(0, 1, start.clone()), (1, 1, start.clone())]), [""; 0]);
@@ -369,7 +444,7 @@ mod tests {
 
     #[test]
     fn a_server_is_left_behind() {
-        let status = |stored, sessions| Probe::Status { stored, delivered: zxid(1, 3), sessions };
+        let status = |stored, sessions| Probe::Status { stored, delivered: zxid(1, 3), sessions, waiting: 0 };
         let judge = |other| not_recovered(all(), &[status(stored(2, 2, 3), 0), other]);
         assert_eq!(judge(status(stored(2, 2, 3), 0)), [""; 0]);
         assert_eq!(judge(status(stored(2, 1, 3), 0)), ["all-synchronised"]);

@@ -56,8 +56,10 @@
 //! | `epochs-rise`          | the epochs of a server never fall, not even when it restarts                   | IV      |
 //! | `quorum-is-majority`   | a leader ends a phase or commits only with a majority of the voters            | IV      |
 //! | `quorum-has-stored`    | a server that counts for a phase has its epoch and history on disk             | IV      |
+//! | `quorum-has-promised`  | a quorum accepts an epoch from its leader, and has no later history than that  | IV      |
 //! | `history-before-epoch` | a server has the history with which its current epoch began                    | IV      |
 //! | `all-synchronised`     | once the faults are over, all have one epoch and deliver the whole history     | IV      |
+//! | `requests-end`         | once the faults are over, no request is left waiting for a leader              |         |
 //! | `sessions-expire`      | once all clients are silent, their sessions end                                | ATC 2.1 |
 //!
 //! What clients are promised is judged by the workload `znodes` from their histories alone: writes in one order, views that never

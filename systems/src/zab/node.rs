@@ -135,8 +135,8 @@ impl Node<ZabProtocol> for Server {
     }
 
     fn status(&self) -> Option<Probe> {
-        let sessions = self.clients.tree.sessions().len();
-        Some(Probe::Status { stored: self.stored(), delivered: self.clients.zxid(), sessions })
+        let (sessions, waiting) = (self.clients.tree.sessions().len(), self.clients.waiting());
+        Some(Probe::Status { stored: self.stored(), delivered: self.clients.zxid(), sessions, waiting })
     }
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {

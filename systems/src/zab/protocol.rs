@@ -298,8 +298,8 @@ pub enum Probe {
     Sync { id: RequestId },
     /// It answers the request from this state.
     Synced { id: RequestId, zxid: Zxid },
-    /// The status of a server, with the last transaction that it has delivered and the number of open sessions.
-    Status { stored: Stored, delivered: Zxid, sessions: usize },
+    /// The status of a server: the last transaction that it has delivered, its open sessions and waiting requests.
+    Status { stored: Stored, delivered: Zxid, sessions: usize, waiting: usize },
 }
 
 /// A client's request.

@@ -17,7 +17,10 @@ impl Scenario<Gfs> {
         let mut cluster = Scenario::new(3 + chunkservers, bugs, &[("chunk-size", 4)])
             .with_messages(|message| !matches!(message, Message::Heartbeat { .. }))
             .with_probes(|probe| {
-                !matches!(probe, Probe::Apply { .. } | Probe::Replica { .. } | Probe::Start)
+                !matches!(
+                    probe,
+                    Probe::Apply { .. } | Probe::Replica { .. } | Probe::Restore { .. } | Probe::Start
+                )
             });
         cluster.deliver_all();
         cluster

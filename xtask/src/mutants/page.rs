@@ -176,11 +176,12 @@ pub(super) fn write(results: &Results, explanations: &Explanations, exists: impl
 
 const MEANING: &str = "\n\n- *Harmless*: the system keeps its promises all the same, and `systems/mutants.toml` says why.
 - *Only slower*: nothing was wrong, but less than 98% of the usual operations succeeded, or that file says what takes longer.
-- *Stopped*: a node crashed, the system did not recover, it failed a liveness check or a failover, or most runs proved nothing.
+- *Stopped*: a node crashed, the system did not recover, it failed a liveness check or a failover, or too many runs proved nothing.
   Such a sweep fails with exit code 2 and needs no invariant. So *without invariants* counts these, and those that histories show.
 
 Everything else that was not found counts as missed, also if no run reached it, or if it breaks only liveness. The row of
-`consistent_hashing` includes `dynamo`. The command fails if a correct system is accused of anything.
+`consistent_hashing` includes `dynamo`. That of `lock` includes `redlock`, with lost messages as its only fault.
+The command fails if a correct system is accused of anything.
 [figures.md](figures.md#mistakes-that-were-not-seeded) has the results of earlier samples.
 
 ";
