@@ -7,6 +7,7 @@
 //! At the time limit, clients stop. `interpreter/ending.rs` describes what follows.
 
 mod ending;
+mod failover;
 mod faults;
 mod liveness;
 mod membership;
@@ -30,6 +31,7 @@ use thiserror::Error;
 use crate::nemesis::{FaultCommand, FaultScheduler};
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
+use failover::Trigger;
 pub use faults::Faults;
 use liveness::Liveness;
 pub use record::{Files, Record, Sink};
@@ -82,6 +84,8 @@ pub struct Interpreter<'a> {
     crashed: BTreeSet<NodeId>,
     /// The liveness check, while it runs.
     liveness: Option<Liveness>,
+    /// What the next kill of a failover waits for.
+    trigger: Option<Trigger>,
     index: u64,
     last_flush: Time,
     record: Record,
@@ -150,6 +154,7 @@ impl<'a> Interpreter<'a> {
             next_process: plan.concurrency as u64,
             crashed: BTreeSet::new(),
             liveness: None,
+            trigger: None,
             index: 0,
             last_flush: Time::ZERO,
             record: Record::new(plan.kinds()),
@@ -204,24 +209,32 @@ impl<'a> Interpreter<'a> {
         self.drain()?;
         self.observer.event(&Event::Phase(Phase::Healing));
         let healed = self.heal()?;
-        if self.plan.liveness && ended == Ended::TimeLimit && self.record.problems.is_empty() {
+        if self.plan.liveness && self.plan.failover && self.can_go_on(ended) {
+            ended = self.failovers_under_load()?;
+        }
+        if self.plan.liveness && self.can_go_on(ended) {
             ended = self.check_liveness()?;
         }
         if healed && ended != Ended::Interrupted {
             self.idle(self.plan.system.settle)?;
             self.observer.event(&Event::Phase(Phase::FinalReads));
             self.record.final_reads = self.final_reads(&[])?;
-            self.judge_recovery()?;
+            self.judge_recovery(&[])?;
             if self.plan.failover && ended != Ended::Violation && self.record.problems.is_empty() {
                 self.failover()?;
             }
             let can_shrink = self.plan.liveness && self.plan.system.membership;
-            if can_shrink && ended == Ended::TimeLimit && self.record.problems.is_empty() {
+            if can_shrink && self.can_go_on(ended) {
                 self.shrink_and_grow()?;
             }
         }
         self.sink.flush()?;
         Ok(ended)
+    }
+
+    /// Whether the run has gone as planned so far.
+    fn can_go_on(&self, ended: Ended) -> bool {
+        ended == Ended::TimeLimit && self.record.problems.is_empty()
     }
 
     /// Runs the workload and the nemesis for this long.
@@ -235,7 +248,7 @@ impl<'a> Interpreter<'a> {
                 return Ok(Ended::Violation);
             }
             let now = self.world.now();
-            if now >= end {
+            if now >= end || self.trigger.as_ref().is_some_and(Trigger::has_fired) {
                 return Ok(Ended::TimeLimit);
             }
             if self.crashed.len() == self.nodes.len() {
@@ -386,6 +399,9 @@ impl<'a> Interpreter<'a> {
             WorldEvent::Probe { at, node, probe } => {
                 let now = self.world.now();
                 self.faults.observe(now, node, &probe);
+                if let Some(trigger) = &mut self.trigger {
+                    trigger.observe(node, &probe);
+                }
                 self.sink.probe(at, node, &probe);
                 self.record.probes += 1;
                 let observed =

@@ -14,6 +14,7 @@ use rashomon_core::{AnyProbe, Cluster, Disruption, Fault, FaultId, NodeId, Rng, 
 
 use crate::plan::Nemesis;
 use random::RandomFaults;
+pub(crate) use random::{REACTION, up_to};
 use recorded::RecordedFaults;
 use script::ScriptedFaults;
 

@@ -19,6 +19,7 @@ use rashomon_core::{
 };
 
 use rashomon_live::FabricKind;
+use rashomon_sim::Timing;
 
 use crate::registry;
 pub use capabilities::Environment;
@@ -175,9 +176,10 @@ fn onto_mixture(mut mixture: PlanFile, asked: PlanFile, system: &SystemInfo, fau
     if is_plain && !has_faults {
         mixture.nodes = small_cluster(&mixture, system).or(mixture.nodes);
     }
-    // Every eighth seed checks liveness, unless the plan asks for something that can overload the system.
+    // A quarter of the seeds check liveness, unless the plan asks for something that can overload the system.
     let has_load = asked.rate.is_some() || asked.concurrency.is_some() || asked.simulation.is_some();
-    let is_drawn = is_plain && !has_script && !has_load && mixture.seed.is_some_and(|seed| seed % 8 == 3);
+    let is_drawn =
+        is_plain && !has_script && !has_load && mixture.seed.is_some_and(|seed| matches!(seed % 8, 2 | 3));
     if asked.liveness.unwrap_or(is_drawn) {
         mixture = with_liveness(mixture, system);
     }
@@ -194,7 +196,8 @@ fn with_liveness(mut mixture: PlanFile, system: &SystemInfo) -> PlanFile {
     for option in system.options.iter().filter(|option| option.unit == Unit::Milliseconds) {
         mixture.options.remove(option.name);
     }
-    PlanFile { liveness: Some(true), rate: Some(50), simulation: None, ..mixture }
+    let simulation = mixture.simulation.map(|drawn| Simulation { timing: Timing::default(), ..drawn });
+    PlanFile { liveness: Some(true), rate: Some(50), simulation, ..mixture }
 }
 
 /// Every 16th seed has one node or two, if the system can run with so few. Then a quorum is one node alone, or all of them.

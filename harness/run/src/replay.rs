@@ -33,8 +33,10 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
         fault.at = fault.at.saturating_sub(start);
         fault.until = fault.until.map(|until| until.saturating_sub(start));
     }
-    // The plan repeats a failover by itself, and no other fault begins after the time limit.
-    faults.pop_if(|last| file.failover == Some(true) && Some(last.at) > file.time_limit);
+    // Only failovers and liveness checks inject faults after the time limit, and the plan repeats them by itself.
+    if file.failover == Some(true) || file.liveness == Some(true) {
+        faults.retain(|fault| file.time_limit.is_none_or(|limit| fault.at <= limit));
+    }
     Ok(PlanFile { nemesis: Some(Nemesis::Recorded(faults)), ..file })
 }
 

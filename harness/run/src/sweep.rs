@@ -133,12 +133,12 @@ mod tests {
     }
 
     #[test]
-    fn every_eighth_seed_checks_liveness() {
+    fn every_fourth_seed_checks_liveness() {
         let flags = PlanFile { system: Some("raft".to_owned()), ..PlanFile::default() };
         let seeds = |flags: PlanFile| -> Vec<u64> {
             (0..16).filter(|seed| plan_of(*seed, &flags).unwrap().liveness).collect()
         };
-        assert_eq!(seeds(flags.clone()), [3, 11]);
+        assert_eq!(seeds(flags.clone()), [2, 3, 10, 11]);
         assert_eq!(seeds(PlanFile { liveness: Some(false), ..flags.clone() }), [0; 0]);
         assert_eq!(seeds(PlanFile { rate: Some(5000), ..flags }), [0; 0]);
     }
@@ -251,6 +251,19 @@ mod tests {
         let verdict = judge(&plan);
         assert!(verdict.valid == Validity::Unknown && !is_vacuous(&verdict));
         assert!(verdict.problems[0].contains("after the failover killed"), "{:?}", verdict.problems);
+    }
+
+    #[test]
+    fn a_failover_under_load_shows_a_system_that_waits_for_dead_nodes() {
+        let mut plan = Plan { liveness: true, rate: 20, ..with_failover("raft", 5).unwrap() };
+        let verdict = judge(&plan);
+        assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
+
+        plan.system.tolerates = Some(|setup| Ok(vec![rashomon_core::Tolerance::up_to(4, &setup.nodes)]));
+        let problems = judge(&plan).problems;
+        let is_outage =
+            |problem: &str| problem.contains("got no result") && problem.contains("the failover killed");
+        assert!(is_outage(&problems[0]), "{problems:?}");
     }
 
     #[test]

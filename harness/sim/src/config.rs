@@ -29,6 +29,9 @@ pub struct Config {
     pub through_json: bool,
     /// Whether the [limits](rashomon_core::Context::limit) of the nodes are small.
     pub small_limits: bool,
+    /// Whether a duplicate between nodes is the copy of an older message of the same kind. It arrives in place of the new
+    /// message, which becomes the late one.
+    pub old_copies: bool,
     /// The fates of single messages, whatever the seed and the rules of the links say. The key is the link and the number of
     /// messages that it carried before. Shrinking a run and replaying a shrunk run need it.
     pub overrides: BTreeMap<(Link, u64), Override>,
@@ -62,6 +65,7 @@ impl Config {
             timing: Timing::default(),
             through_json: false,
             small_limits: false,
+            old_copies: false,
             overrides: BTreeMap::new(),
             trace: 0,
             trace_from: Time::ZERO,

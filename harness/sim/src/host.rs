@@ -15,7 +15,7 @@ use crate::disk::Disk;
 const MAX_WAITING: usize = 4096;
 
 /// A message on its way, with what the live world puts into the header of a frame.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Envelope<M> {
     /// The sender.
     pub(crate) from: NodeId,

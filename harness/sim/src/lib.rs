@@ -16,6 +16,7 @@
 mod config;
 
 mod disk;
+mod old_copies;
 mod queue;
 
 mod host;

@@ -43,7 +43,7 @@ fn replicas_converge() -> Invariant<Probe> {
             };
             for node in status.keys() {
                 for (key, (copy, replicas)) in copies(node).into_iter().flatten() {
-                    for replica in replicas {
+                    for replica in replicas.iter().filter(|replica| status.contains_key(replica)) {
                         let own = copies(replica).and_then(|copies| copies.get(key));
                         let own = own.map(|(own, _)| own.clone()).unwrap_or_default();
                         let mut merged = own.clone();

@@ -92,6 +92,7 @@
 //! - Merkle trees (4.7), which find differences among many keys without naming each.
 //! - Nodes delete nothing: they keep keys that they no longer replicate, as Cassandra does until its operator runs
 //!   `cleanup`.
+//! - A set must fit into one message.
 //! - In `dynamo` a change of a set needs one replica of its key that clients can reach, to coordinate it.
 //!
 //! # Departures

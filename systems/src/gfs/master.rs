@@ -338,10 +338,13 @@ impl Master {
         };
         let found = (0..).map(Handle).zip(&self.chunks).filter(can_be_repaired).take(REPAIRED_AT_ONCE);
         let found: Vec<Handle> = found.map(|(handle, _)| handle).collect();
+        // There may be more. They follow as soon as these are likely to be done.
+        let pause =
+            if found.len() == REPAIRED_AT_ONCE { self.config.retry } else { self.config.server_timeout };
         for handle in found {
             self.raise_version(handle, cx);
         }
-        cx.set_timer(Timer::Repair, self.config.server_timeout);
+        cx.set_timer(Timer::Repair, pause);
     }
 }
 

@@ -42,7 +42,9 @@ impl Node<LockProtocol> for RedlockServer {
         }
         let may_have = present.map_or(action == Action::Acquire, |(other, _)| other == owner);
         let answer = if may_have {
-            self.leases.insert(lock.clone(), (owner, round));
+            // A late request must not let a late release free the lock.
+            let latest = present.map_or(round, |(_, since)| since.max(round));
+            self.leases.insert(lock.clone(), (owner, latest));
             cx.set_timer(Timer::LeaseExpires(lock.clone()), self.lease);
             Answer::Granted { lock, token: None, round }
         } else {

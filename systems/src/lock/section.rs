@@ -84,9 +84,13 @@ impl Claim {
         self.granted.contains(&server) || self.denied.contains(&server)
     }
 
-    /// Counts a grant. Answers to earlier rounds come too late.
+    /// Counts a grant. Answers to earlier rounds come too late. So does a grant after a denial: the round may be released.
     pub(super) fn grant(&mut self, server: NodeId, round: Round, quorum: usize) -> Tally {
-        if round != self.round || round <= self.over || self.confirmed == round {
+        if round != self.round
+            || round <= self.over
+            || self.confirmed == round
+            || self.denied.contains(&server)
+        {
             return Tally::Undecided;
         }
         self.granted.insert(server);
@@ -137,6 +141,7 @@ mod tests {
         assert_eq!(claim.grant(SERVERS[0], first, 2), Tally::Undecided, "a repeated grant counts once");
         assert_eq!(claim.deny(SERVERS[1], first, 3, 2), Tally::Undecided);
         assert_eq!(claim.deny(SERVERS[2], first, 3, 2), Tally::Denied);
+        assert_eq!(claim.grant(SERVERS[2], first, 2), Tally::Undecided, "the answer to a repeated request");
         let second = claim.start_round();
         assert_eq!(claim.grant(SERVERS[2], first, 2), Tally::Undecided, "an answer to the earlier round");
         assert_eq!(claim.grant(SERVERS[0], second, 2), Tally::Undecided);

@@ -6,7 +6,7 @@
 //! Shards keep moving after the faults, so there may be no moment at which all nodes agree. The invariants about recovery
 //! therefore take a goal from the first status that they see, and hold when every node has reached it.
 
-use std::cell::OnceCell;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use rashomon_core::{Invariant, NodeId};
@@ -88,7 +88,8 @@ fn moved_intact() -> Invariant<Probe> {
 /// A group leaves an epoch only when its moves have ended. The next configuration may exist already, so only the one after it
 /// shows that the controllers work.
 fn moves_end() -> Invariant<Probe> {
-    let goal: OnceCell<Epoch> = OnceCell::new();
+    // It stays until it is reached.
+    let kept: Cell<Option<Epoch>> = Cell::new(None);
     Invariant::once_recovered(
         "moves-end",
         "once the faults are over, every move ends, and all servers enter new epochs",
@@ -98,11 +99,14 @@ fn moves_end() -> Invariant<Probe> {
                 _ => None,
             });
             let Some((latest, ..)) = epochs.clone().max() else { return Ok(()) };
-            let goal = *goal.get_or_init(|| latest.next().next());
+            let goal = kept.take().unwrap_or(latest.next().next());
             match epochs.min() {
-                Some((epoch, node, group)) if epoch < goal => Err(format!(
-                    "{node} of group {group} is in epoch {epoch}, and does not reach epoch {goal}"
-                )),
+                Some((epoch, node, group)) if epoch < goal => {
+                    kept.set(Some(goal));
+                    Err(format!(
+                        "{node} of group {group} is in epoch {epoch}, and does not reach epoch {goal}"
+                    ))
+                }
                 _ => Ok(()),
             }
         },
@@ -110,7 +114,8 @@ fn moves_end() -> Invariant<Probe> {
 }
 
 fn all_caught_up() -> Invariant<Probe> {
-    let first: OnceCell<Vec<(NodeId, Group, raft::Index)>> = OnceCell::new();
+    // What each node had applied at first. It stays until all have caught up.
+    let kept: Cell<Option<Vec<(NodeId, Group, raft::Index)>>> = Cell::new(None);
     Invariant::once_recovered(
         "all-caught-up",
         "once the faults are over, every node applies what others of its group have applied",
@@ -119,10 +124,11 @@ fn all_caught_up() -> Invariant<Probe> {
                 Probe::Status { group, applied, .. } => Some((*node, *group, *applied)),
                 _ => None,
             });
-            let first = first.get_or_init(|| nodes.clone().collect());
+            let first = kept.take().unwrap_or_else(|| nodes.clone().collect());
             for (node, group, applied) in nodes {
                 let ahead = first.iter().find(|(_, its_group, goal)| *its_group == group && *goal > applied);
-                if let Some((other, _, goal)) = ahead {
+                if let Some(&(other, _, goal)) = ahead {
+                    kept.set(Some(first));
                     return Err(format!(
                         "in group {group}, {node} has applied the log up to {applied}, and {other} had reached {goal}"
                     ));

@@ -3,22 +3,19 @@
 //! Open operations have one more deadline to end; the rest becomes `info`. The interpreter heals every fault, verifies that,
 //! and gives the system its settle time. Then new processes read every key through every node that serves it, with retries.
 //! If no read succeeds, the system has not recovered. At last it judges the invariants that must hold again once the faults
-//! are over. A plan can ask for a liveness check before the settle time: see `liveness.rs`.
-//!
-//! A system that has left a replica behind passes the final reads, and stops at the next failure. A *failover* shows this to
-//! clients: it kills as many nodes as the system tolerates, and repeats the final reads through the others.
+//! are over. A plan can ask for a liveness check before the settle time: see `liveness.rs`. It can also ask for
+//! failovers: see `failover.rs`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rand::seq::SliceRandom;
 use rashomon_core::generator::Invocation;
-use rashomon_core::{AnyProbe, Disruption, Fault, Invariant, Kind, NodeId, Outcome, Target, Time, Tolerance};
+use rashomon_core::{AnyProbe, Invariant, Kind, NodeId, Outcome, Time};
 
+use super::failover::after;
 use super::{Completed, Interpreter, InterpreterError, TICK, Thread};
 use crate::nemesis::FaultCommand;
-use crate::progress::{Event, Phase};
 
 /// How long the final reads may take.
 const FINAL_READS: Duration = Duration::from_secs(10);
@@ -26,8 +23,6 @@ const FINAL_READS: Duration = Duration::from_secs(10);
 const RECOVERY: Duration = Duration::from_secs(10);
 /// A final read that fails for this long will always fail.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The time that a system gets to restore its replicas before a failover.
-const BEFORE_FAILOVER: Duration = Duration::from_secs(5);
 /// The pause before a failed final read is repeated.
 const RETRY: Duration = Duration::from_millis(50);
 
@@ -172,12 +167,7 @@ impl Interpreter<'_> {
             self.tick()?;
         }
         self.drain()?;
-        let killed: Vec<String> = killed.iter().map(NodeId::to_string).collect();
-        let after = if killed.is_empty() {
-            "all faults were healed".to_owned()
-        } else {
-            format!("the failover killed {}", killed.join(" "))
-        };
+        let after = after(killed);
         if done == 0 {
             let seconds = FINAL_READS.as_secs();
             self.problem(format!("not recovered: no final read succeeded within {seconds} s after {after}"));
@@ -194,42 +184,9 @@ impl Interpreter<'_> {
         Ok(Some((done, wanted)))
     }
 
-    /// Kills the leader and as many other nodes as the system tolerates, and repeats the final reads.
-    pub(super) fn failover(&mut self) -> Result<(), InterpreterError> {
-        self.observer.event(&Event::Phase(Phase::Failover));
-        self.idle(BEFORE_FAILOVER)?;
-        if self.interrupted.load(Ordering::Relaxed) {
-            self.problem("interrupted before the failover".to_owned());
-            return Ok(());
-        }
-        let mut rng = self.plan.seed.split("failover").rng();
-        let mut killed = Vec::new();
-        for Tolerance { mut nodes, failures } in self.plan.tolerances() {
-            let leader = self.faults.leader(&nodes);
-            nodes.shuffle(&mut rng);
-            nodes.sort_by_key(|node| Some(*node) != leader);
-            killed.extend(nodes.into_iter().take(failures));
-        }
-        killed.sort_unstable();
-        // Whether the faults of the plan took effect does not depend on this one.
-        let coverage = self.record.coverage.clone();
-        let (id, fault) = (self.faults.unused_id(), Fault::Kill { target: Target::Nodes(killed.clone()) });
-        self.carry_out(FaultCommand::Inject {
-            id,
-            fault,
-            disruption: Disruption::Kill { nodes: killed.clone() },
-        })?;
-        if self.final_reads(&killed)?.is_none() {
-            self.problem("vacuous: a failover needs final reads, and the workload has none".to_owned());
-        }
-        self.heal()?;
-        self.record.coverage = coverage;
-        Ok(())
-    }
-
     /// Judges the invariants that must hold again after the faults. Each must hold at some moment from now on. Nodes that
     /// crashed are a problem of their own, and the others may miss them.
-    pub(super) fn judge_recovery(&mut self) -> Result<(), InterpreterError> {
+    pub(super) fn judge_recovery(&mut self, killed: &[NodeId]) -> Result<(), InterpreterError> {
         let end = self.world.now() + RECOVERY;
         let about_recovery = |(position, invariant): (usize, &Invariant<AnyProbe>)| {
             invariant.needs_recovery().then_some(position)
@@ -247,7 +204,10 @@ impl Interpreter<'_> {
             });
             let now = self.world.now();
             if broken.is_empty() || now >= end {
-                for violation in violations {
+                for mut violation in violations {
+                    if !killed.is_empty() {
+                        violation.because = format!("{}, after {}", violation.because, after(killed));
+                    }
                     self.violation(now, violation);
                 }
                 break;

@@ -14,6 +14,7 @@ use rashomon_core::{
 };
 use rashomon_results::Ended;
 
+use super::failover::after;
 use super::{Interpreter, InterpreterError, TICK};
 use crate::nemesis::FaultCommand;
 use crate::progress::{Event, Phase};
@@ -22,6 +23,8 @@ use crate::progress::{Event, Phase};
 const GRACE: Duration = Duration::from_secs(6);
 /// How long it must then serve them.
 const CHECKED: Duration = Duration::from_secs(5);
+/// How long the nodes that a failover has left must serve them.
+const SERVED: Duration = Duration::from_secs(2);
 /// A system may refuse an operation for what it asks, but not so many of one kind without any success.
 const MOST_REFUSED: u32 = 30;
 
@@ -70,27 +73,55 @@ impl Interpreter<'_> {
     pub(super) fn check_liveness(&mut self) -> Result<Ended, InterpreterError> {
         self.observer.event(&Event::Phase(Phase::Liveness));
         self.faults.stop();
-        let grace = GRACE + self.plan.system.settle;
-        let mut ended = self.run_clients(grace)?;
-        let leader_changes = self.faults.leader_changes();
-        if ended == Ended::TimeLimit {
-            self.liveness = Some(Liveness::new(self.world.now(), self.world.call_limit() / 2));
-            ended = self.run_clients(CHECKED)?;
+        let ended = self.run_clients(self.grace())?;
+        if ended != Ended::TimeLimit {
+            return self.drain().map(|()| ended);
         }
+        let (ended, problem) = self.observe_service(CHECKED)?;
+        self.report_outage(problem, &[]);
+        Ok(ended)
+    }
+
+    /// Lets the clients continue until the nodes that were not `killed` have served them for a while.
+    pub(super) fn await_service(&mut self, killed: &[NodeId]) -> Result<Ended, InterpreterError> {
+        let recovered = self.world.now() + self.grace();
+        loop {
+            let is_last = self.world.now() >= recovered;
+            let (ended, problem) = self.observe_service(SERVED)?;
+            if problem.is_none() || ended != Ended::TimeLimit {
+                return Ok(ended);
+            }
+            if is_last {
+                self.report_outage(problem, killed);
+                return Ok(ended);
+            }
+        }
+    }
+
+    fn grace(&self) -> Duration {
+        GRACE + self.plan.system.settle
+    }
+
+    /// Runs the clients for this long. Returns also why the system did not serve them.
+    fn observe_service(&mut self, duration: Duration) -> Result<(Ended, Option<String>), InterpreterError> {
+        let leader_changes = self.faults.leader_changes();
+        self.liveness = Some(Liveness::new(self.world.now(), self.world.call_limit() / 2));
+        let ended = self.run_clients(duration)?;
         self.drain()?;
-        let Some(liveness) = self.liveness.take() else { return Ok(ended) };
+        let liveness = self.liveness.take().expect("it was set above");
         if liveness.refused.is_empty() {
             self.problem("vacuous: no operation began during the liveness check".to_owned());
         }
         let election =
             (self.faults.leader_changes() != leader_changes).then(|| "the leader changed".to_owned());
-        if let Some(problem) = liveness.problem().or(election) {
-            self.problem(format!(
-                "not recovered: {problem}, more than {} s after all faults were healed",
-                grace.as_secs()
-            ));
+        Ok((ended, liveness.problem().or(election)))
+    }
+
+    fn report_outage(&mut self, problem: Option<String>, killed: &[NodeId]) {
+        if let Some(problem) = problem {
+            let (seconds, after) = (self.grace().as_secs(), after(killed));
+            self.problem(format!("not recovered: {problem}, more than {seconds} s after {after}"));
         }
-        Ok(ended)
     }
 
     /// Removes all nodes but one, adds them again, and repeats the final reads. In between, the system must refuse to remove
@@ -112,6 +143,10 @@ impl Interpreter<'_> {
                 self.problem(format!("with {} as its only member, the system agreed to {change}", nodes[0]));
             }
         }
+        // With a failover, the workload allows final reads while the members differ.
+        if self.plan.failover && self.record.problems.is_empty() {
+            self.final_reads(&[])?;
+        }
         self.heal()?;
         self.record.coverage = coverage;
         self.idle(self.plan.system.settle)?;
@@ -120,7 +155,7 @@ impl Interpreter<'_> {
         }
         if self.record.problems.is_empty() {
             self.final_reads(&[])?;
-            self.judge_recovery()?;
+            self.judge_recovery(&[])?;
         }
         Ok(())
     }

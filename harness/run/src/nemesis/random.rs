@@ -19,7 +19,7 @@ const MOST_ACTIVE: u8 = 2;
 /// How long an aimed fault waits for its probe.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// The longest time from the probe to the fault: long enough for a message and for a record on a slow disk.
-const REACTION: Duration = Duration::from_millis(30);
+pub(crate) const REACTION: Duration = Duration::from_millis(30);
 
 /// For how long messages are held back if they are not late.
 const SHORT_HOLD: Duration = Duration::from_millis(30);
@@ -398,7 +398,7 @@ impl RandomFaults {
 }
 
 /// A random duration up to this.
-fn up_to(longest: Duration, rng: &mut Rng) -> Duration {
+pub(crate) fn up_to(longest: Duration, rng: &mut Rng) -> Duration {
     Duration::from_nanos(rng.random_range(0..=longest.as_nanos() as u64))
 }
 

@@ -83,6 +83,9 @@ pub struct Simulation {
     /// Whether the [limits](rashomon_core::Context::limit) of the nodes are small.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub small_limits: bool,
+    /// Whether a duplicate between nodes is the copy of an older message of the same kind.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub old_copies: bool,
 }
 
 /// Which faults are injected, and when.

@@ -137,6 +137,7 @@ fn config(source: Source<'_>) -> Config {
         timing: plan.simulation.timing,
         through_json: plan.simulation.through_json,
         small_limits: plan.simulation.small_limits,
+        old_copies: plan.simulation.old_copies,
         ..Config::new(plan.nodes, plan.seed)
     }
 }

@@ -29,7 +29,7 @@ pub fn mixture(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> 
         // With every kind of fault at once, a system rarely makes progress.
         .filter(|_| rng.random_range(0..3_u8) == 0)
         .collect();
-    let stragglers = matches!(seed % 8, 5 | 6);
+    let stragglers = matches!(seed % 8, 1 | 2 | 5 | 6);
     if stragglers {
         kinds = kinds_with_stragglers(seed);
         kinds.retain(|kind| makes_sense(*kind, system, nodes));
@@ -61,10 +61,13 @@ pub fn mixture(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> 
     let (clients, aimed) = (of(&[0, 1]) == 1, of(&[0, 1]) == 1);
     let at_once = Some(of(&[1, 2, 2, 3, 4]) as u8);
     let random = Random { kinds, interval: Some(interval), clients, late: None, aimed, at_once, stragglers };
+    let small_limits = matches!(seed % 16, 2 | 6 | 14);
+    let old_copies = matches!(seed % 16, 1 | 2 | 9 | 10 | 14);
+    let failover = seed % 8 == 2 || Seed(seed).split("has failover").rng().random_ratio(1, 3);
     PlanFile {
         version: 1,
         nodes: Some(nodes),
-        simulation: Some(Simulation { timing, through_json, small_limits: seed % 8 == 6 }),
+        simulation: Some(Simulation { timing, through_json, small_limits, old_copies }),
         time_limit: Some(TIME_LIMIT),
         rate: Some(rate),
         concurrency: Some(concurrency),
@@ -72,7 +75,7 @@ pub fn mixture(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> 
         nemesis: Some(Nemesis::Random(random)),
         options: options(system.options, &mut rng),
         workload: workload(seed, system),
-        failover: Some(Seed(seed).split("has failover").rng().random_ratio(1, 3)),
+        failover: Some(failover),
         ..PlanFile::default()
     }
 }
@@ -159,6 +162,7 @@ pub fn describe(plan: &Plan) -> String {
             text.push_str(if *aimed { ", aimed" } else { "" });
             text.push_str(if *clients { ", also at clients" } else { "" });
             text.push_str(if *stragglers { ", with stragglers" } else { "" });
+            text.push_str(if plan.simulation.old_copies { ", with old copies" } else { "" });
         }
         Nemesis::Script(_) => text.push_str("; faults by script"),
         Nemesis::Recorded(_) => text.push_str("; recorded faults"),

@@ -19,6 +19,7 @@ use rashomon_core::{
 
 use crate::config::Config;
 use crate::host::{ClientRequest, Envelope, Host, NodeCounters, ProcessState};
+use crate::old_copies::OldCopies;
 use crate::queue::Queue;
 use crate::trace::Tracer;
 use clients::Clients;
@@ -78,6 +79,7 @@ pub struct SimWorld<S: System> {
     events: VecDeque<Event>,
     hosts: Vec<Host<S::Protocol>>,
     switch: Switch,
+    old_copies: Option<OldCopies<<S::Protocol as Protocol>::Message>>,
     clients: Clients<<S::Protocol as Protocol>::Request>,
     faults: FaultRecord,
     /// The kinds of records that were synced so far, if syncs are reported.
@@ -120,6 +122,7 @@ impl<S: System> SimWorld<S> {
             events: VecDeque::new(),
             hosts: nodes.iter().map(|node| Host::new(*node, nodes.len(), seeds.node.rng())).collect(),
             switch: Switch::new(config.seed.split("switch")),
+            old_copies: config.old_copies.then(|| OldCopies::new(config.seed.split("old copies"))),
             clients: Clients::new(config.policy),
             faults: FaultRecord::default(),
             record_kinds: None,

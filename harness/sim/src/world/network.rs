@@ -55,25 +55,43 @@ impl<S: System> SimWorld<S> {
         let fate = self.route(link, &mut arrivals, |sequence, copy| {
             latency.draw(seed.split_number(sequence).split_number(copy))
         });
+        let envelope =
+            Envelope { from, incarnation: self.host(from).incarnation, sequence: fate.sequence, message };
+        let is_duplicated = arrivals.len() == 2;
+        let old = self.old_copies.as_mut().and_then(|old| old.exchange(link, &envelope, is_duplicated));
+        if let Some(old) = old {
+            // It takes the place of the first copy.
+            let first = arrivals.remove(0);
+            self.trace_message(link, &old, &[first], |_| vec!["old copy".to_owned()]);
+            self.queue.push(first, Scheduled::Message(to, old));
+        }
+        self.trace_message(link, &envelope, &arrivals, |config| fate_names(config, link, &fate));
+        if let Some((last, before)) = arrivals.split_last() {
+            for at in before {
+                self.queue.push(*at, Scheduled::Message(to, envelope.clone()));
+            }
+            self.queue.push(*last, Scheduled::Message(to, envelope));
+        }
+        self.arrivals = arrivals;
+        Ok(())
+    }
+
+    fn trace_message(
+        &mut self,
+        link: Link,
+        envelope: &Envelope<<S::Protocol as Protocol>::Message>,
+        arrivals: &[Time],
+        fate: impl FnOnce(&Config) -> Vec<String>,
+    ) {
         let at = self.now;
         self.tracer.record(at, || TraceEvent::Message {
             at,
             link,
-            sequence: fate.sequence,
-            arrivals: arrivals.clone(),
-            fate: fate_names(&self.config, link, &fate),
-            text: trace::text(&message),
+            sequence: envelope.sequence,
+            arrivals: arrivals.to_vec(),
+            fate: fate(&self.config),
+            text: trace::text(&envelope.message),
         });
-        let incarnation = self.host(from).incarnation;
-        let envelope = |message| Envelope { from, incarnation, sequence: fate.sequence, message };
-        if let Some((last, before)) = arrivals.split_last() {
-            for at in before {
-                self.queue.push(*at, Scheduled::Message(to, envelope(message.clone())));
-            }
-            self.queue.push(*last, Scheduled::Message(to, envelope(message)));
-        }
-        self.arrivals = arrivals;
-        Ok(())
     }
 
     /// Decides the fate of a message, and puts the times at which its copies arrive into `arrivals`.

@@ -295,6 +295,25 @@ fn messages_of_an_earlier_incarnation_arrive_after_those_of_the_next() {
 }
 
 #[test]
+fn an_old_copy_arrives_in_place_of_a_new_message() {
+    let mut cluster = TestCluster::new(Config { old_copies: true, ..config(7) });
+    let send = |cluster: &mut TestCluster, text| {
+        cluster.ok(1, json!({"type": "send", "to": 2, "text": text}));
+        cluster.pass(Duration::from_secs(60));
+    };
+    send(&mut cluster, "old");
+    let links = vec![Link { from: NodeId(1), to: NodeId(2) }];
+    let rule = LinkRule { duplicate: 100, ..LinkRule::default() };
+    cluster.world.inject(FAULT, &Disruption::Links { kind: FaultKind::Duplicate, links, rule }).unwrap();
+    send(&mut cluster, "new");
+    cluster.world.heal(FAULT).unwrap();
+    send(&mut cluster, "healed");
+    let received = cluster.probes("received");
+    let texts: Vec<_> = received.iter().filter_map(|(.., probe)| probe.fields["text"].as_str()).collect();
+    assert_eq!(texts, ["old", "old", "new", "healed"]);
+}
+
+#[test]
 fn a_damaged_message_is_lost_and_counted() {
     let mut cluster = cluster(7);
     let corrupt = Disruption::Links {

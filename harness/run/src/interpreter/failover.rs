@@ -1,0 +1,186 @@
+//! Failovers: as many nodes are killed as the system tolerates, and they stay down.
+//!
+//! All other faults are healed, and a node that returns often repairs what the others could not. So only a failover shows a
+//! system that has left a replica behind, or that waits for a dead node forever.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::{IndexedRandom, SliceRandom};
+use rashomon_core::{AnyProbe, Disruption, Fault, FaultId, NodeId, Rng, Target, Tolerance};
+use rashomon_results::Ended;
+
+use super::{Interpreter, InterpreterError};
+use crate::nemesis::{FaultCommand, REACTION, up_to};
+use crate::progress::{Event, Phase};
+
+/// The time that a system gets to restore its replicas before a failover.
+const BEFORE_FAILOVER: Duration = Duration::from_secs(5);
+/// The number of failovers under load in one run.
+const ROUNDS: u64 = 4;
+/// How long clients run before the first kill. The probes of this time are the usual ones.
+const WARM_UP: Duration = Duration::from_secs(1);
+/// The longest time between two kills, and until a node returns.
+const LONGEST_GAP: Duration = Duration::from_secs(2);
+
+/// Waits for an unusual probe: the system is then reacting to a kill, as in an election.
+#[derive(Debug, Default)]
+pub(super) struct Trigger {
+    /// One probe of each usual name.
+    usual: Vec<AnyProbe>,
+    /// How many unusual probes must still come. Until this is first set, every probe is usual.
+    wanted: Option<u32>,
+    /// The node that emitted the last of them.
+    source: Option<NodeId>,
+}
+
+impl Trigger {
+    pub(super) fn observe(&mut self, node: NodeId, probe: &AnyProbe) {
+        if self.usual.iter().any(|usual| usual.is_like(probe)) {
+            return;
+        }
+        match &mut self.wanted {
+            None => self.usual.push(probe.clone()),
+            Some(0) => {}
+            Some(wanted) => {
+                *wanted -= 1;
+                self.source = (*wanted == 0).then_some(node);
+            }
+        }
+    }
+
+    pub(super) fn has_fired(&self) -> bool {
+        self.source.is_some()
+    }
+}
+
+/// What has happened, for a message.
+pub(super) fn after(killed: &[NodeId]) -> String {
+    if killed.is_empty() {
+        return "all faults were healed".to_owned();
+    }
+    let killed: Vec<String> = killed.iter().map(NodeId::to_string).collect();
+    format!("the failover killed {}", killed.join(" "))
+}
+
+impl Interpreter<'_> {
+    /// Kills the leader and as many other nodes as the system tolerates, and repeats the final reads.
+    pub(super) fn failover(&mut self) -> Result<(), InterpreterError> {
+        self.observer.event(&Event::Phase(Phase::Failover));
+        self.idle(BEFORE_FAILOVER)?;
+        if self.interrupted.load(Ordering::Relaxed) {
+            self.problem("interrupted before the failover".to_owned());
+            return Ok(());
+        }
+        let mut rng = self.plan.seed.split("failover").rng();
+        let mut killed = Vec::new();
+        for Tolerance { mut nodes, failures } in self.plan.tolerances() {
+            let leader = self.faults.leader(&nodes);
+            nodes.shuffle(&mut rng);
+            nodes.sort_by_key(|node| Some(*node) != leader);
+            killed.extend(nodes.into_iter().take(failures));
+        }
+        killed.sort_unstable();
+        // Whether the faults of the plan took effect does not depend on this one.
+        let coverage = self.record.coverage.clone();
+        self.kill(killed.clone())?;
+        if self.final_reads(&killed)?.is_none() {
+            self.problem("vacuous: a failover needs final reads, and the workload has none".to_owned());
+        }
+        self.heal()?;
+        self.record.coverage = coverage;
+        Ok(())
+    }
+
+    /// Kills nodes while clients continue. The others must pass a liveness check, and recover. This is repeated with other
+    /// nodes and at other moments.
+    pub(super) fn failovers_under_load(&mut self) -> Result<Ended, InterpreterError> {
+        let coverage = self.record.coverage.clone();
+        let mut ended = Ended::TimeLimit;
+        self.faults.stop();
+        for round in 0..ROUNDS {
+            self.observer.event(&Event::Phase(Phase::Failover));
+            self.idle(BEFORE_FAILOVER)?;
+            self.judge_recovery(&[])?;
+            if !self.can_go_on(ended) || !self.record.violations.is_empty() {
+                break;
+            }
+            let mut rng = self.plan.seed.split("failover").split_number(round).rng();
+            let killed = self.kill_one_by_one(&mut rng)?;
+            ended = self.await_service(&killed)?;
+            if ended == Ended::TimeLimit {
+                self.idle(self.plan.system.settle)?;
+                self.judge_recovery(&killed)?;
+            }
+            self.heal()?;
+        }
+        self.record.coverage = coverage;
+        Ok(ended)
+    }
+
+    /// Kills one node, and then more while the system reacts. Half of the time the first one returns, and is killed again while
+    /// it catches up. The other nodes have no fault, so the system must be able to continue with them.
+    ///
+    /// Whatever ends the clients early, such as an interruption, also ends the liveness check that follows.
+    fn kill_one_by_one(&mut self, rng: &mut Rng) -> Result<Vec<NodeId>, InterpreterError> {
+        self.trigger = Some(Trigger::default());
+        self.run_clients(WARM_UP)?;
+        self.arm_trigger(0);
+        let mut groups = self.plan.tolerances();
+        let mut wanted = self.faults.leader(&self.nodes).filter(|_| rng.random_bool(0.5));
+        let mut killed = Vec::new();
+        while let Some(node) = next_victim(&mut groups, wanted, rng) {
+            let id = self.kill(vec![node])?;
+            if killed.is_empty() && rng.random_bool(0.5) {
+                self.run_clients(up_to(LONGEST_GAP, rng))?;
+                self.carry_out(FaultCommand::Heal { id })?;
+                self.await_unusual_probe(rng)?;
+                self.kill(vec![node])?;
+            }
+            killed.push(node);
+            if rng.random_ratio(1, 4) {
+                break;
+            }
+            wanted = self.await_unusual_probe(rng)?;
+        }
+        self.trigger = None;
+        killed.sort_unstable();
+        Ok(killed)
+    }
+
+    /// Runs the clients until one of the next unusual probes, or a little longer. Returns the node that emitted it.
+    fn await_unusual_probe(&mut self, rng: &mut Rng) -> Result<Option<NodeId>, InterpreterError> {
+        self.arm_trigger(rng.random_range(1..=6));
+        self.run_clients(LONGEST_GAP)?;
+        let source = self.arm_trigger(0);
+        if rng.random_bool(0.5) {
+            self.run_clients(up_to(REACTION, rng))?;
+        }
+        Ok(source)
+    }
+
+    /// Lets the trigger fire after so many unusual probes, or never with 0. Returns the node that fired it before.
+    fn arm_trigger(&mut self, probes: u32) -> Option<NodeId> {
+        let trigger = self.trigger.as_mut()?;
+        trigger.wanted = Some(probes);
+        trigger.source.take()
+    }
+
+    fn kill(&mut self, nodes: Vec<NodeId>) -> Result<FaultId, InterpreterError> {
+        let (id, fault) = (self.faults.unused_id(), Fault::Kill { target: Target::Nodes(nodes.clone()) });
+        self.carry_out(FaultCommand::Inject { id, fault, disruption: Disruption::Kill { nodes } })?;
+        Ok(id)
+    }
+}
+
+/// Takes a node from a group that tolerates another failure: the wanted one if possible, or else any.
+fn next_victim(groups: &mut [Tolerance], wanted: Option<NodeId>, rng: &mut Rng) -> Option<NodeId> {
+    let open = groups.iter().filter(|group| group.failures > 0);
+    let possible: Vec<NodeId> = open.flat_map(|group| group.nodes.iter().copied()).collect();
+    let node = wanted.filter(|node| possible.contains(node)).or_else(|| possible.choose(rng).copied())?;
+    let group = groups.iter_mut().find(|group| group.nodes.contains(&node))?;
+    group.nodes.retain(|other| *other != node);
+    group.failures -= 1;
+    Some(node)
+}

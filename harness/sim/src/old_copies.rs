@@ -1,0 +1,80 @@
+//! Copies of old messages, which arrive when they do the most harm.
+//!
+//! A node may mistake an old answer for a new one only while it waits for such an answer. That is often for one round trip, so a
+//! copy with a random delay hardly ever meets it. But a new message of the same kind on the same link marks exactly this moment.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Debug, Write as _};
+
+use rashomon_core::{Link, Seed};
+
+use crate::host::Envelope;
+
+/// How many messages of a kind each link keeps. Each is replaced a quarter as often as the one before, so their ages range from
+/// one message to about a thousand.
+const KEPT: u32 = 6;
+
+/// Some of the messages that each link has carried.
+#[derive(Debug)]
+pub(crate) struct OldCopies<M> {
+    seed: Seed,
+    /// How many names make a kind: from 1 to 4.
+    names: u64,
+    kept: BTreeMap<(Link, u64), Vec<Envelope<M>>>,
+}
+
+impl<M: Clone + Debug> OldCopies<M> {
+    pub(crate) fn new(seed: Seed) -> OldCopies<M> {
+        OldCopies { seed, names: 1 + seed.0 % 4, kept: BTreeMap::new() }
+    }
+
+    /// Keeps a new message. If a copy is `wanted`, returns an older message of the same kind on the same link.
+    pub(crate) fn exchange(&mut self, link: Link, new: &Envelope<M>, wanted: bool) -> Option<Envelope<M>> {
+        let kind = kind(&new.message, self.names);
+        let kept = self.kept.entry((link, kind)).or_default();
+        let random = self.seed.split_number(link.to.0.into()).split_number(new.sequence).0;
+        let old = (wanted && !kept.is_empty()).then(|| kept[(random >> 32) as usize % kept.len()].clone());
+        if kept.len() < KEPT as usize {
+            kept.insert(0, new.clone());
+        } else {
+            kept[(random.trailing_zeros() / 2).min(KEPT - 1) as usize] = new.clone();
+        }
+        // Traces and schedules know it by the message that caused it.
+        old.map(|old| Envelope { sequence: new.sequence, ..old })
+    }
+}
+
+/// A hash of the first names of types and variants in the debug output of a message. With several names, a message inside
+/// another has a kind of its own.
+fn kind(message: &impl Debug, names: u64) -> u64 {
+    struct Names {
+        hash: Seed,
+        left: u64,
+    }
+    impl fmt::Write for Names {
+        fn write_str(&mut self, text: &str) -> fmt::Result {
+            if text.starts_with(|first: char| first.is_ascii_uppercase()) {
+                *self = Names { hash: self.hash.split(text), left: self.left - 1 };
+            }
+            // A list holds data. The error ends the output.
+            if self.left == 0 || text == "[" { Err(fmt::Error) } else { Ok(()) }
+        }
+    }
+    let mut names = Names { hash: Seed(0), left: names };
+    let _ = write!(names, "{message:?}");
+    names.hash.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kind_depends_on_names_and_not_on_data() {
+        assert_eq!(kind(&Some((1, ["A"])), 4), kind(&Some((2, ["B"])), 4));
+        assert_ne!(kind(&Some(1), 1), kind(&None::<u8>, 1));
+        let (ok, error) = (Some(Ok::<u8, u8>(1)), Some(Err::<u8, u8>(1)));
+        assert_eq!(kind(&ok, 1), kind(&error, 1));
+        assert_ne!(kind(&ok, 2), kind(&error, 2));
+    }
+}
