@@ -68,6 +68,7 @@
 //!   ring. Nothing here enforces that, and faults can take most nodes away. So a list ends before its own node.
 //! - Virtual nodes (IV-B). Some nodes own several times as much as others.
 //! - A leaving node does not inform its neighbours (IV-E.4). They learn it from its answer to their next question.
+//! - Agreement on who leaves. A node stays if it knows no other member, but the last two can leave at the same time.
 //! - Nodes delete nothing: they keep keys that they no longer own or replicate.
 //! - Quorums. One node acknowledges an element, and replicas get it later. Until then it is unavailable if that node is down.
 //! - A set must fit into one message.

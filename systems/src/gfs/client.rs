@@ -161,7 +161,7 @@ impl Client {
                     }
                     let number = replica.unwrap_or_else(|| cx.rng().random_range(0..replicas.len()));
                     // The next try reads another one.
-                    let server = replicas[(number + operation.tries as usize - 1) % replicas.len()];
+                    let server = replicas[number.wrapping_add(operation.tries as usize - 1) % replicas.len()];
                     cx.send(server, Message::Read { attempt, chunk: *chunk, version: *version });
                 }
                 *read = locations;

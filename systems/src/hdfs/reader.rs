@@ -80,7 +80,7 @@ impl Reader {
         for (block, replicas) in &blocks {
             let first = self.replica.unwrap_or_else(|| cx.rng().random_range(0..replicas.len()));
             // The next try reads another one.
-            let node = replicas[(first + self.tries as usize - 1) % replicas.len()];
+            let node = replicas[first.wrapping_add(self.tries as usize - 1) % replicas.len()];
             cx.send(node, Message::Read { call: self.call, block: *block });
         }
         self.blocks = blocks;

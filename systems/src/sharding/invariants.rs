@@ -223,9 +223,11 @@ mod tests {
             broken.map(|invariant| invariant.name).collect::<Vec<_>>()
         };
         assert_eq!(broken(status(8, 4)), ["moves-end", "all-caught-up"]);
-        assert_eq!(broken(status(9, 6)), ["moves-end"]);
+        assert_eq!(broken(status(8, 6)), ["moves-end", "all-caught-up"]);
         assert_eq!(broken(status(8, 7)), ["all-caught-up"]);
-        assert_eq!(broken(status(10, 7)), [""; 0], "the nodes never have to agree");
+        // The nodes never have to agree. A goal that was reached is set anew.
+        assert_eq!(broken(status(10, 7)), ["moves-end"]);
+        assert_eq!(broken(status(10, 10)), ["all-caught-up"]);
     }
 
     #[test]

@@ -28,7 +28,9 @@ enum Class {
     Harmless,
     /// It is only slower, or less available.
     Slower,
-    /// It breaks a promise.
+    /// It gives no wrong answer, but it can stop making progress.
+    Liveness,
+    /// It breaks a promise of safety.
     Missed,
 }
 
@@ -41,7 +43,9 @@ impl Explanations {
         let explanations = Explanations(toml::from_str(&text).with_context(|| FILE.to_owned())?);
         for (name, text) in explanations.0.values().flatten() {
             if class(text).is_none() {
-                bail!("{FILE}: `{name}` begins with none of `harmless:`, `slower:` and `missed:`");
+                bail!(
+                    "{FILE}: `{name}` begins with none of `harmless:`, `slower:`, `liveness:` and `missed:`"
+                );
             }
         }
         Ok(explanations)
@@ -57,6 +61,7 @@ fn class(text: &str) -> Option<(Class, &str)> {
     let class = match class {
         "harmless" => Class::Harmless,
         "slower" => Class::Slower,
+        "liveness" => Class::Liveness,
         "missed" => Class::Missed,
         _ => return None,
     };
@@ -70,6 +75,7 @@ struct Count {
     stopped: u32,
     invariant: u32,
     missed: u32,
+    liveness: u32,
     slower: u32,
     harmless: u32,
     unexplained: u32,
@@ -82,6 +88,7 @@ impl Count {
             (Outcome::Stopped { .. }, _) => &mut self.stopped,
             (Outcome::Invariant { .. }, _) => &mut self.invariant,
             (_, Some((Class::Missed, _))) => &mut self.missed,
+            (_, Some((Class::Liveness, _))) => &mut self.liveness,
             (_, Some((Class::Slower, _))) | (Outcome::LessAvailable(_), None) => &mut self.slower,
             (_, Some((Class::Harmless, _))) => &mut self.harmless,
             (
@@ -92,27 +99,33 @@ impl Count {
         *counter += 1;
     }
 
-    /// A row of the table. What is not explained counts as missed.
-    fn row(&self, name: &str) -> String {
+    /// The shares that were found, with and without invariants, if so many were not.
+    fn shares(&self, not_found: u32) -> String {
         let by_clients = self.history + self.stopped;
         let found = by_clients + self.invariant;
-        let harmful = found + self.missed + self.unexplained;
+        let all = found + not_found;
         let share = |part: u32| {
-            let percent = (100 * part + harmful / 2).checked_div(harmful);
-            percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent}%"))
+            let permille = (1000 * part + all / 2).checked_div(all);
+            permille
+                .map_or_else(|| "-".to_owned(), |permille| format!("{}.{}%", permille / 10, permille % 10))
         };
-        let judged = harmful + self.slower + self.harmless;
-        let Count { history, stopped, invariant, slower, harmless, .. } = self;
+        format!("{} ({})", share(found), share(by_clients))
+    }
+
+    /// A row of the table. What is not explained counts as missed.
+    fn row(&self, name: &str) -> String {
+        let Count { history, stopped, invariant, liveness, slower, harmless, .. } = *self;
         let missed = self.missed + self.unexplained;
+        let planted = history + stopped + invariant + missed + liveness + slower + harmless;
         format!(
-            "| {name} | {judged} | {harmless} | {slower} | {harmful} | {history} | {stopped} | {invariant} | {missed} | {} | {} |\n",
-            share(found),
-            share(by_clients),
+            "| {name} | {planted} | {history} | {stopped} | {invariant} | {missed} | {liveness} | {slower} | {harmless} | {} | {} |\n",
+            self.shares(missed),
+            self.shares(missed + liveness),
         )
     }
 }
 
-const COLUMNS: &str = "| | planted | harmless | only slower | harmful | found by histories | stopped | found by invariants only | missed | found | without invariants |
+const COLUMNS: &str = "| | planted | found by histories | stopped | found by invariants only | missed | liveness only | only slower | harmless | found (without invariants) | the same, with liveness |
 |---|---|---|---|---|---|---|---|---|---|---|
 ";
 
@@ -174,12 +187,17 @@ pub(super) fn write(results: &Results, explanations: &Explanations, exists: impl
     page
 }
 
-const MEANING: &str = "\n\n- *Harmless*: the system keeps its promises all the same, and `systems/mutants.toml` says why.
-- *Only slower*: nothing was wrong, but less than 98% of the usual operations succeeded, or that file says what takes longer.
-- *Stopped*: a node crashed, the system did not recover, it failed a liveness check or a failover, or too many runs proved nothing.
+const MEANING: &str = "\n\n- *Stopped*: a node crashed, the system did not recover, it failed a liveness check or a failover, or too many runs proved nothing.
   Such a sweep fails with exit code 2 and needs no invariant. So *without invariants* counts these, and those that histories show.
+- *Missed*: not found, and some execution breaks a promise of safety. That includes executions that no sweep draws, such as those
+  with a malformed request.
+- *Liveness only*: not found, and no answer is wrong, but in some execution the system stops making progress.
+- *Only slower*: not found, and the system makes progress, but needs more time, messages or space.
+- *Harmless*: not found, and the system keeps its promises all the same.
 
-Everything else that was not found counts as missed, also if no run reached it, or if it breaks only liveness. The row of
+The last four classes come from reading the code, and `systems/mutants.toml` has the reasons. *Found* is the share of all that were found
+or missed. The last column also counts *liveness only* as missed. That is the stricter figure, since many that were found
+break only liveness, too. The row of
 `consistent_hashing` includes `dynamo`. That of `lock` includes `redlock`, with lost messages as its only fault.
 The command fails if a correct system is accused of anything.
 [figures.md](figures.md#mistakes-that-were-not-seeded) has the results of earlier samples.
@@ -195,6 +213,7 @@ fn result(judgement: &Judgement, explanation: Option<&str>) -> Option<String> {
         return Some(match class {
             Class::Harmless => format!("harmless: {why}"),
             Class::Slower => format!("only slower: {why}"),
+            Class::Liveness => format!("**liveness only**: {why}"),
             Class::Missed => format!("**missed**: {why}"),
         });
     }
