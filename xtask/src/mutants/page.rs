@@ -197,8 +197,9 @@ const MEANING: &str = "\n\n- *Stopped*: a node crashed, the system did not recov
 
 The last four classes come from reading the code, and `systems/mutants.toml` has the reasons. *Found* is the share of all that were found
 or missed. The last column also counts *liveness only* as missed. That is the stricter figure, since many that were found
-break only liveness, too. The row of
-`consistent_hashing` includes `dynamo`. That of `lock` includes `redlock`, with lost messages as its only fault.
+break only liveness, too.
+
+The row of `consistent_hashing` includes `dynamo`. That of `lock` includes `redlock`, with lost messages as its only fault.
 The command fails if a correct system is accused of anything.
 [figures.md](figures.md#mistakes-that-were-not-seeded) has the results of earlier samples.
 

@@ -299,7 +299,7 @@ fn an_old_copy_arrives_in_place_of_a_new_message() {
     let mut cluster = TestCluster::new(Config { old_copies: true, ..config(7) });
     let send = |cluster: &mut TestCluster, text| {
         cluster.ok(1, json!({"type": "send", "to": 2, "text": text}));
-        cluster.pass(Duration::from_secs(60));
+        cluster.pass(Duration::from_mins(1));
     };
     send(&mut cluster, "old");
     let links = vec![Link { from: NodeId(1), to: NodeId(2) }];
