@@ -217,6 +217,9 @@ mod tests {
             ("paxos", 16_550),
             ("paxos", 17_582),
             ("synod", 16_670),
+            ("gfs", 363),
+            ("zab", 2385),
+            ("zab", 15_321),
         ] {
             let flags = PlanFile { system: Some(system.to_owned()), ..PlanFile::default() };
             let verdict = judge(&plan_of(seed, &flags).unwrap());

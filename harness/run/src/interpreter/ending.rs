@@ -19,7 +19,8 @@ use crate::nemesis::FaultCommand;
 
 /// How long the final reads may take.
 const FINAL_READS: Duration = Duration::from_secs(10);
-/// How long invariants about recovery may be broken after the final reads: several times the longest timeout of a system.
+/// How long invariants about recovery may be broken after the final reads, and after the last late message: several times the
+/// longest timeout of a system.
 const RECOVERY: Duration = Duration::from_secs(10);
 /// A final read that fails for this long will always fail.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -187,7 +188,7 @@ impl Interpreter<'_> {
     /// Judges the invariants that must hold again after the faults. Each must hold at some moment from now on. Nodes that
     /// crashed are a problem of their own, and the others may miss them.
     pub(super) fn judge_recovery(&mut self, killed: &[NodeId]) -> Result<(), InterpreterError> {
-        let end = self.world.now() + RECOVERY;
+        let end = self.world.now().max(self.faults.last_arrival()) + RECOVERY;
         let about_recovery = |(position, invariant): (usize, &Invariant<AnyProbe>)| {
             invariant.needs_recovery().then_some(position)
         };

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Cluster, Disruption, FaultId, Kind, NodeId, Op, Outcome, Process, Roles, SystemInfo, Time,
-    Value, World,
+    AnyProbe, Cluster, Disruption, FaultId, Kind, Link, NodeId, Op, Outcome, Process, Roles, SystemInfo,
+    Time, Value, World,
 };
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, disruption};
 
@@ -34,6 +34,8 @@ pub struct Faults {
     membership: Membership,
     /// When the last request can arrive that a fault held back.
     late_until: Option<Time>,
+    /// The same for all messages.
+    last_arrival: Time,
 }
 
 impl Faults {
@@ -56,6 +58,7 @@ impl Faults {
             in_force: BTreeMap::new(),
             last_id: None,
             late_until: None,
+            last_arrival: Time::ZERO,
         }
     }
 
@@ -139,12 +142,15 @@ impl Faults {
         self.late_until.take().filter(|_| self.membership.forget_answers())
     }
 
-    /// The longest time for which the faults in force hold a request back.
-    fn request_delay(&self) -> Duration {
+    /// When every message has arrived that a healed fault held back. Until then, that fault is not over.
+    pub(super) fn last_arrival(&self) -> Time {
+        self.last_arrival
+    }
+
+    /// The longest time for which the faults in force hold a message back, on these links.
+    fn longest_delay(&self, counts: fn(&Link) -> bool) -> Duration {
         let delay = |disruption: &Disruption| match disruption {
-            Disruption::Links { links, rule, .. } if links.iter().any(|link| link.is_of_clients()) => {
-                rule.longest_delay()
-            }
+            Disruption::Links { links, rule, .. } if links.iter().any(counts) => rule.longest_delay(),
             _ => Duration::ZERO,
         };
         self.in_force.values().map(delay).sum()
@@ -199,7 +205,8 @@ impl Faults {
                 Ok(vec![begun, op(world.now(), "start", &disruption, &description)])
             }
             FaultCommand::Heal { id } => {
-                let delay = self.request_delay();
+                self.last_arrival = self.last_arrival.max(world.now() + self.longest_delay(|_| true));
+                let delay = self.longest_delay(|link| link.is_of_clients());
                 if !delay.is_zero() {
                     self.late_until = self.late_until.max(Some(world.now() + delay));
                 }
