@@ -217,7 +217,6 @@ mod tests {
             ("paxos", 16_550),
             ("paxos", 17_582),
             ("synod", 16_670),
-            ("gfs", 363),
             ("zab", 2385),
             ("zab", 15_321),
         ] {
@@ -267,6 +266,13 @@ mod tests {
         let is_outage =
             |problem: &str| problem.contains("got no result") && problem.contains("the failover killed");
         assert!(is_outage(&problems[0]), "{problems:?}");
+    }
+
+    #[test]
+    fn gfs_repairs_hundreds_of_chunks_in_time() {
+        let options = [("chunk-size".to_owned(), 4.into())].into_iter().collect();
+        let verdict = judge(&Plan { liveness: true, rate: 600, options, ..with_failover("gfs", 7).unwrap() });
+        assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
     }
 
     #[test]
