@@ -223,7 +223,7 @@ fn quorum_has_stored() -> Invariant<Probe> {
 fn quorum_has_promised() -> Invariant<Probe> {
     let mut all: Vec<NodeId> = Vec::new();
     let mut leaders: BTreeMap<NodeId, NodeId> = BTreeMap::new();
-    // What each server had when it accepted an epoch, and whom it last followed. None if it lost that probe.
+    // What each server had when it accepted an epoch, and its last leader. None if it lost that probe.
     let mut accepted = BTreeMap::new();
     let promise = "a quorum accepts an epoch from its leader, and has no later history than that";
     Invariant::new("quorum-has-promised", promise, move |_, node, probe| {
