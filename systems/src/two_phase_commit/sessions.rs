@@ -21,13 +21,19 @@ pub(super) enum RequestState {
     Past,
 }
 
-/// The sequence number and state of the latest request of each session. Sessions never expire; a plan bounds their number.
+/// What is known of each session. Sessions never expire; a plan bounds their number.
 #[derive(Debug, Default)]
-pub(super) struct Sessions(BTreeMap<u64, (u64, RequestState)>);
+pub(super) struct Sessions {
+    /// The sequence number and state of its latest request.
+    latest: BTreeMap<u64, (u64, RequestState)>,
+    /// The sequence number of its latest request that committed. A late copy of that one can arrive after a restart, when the
+    /// requests that followed are forgotten.
+    committed: BTreeMap<u64, u64>,
+}
 
 impl Sessions {
     pub(super) fn get(&self, id: RequestId) -> RequestState {
-        match self.0.get(&id.session) {
+        match self.latest.get(&id.session) {
             Some((latest, state)) if *latest == id.sequence => state.clone(),
             Some((latest, _)) if *latest > id.sequence => RequestState::Past,
             Some(_) | None => RequestState::New,
@@ -36,14 +42,18 @@ impl Sessions {
 
     /// Sets the state of a request, unless the session has sent a later one.
     pub(super) fn set(&mut self, id: RequestId, state: RequestState) {
+        if state == RequestState::Committed {
+            let committed = self.committed.entry(id.session).or_default();
+            *committed = id.sequence.max(*committed);
+        }
         if self.get(id) != RequestState::Past {
-            self.0.insert(id.session, (id.sequence, state));
+            self.latest.insert(id.session, (id.sequence, state));
         }
     }
 
     /// The transactions for which a repeated request would wait.
     pub(super) fn undecided(&self) -> impl Iterator<Item = &TransactionId> {
-        self.0.values().filter_map(|(_, state)| match state {
+        self.latest.values().filter_map(|(_, state)| match state {
             RequestState::Undecided(transaction) => Some(transaction),
             _ => None,
         })
@@ -51,8 +61,7 @@ impl Sessions {
 
     /// The latest requests that committed.
     pub(super) fn committed(&self) -> impl Iterator<Item = RequestId> + '_ {
-        let committed = self.0.iter().filter(|(_, (_, state))| *state == RequestState::Committed);
-        committed.map(|(session, (sequence, _))| RequestId { session: *session, sequence: *sequence })
+        self.committed.iter().map(|(session, sequence)| RequestId { session: *session, sequence: *sequence })
     }
 }
 
@@ -71,7 +80,7 @@ mod tests {
         sessions.set(id(6), undecided.clone());
         assert_eq!(sessions.get(id(5)), RequestState::Past);
         assert_eq!(sessions.get(id(6)), undecided);
-        assert_eq!(sessions.committed().count(), 0);
+        assert_eq!(sessions.committed().collect::<Vec<_>>(), [id(5)], "a checkpoint must keep it");
         sessions.set(id(5), RequestState::Committed);
         assert_eq!(sessions.get(id(6)), undecided, "an earlier request does not replace a later one");
         assert_eq!(sessions.get(id(7)), RequestState::New);
