@@ -191,7 +191,8 @@ pub trait Node<P: Protocol>: Send {
     fn status(&self) -> Option<P::Probe> {
         None
     }
-    /// A client sends a request. The node answers the ticket at most once, now or later.
+    /// A client sends a request. The node answers the ticket at most once, now or later. In a simulation, a second answer
+    /// is a crash.
     fn on_request(&mut self, ticket: Ticket, _request: P::Request, cx: &mut Context<'_, P>) {
         cx.refuse(ticket, RpcError::wrong_role());
     }

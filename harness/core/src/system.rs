@@ -137,6 +137,8 @@ pub struct SystemInfo {
     pub workloads: &'static [&'static str],
     /// Whether it answers a repeated (session, sequence) from memory instead of running it twice.
     pub sessions: bool,
+    /// Whether a node answers every request sooner or later, unless its process ends first. A simulation checks this.
+    pub always_answers: bool,
     /// Whether its nodes keep their state on disk. Without it, a kill loses everything by design.
     pub durable: bool,
     /// The term that a node leads from now on, if this probe reports that. `None` for a system without leaders.
@@ -173,6 +175,7 @@ impl SystemInfo {
         roles: &[RoleInfo::PEER],
         workloads: &[],
         sessions: false,
+        always_answers: false,
         durable: true,
         leads: None,
         tolerates: None,

@@ -128,6 +128,12 @@ pub trait World {
         BTreeMap::new()
     }
 
+    /// The oldest request that a running node has not answered: when and where it arrived, and its text. `None` also if the
+    /// world cannot know.
+    fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)> {
+        None
+    }
+
     /// The next event, waiting for it no later than `until`.
     fn poll(&mut self, until: Time) -> Option<Event>;
 }

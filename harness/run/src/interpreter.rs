@@ -227,6 +227,9 @@ impl<'a> Interpreter<'a> {
             if can_shrink && self.can_go_on(ended) {
                 self.shrink_and_grow()?;
             }
+            if self.plan.system.always_answers {
+                self.await_answers()?;
+            }
         }
         self.sink.flush()?;
         Ok(ended)

@@ -3,6 +3,7 @@
 mod live;
 mod maelstrom;
 mod simulated;
+mod watchdog;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;

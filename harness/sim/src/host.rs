@@ -1,6 +1,6 @@
 //! A node and the machine that it runs on, across restarts.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::AddAssign;
 
 use rashomon_core::rpc::RpcError;
@@ -112,6 +112,8 @@ pub(crate) struct Host<P: Protocol> {
     pub(crate) absent: bool,
     /// Inputs that arrived while the process was paused.
     pub(crate) waiting: VecDeque<Input<P>>,
+    /// The requests that this incarnation has not answered, by ticket, with the time of their arrival.
+    pub(crate) unanswered: BTreeMap<u64, (Time, P::Request)>,
     /// The random numbers of this incarnation.
     pub(crate) rng: Rng,
     /// The wall clock of its machine.
@@ -148,6 +150,7 @@ impl<P: Protocol> Host<P> {
             paused: false,
             absent: false,
             waiting: VecDeque::new(),
+            unanswered: BTreeMap::new(),
             rng,
             wall: WallClock::default(),
             monotonic: MonotonicClock::new(Time::ZERO, TRUE_RATE),
@@ -210,6 +213,7 @@ impl<P: Protocol> Host<P> {
         self.gate = Gate::default();
         self.incarnations.fill(0);
         self.waiting.clear();
+        self.unanswered.clear();
         // A pause ends with the process.
         self.paused = false;
     }

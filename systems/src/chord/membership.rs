@@ -1,6 +1,6 @@
 //! How a node joins and leaves the ring while it runs.
 
-use rashomon_core::rpc::RpcError;
+use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{MembershipChange, NodeId, Ticket};
 
 use super::bugs::ORIGINAL_JOIN;
@@ -18,19 +18,27 @@ impl ChordNode {
         match change {
             MembershipChange::Add(_) if self.ring.is_some() => cx.reply(ticket, Reply::MembershipOk),
             MembershipChange::Add(_) => {
-                (self.is_joining, self.membership) = (true, Some(ticket));
+                self.begin_change(ticket, true, cx);
                 self.look_up_myself(cx);
             }
             MembershipChange::Remove(_) => {
                 if self.ring.as_ref().is_some_and(|ring| ring.successors.is_empty()) {
                     return cx.refuse(ticket, RpcError::unavailable("no other member is known", None));
                 }
-                (self.is_joining, self.membership) = (false, Some(ticket));
+                self.begin_change(ticket, false, cx);
                 (self.candidate, self.rival) = (None, None);
                 self.fingers.clear();
                 self.set_ring(None, cx);
                 self.maintain_keys(cx);
             }
+        }
+    }
+
+    /// Begins to join or to leave, instead of what an earlier request wanted.
+    fn begin_change(&mut self, ticket: Ticket, is_joining: bool, cx: &mut Cx<'_>) {
+        self.is_joining = is_joining;
+        if let Some(earlier) = self.membership.replace(ticket) {
+            cx.refuse(earlier, RpcError::new(ErrorCode::Timeout, "a later request has replaced this one"));
         }
     }
 

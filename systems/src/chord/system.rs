@@ -58,6 +58,7 @@ impl System for Chord {
             options: &[SUCCESSORS, STABILIZE, TIMEOUT],
             bugs: BUGS,
             controls: CONTROLS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

@@ -19,15 +19,15 @@ use super::ring::{Epoch, Placement, Ring};
 pub(super) struct Seed {
     /// The nodes that have their keys of the present ring.
     ready: BTreeSet<NodeId>,
-    /// The request to change the ring, which is answered when all members are ready.
-    waiting: Option<Ticket>,
+    /// The requests to change the ring, which are answered when all members are ready.
+    waiting: Vec<Ticket>,
 }
 
 impl Seed {
     /// In the first ring, no node has keys to take over.
     pub(super) fn new(ring: &Ring) -> Seed {
         let ready = if ring.epoch == Epoch(1) { ring.members.clone() } else { BTreeSet::new() };
-        Seed { ready, waiting: None }
+        Seed { ready, waiting: Vec::new() }
     }
 }
 
@@ -50,7 +50,7 @@ impl RingNode {
         if changes && !self.ring.members.is_subset(&self.seed.ready) {
             return cx.refuse(ticket, RpcError::unavailable("another change is in progress", None));
         }
-        self.seed.waiting = Some(ticket);
+        self.seed.waiting.push(ticket);
         if changes {
             let epoch = Epoch(self.ring.epoch.0 + 1);
             let (from, before) = (self.now.clone(), self.ring.members.clone());
@@ -68,10 +68,10 @@ impl RingNode {
     }
 
     fn answer_if_all_ready(&mut self, cx: &mut Cx<'_>) {
-        if self.ring.members.is_subset(&self.seed.ready)
-            && let Some(ticket) = self.seed.waiting.take()
-        {
-            cx.reply(ticket, Reply::MembershipOk);
+        if self.ring.members.is_subset(&self.seed.ready) {
+            for ticket in self.seed.waiting.drain(..) {
+                cx.reply(ticket, Reply::MembershipOk);
+            }
         }
     }
 

@@ -29,6 +29,7 @@ impl System for ConsistentHashing {
             tolerates: Some(|setup| Promise::Strict.tolerates(setup)),
             options: OPTIONS,
             bugs: BUGS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

@@ -72,7 +72,7 @@ impl Client {
 
     fn begin(&mut self, ticket: Ticket, file: String, task: Task, cx: &mut Cx<'_>) {
         if self.operations.len() == cx.limit(MOST_OPEN, 8) {
-            self.operations.pop_first();
+            return cx.refuse(ticket, RpcError::unavailable("too many operations are open", None));
         }
         let op = OpId(cx.rng().random());
         let operation =

@@ -106,6 +106,7 @@ impl System for Gfs {
             options: &[COPIES, CHUNK_SIZE, LEASE, HEARTBEAT, SERVER_TIMEOUT, RETRY, CACHE, CHECKPOINT_EVERY],
             bugs: BUGS,
             controls: CONTROLS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

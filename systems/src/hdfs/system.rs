@@ -117,6 +117,7 @@ impl System for Hdfs {
             ],
             bugs: BUGS,
             controls: CONTROLS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

@@ -28,6 +28,7 @@ impl System for Lock {
             options: OPTIONS,
             bugs: BUGS,
             controls: CONTROLS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }
@@ -68,6 +69,7 @@ impl System for Redlock {
                           rates, grant one lock to two holders",
                 plan: Some(include_str!("plans/redlock.json")),
             }),
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

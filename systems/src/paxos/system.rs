@@ -82,6 +82,7 @@ impl System for Paxos {
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, WINDOW],
             bugs: BUGS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

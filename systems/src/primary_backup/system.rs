@@ -33,6 +33,7 @@ impl System for PrimaryBackup {
             options: OPTIONS,
             bugs: BUGS,
             controls: CONTROLS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

@@ -151,6 +151,7 @@ impl System for Queue {
             ],
             bugs: BUGS,
             controls: CONTROLS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

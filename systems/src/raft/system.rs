@@ -75,6 +75,7 @@ impl System for Raft {
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, BATCH],
             bugs: BUGS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

@@ -42,6 +42,7 @@ impl System for Sharding {
             }),
             options: OPTIONS,
             bugs: BUGS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

@@ -28,6 +28,7 @@ impl System for Synod {
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             options: OPTIONS,
             bugs: BUGS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

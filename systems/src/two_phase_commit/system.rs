@@ -33,6 +33,7 @@ impl System for TwoPhaseCommit {
             options: OPTIONS,
             bugs: BUGS,
             controls: CONTROLS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

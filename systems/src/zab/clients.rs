@@ -44,7 +44,8 @@ struct Connection {
 /// A request that waits for the leader.
 #[derive(Debug)]
 struct Waiting {
-    ticket: Ticket,
+    /// One for each copy that has arrived.
+    tickets: Vec<Ticket>,
     session: Option<SessionId>,
     ask: Ask,
 }
@@ -96,7 +97,7 @@ impl Clients {
         }
         cx.probe(Probe::Read { zxid: self.tree.zxid });
         let node = self.tree.stat(&path);
-        self.reply(ticket, id, session, Answer::GetOk { node }, cx);
+        self.reply(&[ticket], id, session, Answer::GetOk { node }, cx);
         if let Some(connection) = session.filter(|_| watch).and_then(|id| self.connections.get_mut(&id)) {
             connection.watches.insert(path);
         }
@@ -104,7 +105,7 @@ impl Clients {
 
     /// Remembers the client until the leader has decided.
     pub(super) fn wait(&mut self, ticket: Ticket, id: RequestId, session: Option<SessionId>, ask: Ask) {
-        self.waiting.insert(id, Waiting { ticket, session, ask });
+        self.waiting.entry(id).or_insert(Waiting { tickets: Vec::new(), session, ask }).tickets.push(ticket);
     }
 
     /// Applies a committed transaction. Notifies the clients that watch what it changes, and answers the one that asked for
@@ -120,13 +121,13 @@ impl Clients {
         if let Change::CloseSession(ended) | Change::OpenSession(Some(ended)) = &transaction.change {
             self.connections.remove(ended);
         }
-        let Some((id, Waiting { ticket, mut session, ask })) =
+        let Some((id, Waiting { tickets, mut session, ask })) =
             transaction.origin.and_then(|id| self.waiting.remove_entry(&id))
         else {
             return;
         };
         let answer = match (ask, &transaction.change) {
-            (_, Change::Refuse(refusal)) => return cx.refuse(ticket, (*refusal).into()),
+            (_, Change::Refuse(refusal)) => return refuse(&tickets, &(*refusal).into(), cx),
             (Ask::Read { key }, _) => Answer::ReadOk { value: self.tree.value(&key) },
             (Ask::Write { .. }, _) => Answer::WriteOk,
             (Ask::Cas { .. }, _) => Answer::CasOk,
@@ -142,18 +143,18 @@ impl Clients {
             (Ask::Delete { .. }, _) => Answer::DeleteOk,
             (ask, change) => unreachable!("the leader made {change:?} of {ask:?}"),
         };
-        self.reply(ticket, id, session, answer, cx);
+        self.reply(&tickets, id, session, answer, cx);
     }
 
     /// Answers a client that waits until the server has caught up.
     pub(super) fn synced(&mut self, id: RequestId, cx: &mut Cx<'_>) {
-        if let Some(Waiting { ticket, session, .. }) = self.waiting.remove(&id) {
+        if let Some(Waiting { tickets, session, .. }) = self.waiting.remove(&id) {
             // Its watches have ended with its session.
             if self.has_expired(session) {
-                return cx.refuse(ticket, Refusal::SessionExpired.into());
+                return refuse(&tickets, &Refusal::SessionExpired.into(), cx);
             }
             cx.probe(Probe::Synced { id, zxid: self.tree.zxid });
-            self.reply(ticket, id, session, Answer::SyncOk, cx);
+            self.reply(&tickets, id, session, Answer::SyncOk, cx);
         }
     }
 
@@ -161,7 +162,7 @@ impl Clients {
     /// answer, so the events stay for the next one.
     fn reply(
         &mut self,
-        ticket: Ticket,
+        tickets: &[Ticket],
         id: RequestId,
         session: Option<SessionId>,
         answer: Answer,
@@ -175,26 +176,24 @@ impl Clients {
             view.events = std::mem::take(&mut connection.events);
         }
         let is_register = matches!(answer, Answer::ReadOk { .. } | Answer::WriteOk | Answer::CasOk);
-        let view = (!is_register).then_some(view);
-        cx.reply(ticket, Reply { answer, view });
+        let reply = Reply { answer, view: (!is_register).then_some(view) };
+        for ticket in tickets {
+            cx.reply(*ticket, reply.clone());
+        }
     }
 
     /// Disconnects all clients, since the server has no leader.
     pub(super) fn disconnect(&mut self, cx: &mut Cx<'_>) {
         self.connections.clear();
-        for Waiting { ticket, ask, .. } in std::mem::take(&mut self.waiting).into_values() {
-            cx.refuse(
-                ticket,
-                match ask {
-                    Ask::Read { .. } | Ask::Sync => {
-                        RpcError::unavailable("the server has lost its leader", None)
-                    }
-                    _ => RpcError::new(
-                        ErrorCode::Crash,
-                        "the server has lost its leader, which may yet commit this",
-                    ),
-                },
-            );
+        for Waiting { tickets, ask, .. } in std::mem::take(&mut self.waiting).into_values() {
+            let error = match ask {
+                Ask::Read { .. } | Ask::Sync => RpcError::unavailable("the server has lost its leader", None),
+                _ => RpcError::new(
+                    ErrorCode::Crash,
+                    "the server has lost its leader, which may yet commit this",
+                ),
+            };
+            refuse(&tickets, &error, cx);
         }
     }
 
@@ -206,5 +205,11 @@ impl Clients {
     /// The last transaction that clients can see.
     pub(super) fn zxid(&self) -> Zxid {
         self.tree.zxid
+    }
+}
+
+fn refuse(tickets: &[Ticket], error: &RpcError, cx: &mut Cx<'_>) {
+    for ticket in tickets {
+        cx.refuse(*ticket, error.clone());
     }
 }

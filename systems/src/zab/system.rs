@@ -85,6 +85,7 @@ impl System for Zab {
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SESSION_TIMEOUT, OBSERVERS],
             bugs: BUGS,
             controls: CONTROLS,
+            always_answers: true,
             ..SystemInfo::DEFAULT
         }
     }

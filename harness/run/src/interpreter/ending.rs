@@ -3,8 +3,8 @@
 //! Open operations have one more deadline to end; the rest becomes `info`. The interpreter heals every fault, verifies that,
 //! and gives the system its settle time. Then new processes read every key through every node that serves it, with retries.
 //! If no read succeeds, the system has not recovered. At last it judges the invariants that must hold again once the faults
-//! are over. A plan can ask for a liveness check before the settle time: see `liveness.rs`. It can also ask for
-//! failovers: see `failover.rs`.
+//! are over, and whether every request was answered. A plan can ask for a liveness check before the settle time: see
+//! `liveness.rs`. It can also ask for failovers: see `failover.rs`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering;
@@ -19,8 +19,8 @@ use crate::nemesis::FaultCommand;
 
 /// How long the final reads may take.
 const FINAL_READS: Duration = Duration::from_secs(10);
-/// How long invariants about recovery may be broken after the final reads, and after the last late message: several times the
-/// longest timeout of a system.
+/// How long invariants about recovery may be broken, and requests unanswered, after the final reads: several times the longest
+/// timeout of a system.
 const RECOVERY: Duration = Duration::from_secs(10);
 /// A final read that fails for this long will always fail.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -61,6 +61,11 @@ impl Interpreter<'_> {
         Ok(true)
     }
 
+    /// When the healed faults are over, because their last late message has arrived. Deadlines for recovery count from then.
+    pub(super) fn calm_from(&self) -> Time {
+        self.world.now().max(self.faults.last_arrival())
+    }
+
     /// Requests the membership change that is due, and waits for an event or for the next change.
     fn change_membership(&mut self, until: Time) -> Result<(), InterpreterError> {
         self.faults.administer(self.world);
@@ -70,7 +75,7 @@ impl Interpreter<'_> {
 
     /// Changes the membership until it is as the faults in force want it. Without any, every node is a member.
     pub(super) fn await_membership(&mut self, goal: &str) -> Result<(), InterpreterError> {
-        let end = self.world.now() + FINAL_READS;
+        let end = self.calm_from() + FINAL_READS;
         while !self.faults.membership_is_settled() && !self.interrupted.load(Ordering::Relaxed) {
             let now = self.world.now();
             if now >= end {
@@ -110,7 +115,7 @@ impl Interpreter<'_> {
         if self.plan.system.file.is_some() {
             reads.extend_from_within(..);
         }
-        let end = self.world.now() + FINAL_READS;
+        let end = self.calm_from() + FINAL_READS;
         let (mut wanted, mut done) = (0, 0);
         let mut left: BTreeMap<usize, VecDeque<Invocation>> = BTreeMap::new();
         for home in self.nodes.clone().into_iter().filter(|node| !killed.contains(node)) {
@@ -185,10 +190,27 @@ impl Interpreter<'_> {
         Ok(Some((done, wanted)))
     }
 
+    /// Waits until the nodes have answered every request that they got. A client that gives up or retries hides a lost request.
+    pub(super) fn await_answers(&mut self) -> Result<(), InterpreterError> {
+        let end = self.calm_from() + RECOVERY;
+        while let Some((at, node, request)) = self.world.oldest_unanswered()
+            && self.record.problems.is_empty()
+            && !self.interrupted.load(Ordering::Relaxed)
+        {
+            if self.world.now() >= end {
+                self.problem(format!(
+                    "not recovered: {node} never answered a request that it got at {at}:\n{request}"
+                ));
+            }
+            self.idle(TICK)?;
+        }
+        Ok(())
+    }
+
     /// Judges the invariants that must hold again after the faults. Each must hold at some moment from now on. Nodes that
     /// crashed are a problem of their own, and the others may miss them.
     pub(super) fn judge_recovery(&mut self, killed: &[NodeId]) -> Result<(), InterpreterError> {
-        let end = self.world.now().max(self.faults.last_arrival()) + RECOVERY;
+        let end = self.calm_from() + RECOVERY;
         let about_recovery = |(position, invariant): (usize, &Invariant<AnyProbe>)| {
             invariant.needs_recovery().then_some(position)
         };

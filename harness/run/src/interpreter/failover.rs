@@ -184,3 +184,26 @@ fn next_victim(groups: &mut [Tolerance], wanted: Option<NodeId>, rng: &mut Rng) 
     group.failures -= 1;
     Some(node)
 }
+
+#[cfg(test)]
+mod tests {
+    use rashomon_systems::two_phase_commit::Probe;
+
+    use super::*;
+
+    #[test]
+    fn a_trigger_counts_only_probes_that_it_has_not_seen_during_the_warm_up() {
+        let usual = AnyProbe::new(Probe::Status { unfinished: Vec::new() });
+        let unusual = AnyProbe::new(Probe::Coordinator { epoch: 2 });
+        let mut trigger = Trigger::default();
+        trigger.observe(NodeId(1), &usual);
+        trigger.wanted = Some(2);
+        for (node, probe) in [(1, &usual), (2, &unusual), (3, &usual)] {
+            trigger.observe(NodeId(node), probe);
+            assert!(!trigger.has_fired());
+        }
+        trigger.observe(NodeId(4), &unusual);
+        trigger.observe(NodeId(5), &unusual);
+        assert_eq!(trigger.source, Some(NodeId(4)));
+    }
+}

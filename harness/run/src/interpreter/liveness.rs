@@ -73,7 +73,7 @@ impl Interpreter<'_> {
     pub(super) fn check_liveness(&mut self) -> Result<Ended, InterpreterError> {
         self.observer.event(&Event::Phase(Phase::Liveness));
         self.faults.stop();
-        let ended = self.run_clients(self.grace())?;
+        let ended = self.run_clients(self.calm_from().since(self.world.now()) + self.grace())?;
         if ended != Ended::TimeLimit {
             return self.drain().map(|()| ended);
         }
@@ -84,7 +84,7 @@ impl Interpreter<'_> {
 
     /// Lets the clients continue until the nodes that were not `killed` have served them for a while.
     pub(super) fn await_service(&mut self, killed: &[NodeId]) -> Result<Ended, InterpreterError> {
-        let recovered = self.world.now() + self.grace();
+        let recovered = self.calm_from() + self.grace();
         loop {
             let is_last = self.world.now() >= recovered;
             let (ended, problem) = self.observe_service(SERVED)?;

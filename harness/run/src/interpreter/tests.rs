@@ -27,6 +27,8 @@ struct Cardboard {
     calls: Vec<(Time, Call)>,
     log: Vec<String>,
     healable: bool,
+    /// Until when n2 has not answered a request.
+    answered_at: Time,
 }
 
 impl Cardboard {
@@ -39,6 +41,7 @@ impl Cardboard {
             calls: Vec::new(),
             log: Vec::new(),
             healable: true,
+            answered_at: Time::ZERO,
         }
     }
 }
@@ -77,6 +80,10 @@ impl World for Cardboard {
 
     fn running(&self) -> Vec<NodeId> {
         self.nodes.clone()
+    }
+
+    fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)> {
+        (self.now < self.answered_at).then(|| (Time::ZERO, NodeId(2), "Read".to_owned()))
     }
 
     fn poll(&mut self, until: Time) -> Option<WorldEvent> {
@@ -143,6 +150,17 @@ fn interpret(plan: &Plan, world: &mut Cardboard, invariants: Vec<Invariant<AnyPr
     let (record, failure) = interpreter.run();
     assert!(failure.is_none(), "{failure:?}");
     (record, memory)
+}
+
+#[test]
+fn a_request_may_be_answered_late_but_not_never() {
+    let problems = |answered_at| {
+        let mut world = Cardboard { answered_at, ..Cardboard::new(|_, call| Some((MS, reply(call)))) };
+        interpret(&plan(CALM), &mut world, vec![]).0.problems
+    };
+    assert_eq!(problems(Time::ZERO + MS * 10_000), [""; 0]);
+    let problems = problems(Time::MAX);
+    assert!(matches!(&problems[..], [problem] if problem.contains("n2 never answered")), "{problems:?}");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use rashomon_core::{History, Op, Time, Trace, WorldError};
 use rashomon_results::{Ended, Network, RunFolder, RunVerdict, ScheduleEntry, StoreError};
 use rashomon_sim::Config;
 
+use super::watchdog::watch;
 use super::{Outcome, RunError, Settings, Source, Subject, conclude, execute};
 use crate::interpreter::{Interpreter, Sink};
 use crate::judge::{self, Limits};
@@ -102,16 +103,12 @@ pub(crate) fn simulate(
     let names: Vec<&str> = invariants.iter().map(|invariant| invariant.name).collect();
     let mut clients = source.workload(clients);
     let mut memory = Memory::for_plan(&plan);
-    let interpreter = Interpreter::new(
-        world.as_mut(),
-        clients.as_mut(),
-        &plan,
-        invariants,
-        &mut memory,
-        observer,
-        interrupted,
-    );
-    let (mut record, failure) = source.with_clients(interpreter).run();
+    let (mut record, failure) = watch(&plan, observer, |observer| {
+        let (world, clients) = (world.as_mut(), clients.as_mut());
+        let interpreter =
+            Interpreter::new(world, clients, &plan, invariants, &mut memory, observer, interrupted);
+        source.with_clients(interpreter).run()
+    });
     if let Some(error) = failure {
         record.problems.push(format!("the harness could not go on: {error}"));
         record.ended = Ended::Failed;

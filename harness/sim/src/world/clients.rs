@@ -181,18 +181,25 @@ impl<S: System> SimWorld<S> {
     ) {
         let ticket = Ticket(request.ticket);
         match request.request {
-            Ok(request) => self.step(node, |state, cx| state.on_request(ticket, request, cx)),
+            Ok(request) => {
+                let arrival = (self.now, request.clone());
+                self.host_mut(node).unanswered.insert(ticket.0, arrival);
+                self.step(node, |state, cx| state.on_request(ticket, request, cx));
+            }
             Err(error) => self.answer(node, ticket, &Attempt::Error(error)),
         }
     }
 
-    /// A node answers a ticket. The answer is ignored if the client has given up or was answered before.
+    /// A node answers a ticket. The answer is ignored if the client has given up, or has the answer to another copy.
     pub(super) fn reply(
         &mut self,
         node: NodeId,
         ticket: Ticket,
         reply: Result<impl Serialize, RpcError>,
     ) -> Result<(), String> {
+        if self.host_mut(node).unanswered.remove(&ticket.0).is_none() {
+            return Err("it answered a request twice".to_owned());
+        }
         if !self.clients.tickets.contains_key(&attempt_of(ticket)) {
             return Ok(());
         }

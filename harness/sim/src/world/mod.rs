@@ -21,7 +21,7 @@ use crate::config::Config;
 use crate::host::{ClientRequest, Envelope, Host, NodeCounters, ProcessState};
 use crate::old_copies::OldCopies;
 use crate::queue::Queue;
-use crate::trace::Tracer;
+use crate::trace::{self, Tracer};
 use clients::Clients;
 
 /// The most nodes of a cluster.
@@ -227,6 +227,14 @@ impl<S: System> World for SimWorld<S> {
             _ => None,
         };
         self.hosts.iter().filter_map(status).collect()
+    }
+
+    fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)> {
+        let of_host = |host: &Host<S::Protocol>| {
+            let (at, request) = host.unanswered.values().min_by_key(|(at, _)| *at)?;
+            Some((*at, host.node, trace::text(request)))
+        };
+        self.hosts.iter().filter_map(of_host).min()
     }
 
     fn poll(&mut self, until: Time) -> Option<Event> {

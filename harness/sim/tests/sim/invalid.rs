@@ -39,6 +39,7 @@ fn a_node_that_breaks_the_protocol_has_crashed() {
     assert_eq!(crash(cluster(), "panic"), "it panicked: a client asked for this");
     assert!(crash(cluster(), "send to itself").contains("does not send to itself"));
     assert!(crash(cluster(), "send to an unknown node").contains("sends to n99"));
+    assert_eq!(crash(cluster(), "reply twice"), "it answered a request twice");
     assert!(crash(cluster(), "reply with a list").contains("must be an object with a `type`"));
     assert!(crash(cluster(), "reply without a type").contains("must be an object with a `type`"));
 }
@@ -67,18 +68,16 @@ fn encoding_messages_finds_those_that_cannot_be_decoded() {
 }
 
 #[test]
-fn only_the_first_reply_to_a_request_of_the_node_counts() {
+fn a_request_is_unanswered_until_its_process_ends() {
     let mut cluster = cluster();
-    assert_eq!(cluster.ok(1, json!({"type": "misbehave", "how": "reply twice"}))["type"], "first");
+    cluster.values(1);
+    assert_eq!(cluster.world.oldest_unanswered(), None);
     cluster.begin(2, json!({"type": "ignore"}));
-    cluster.pass(MILLISECOND);
-    let own = cluster.begin(1, json!({"type": "misbehave", "how": "reply to all"}));
-    cluster.pass(20 * MILLISECOND);
-    let ends: Vec<&Event> =
-        cluster.events.iter().filter(|event| matches!(event, Event::Completion { .. })).collect();
-    // It answered its own request. The request to n2 has no reply.
-    assert!(matches!(ends[..], [Event::Completion { process, .. }] if *process == own), "{ends:?}");
-    assert_eq!(cluster.crashes(), []);
+    cluster.pass(Duration::from_secs(5));
+    let (_, node, request) = cluster.world.oldest_unanswered().expect("also after the client has given up");
+    assert_eq!((node, request.as_str()), (NodeId(2), "Ignore"));
+    cluster.world.inject(FaultId(0), &Disruption::Kill { nodes: vec![node] }).unwrap();
+    assert_eq!(cluster.world.oldest_unanswered(), None);
 }
 
 #[test]

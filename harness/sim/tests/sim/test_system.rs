@@ -184,11 +184,6 @@ impl TestNode {
                 cx.reply(ticket, json!({"type": "first"}));
                 cx.reply(ticket, json!({"type": "second"}));
             }
-            "reply to all" => {
-                for other in 0..10_000 {
-                    cx.reply(Ticket(other), json!({"type": "any"}));
-                }
-            }
             other => panic!("a test asks for `{other}`, which does not exist"),
         }
     }

@@ -1,0 +1,101 @@
+//! Ends a simulation that is stuck.
+//!
+//! A node that loops in one step and emits nothing never returns to the simulator. A thread cannot be stopped from outside, so
+//! the process ends. Otherwise a sweep would hang, and not even name the seed.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use rashomon_core::Time;
+
+use crate::plan::Plan;
+use crate::progress::{Event, Observer};
+
+/// How long a simulation may need from one tick to the next. It usually needs less than a millisecond.
+const PATIENCE: Duration = Duration::from_mins(1);
+/// The patience is counted in so many parts, so that a suspended process loses only one of them.
+const PARTS: u32 = 20;
+
+/// Passes events on, and notes the time of the simulation.
+struct Watched<'a> {
+    observer: &'a mut dyn Observer,
+    now: &'a AtomicU64,
+}
+
+impl Observer for Watched<'_> {
+    fn event(&mut self, event: &Event<'_>) {
+        if let Event::Tick(now) = event {
+            self.now.store(now.0, Ordering::Relaxed);
+        }
+        self.observer.event(event);
+    }
+
+    fn has_violation(&self) -> bool {
+        self.observer.has_violation()
+    }
+}
+
+/// Calls `run`. If its time stands still, the process ends with the exit code of a run without a verdict.
+pub(super) fn watch<T>(
+    plan: &Plan,
+    observer: &mut dyn Observer,
+    run: impl FnOnce(&mut dyn Observer) -> T,
+) -> T {
+    let stuck = |at| {
+        let (system, seed, seconds) = (plan.system.name, plan.seed.0, PATIENCE.as_secs());
+        eprintln!(
+            "error: the simulation of {system} with seed {seed} has been stuck at {at} for {seconds} s; a node is probably in an \
+             endless loop"
+        );
+        std::process::exit(2)
+    };
+    watch_with(PATIENCE, stuck, observer, run)
+}
+
+fn watch_with<T>(
+    patience: Duration,
+    stuck: impl FnOnce(Time) + Send,
+    observer: &mut dyn Observer,
+    run: impl FnOnce(&mut dyn Observer) -> T,
+) -> T {
+    let now = &AtomicU64::new(0);
+    std::thread::scope(|scope| {
+        // The sender is dropped when the run ends, also by a panic.
+        let (_running, ended) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            let (mut last, mut parts) = (0, 0);
+            while ended.recv_timeout(patience / PARTS) == Err(RecvTimeoutError::Timeout) {
+                let at = now.load(Ordering::Relaxed);
+                (last, parts) = (at, if at == last { parts + 1 } else { 0 });
+                if parts == PARTS {
+                    return stuck(Time(at));
+                }
+            }
+        });
+        run(&mut Watched { observer, now })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::progress::NoObserver;
+
+    #[test]
+    fn a_run_that_is_stuck_is_reported_with_its_last_tick() {
+        let (report, reports) = mpsc::channel();
+        let stuck = |at| report.send(at).unwrap();
+        let at = watch_with(Duration::from_secs(2), stuck, &mut NoObserver, |observer| {
+            observer.event(&Event::Tick(Time(7)));
+            reports.recv().unwrap()
+        });
+        assert_eq!(at, Time(7));
+    }
+
+    #[test]
+    fn a_run_that_ends_does_not_wait_for_the_watchdog() {
+        let stuck = |_| panic!("it is not stuck");
+        assert_eq!(watch_with(Duration::from_hours(1000), stuck, &mut NoObserver, |_| 5), 5);
+    }
+}
