@@ -119,6 +119,7 @@ type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
 ///
 /// Start from [`SystemInfo::DEFAULT`] and name only what differs.
 #[derive(Clone, Copy, Debug, Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a promise of its own")]
 pub struct SystemInfo {
     /// Its name on the command line.
     pub name: &'static str,
