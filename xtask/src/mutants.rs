@@ -40,7 +40,8 @@ const SYSTEMS: [(&str, &[&str]); 13] = [
 ];
 
 /// Systems that share their code with one of those above. A mistake that is not found in the first is tried in the second.
-const VARIANTS: [(&str, &str); 2] = [("consistent_hashing", "dynamo"), ("lock", "redlock")];
+const VARIANTS: [(&str, &str); 3] =
+    [("consistent_hashing", "dynamo"), ("lock", "redlock"), ("raft", "sharding")];
 
 /// Files that describe a system, judge it, or parse requests.
 const NO_PROTOCOL: [&str; 7] =
@@ -54,7 +55,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 20)]
     sample: usize,
     /// Draws the mistakes. Take a new one after the search was improved with the results of this one.
-    #[arg(long, default_value_t = 9)]
+    #[arg(long, default_value_t = 10)]
     seed: u64,
     /// The seeds of each sweep.
     #[arg(long, default_value_t = 300)]

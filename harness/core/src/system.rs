@@ -138,8 +138,16 @@ pub struct SystemInfo {
     pub workloads: &'static [&'static str],
     /// Whether it answers a repeated (session, sequence) from memory instead of running it twice.
     pub sessions: bool,
-    /// Whether a node answers every request sooner or later, unless its process ends first. A simulation checks this.
+    /// Whether a node answers every request sooner or later, even a bad one, unless its process ends first. A simulation
+    /// checks this.
     pub always_answers: bool,
+    /// Whether every node that clients ask serves them, and not only a leader. A liveness check tests this.
+    pub every_node_serves: bool,
+    /// Whether it comes to rest without faults and clients: no election, and no write to a disk. A liveness check tests this.
+    pub comes_to_rest: bool,
+    /// The delay of every message between nodes with which it still serves one client. A liveness check tests this.
+    #[serde(with = "humantime_serde")]
+    pub tolerated_delay: Duration,
     /// Whether its nodes keep their state on disk. Without it, a kill loses everything by design.
     pub durable: bool,
     /// The term that a node leads from now on, if this probe reports that. `None` for a system without leaders.
@@ -177,6 +185,9 @@ impl SystemInfo {
         workloads: &[],
         sessions: false,
         always_answers: false,
+        every_node_serves: false,
+        comes_to_rest: false,
+        tolerated_delay: Duration::ZERO,
         durable: true,
         leads: None,
         tolerates: None,

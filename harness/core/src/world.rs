@@ -134,6 +134,11 @@ pub trait World {
         None
     }
 
+    /// How many records the nodes have written to their disks. 0 if the world cannot know.
+    fn records_written(&self) -> u64 {
+        0
+    }
+
     /// The next event, waiting for it no later than `until`.
     fn poll(&mut self, until: Time) -> Option<Event>;
 }

@@ -6,6 +6,7 @@
 //!
 //! At the time limit, clients stop. `interpreter/ending.rs` describes what follows.
 
+mod bad_requests;
 mod ending;
 mod failover;
 mod faults;
@@ -86,6 +87,8 @@ pub struct Interpreter<'a> {
     liveness: Option<Liveness>,
     /// What the next kill of a failover waits for.
     trigger: Option<Trigger>,
+    /// The last request of each operation, if the run ends with bad requests.
+    last_requests: BTreeMap<&'static str, Body>,
     index: u64,
     last_flush: Time,
     record: Record,
@@ -155,6 +158,7 @@ impl<'a> Interpreter<'a> {
             crashed: BTreeSet::new(),
             liveness: None,
             trigger: None,
+            last_requests: BTreeMap::new(),
             index: 0,
             last_flush: Time::ZERO,
             record: Record::new(plan.kinds()),
@@ -209,11 +213,24 @@ impl<'a> Interpreter<'a> {
         self.drain()?;
         self.observer.event(&Event::Phase(Phase::Healing));
         let healed = self.heal()?;
+        if self.plan.liveness
+            && self.can_go_on(ended)
+            && self.invariants.iter().any(Invariant::needs_recovery)
+        {
+            ended = self.repeat_recovery()?;
+        }
         if self.plan.liveness && self.plan.failover && self.can_go_on(ended) {
             ended = self.failovers_under_load()?;
         }
         if self.plan.liveness && self.can_go_on(ended) {
             ended = self.check_liveness()?;
+        }
+        if self.plan.liveness && !self.plan.system.tolerated_delay.is_zero() && self.can_go_on(ended) {
+            ended = self.check_slow_network()?;
+        }
+        let can_shrink = self.plan.liveness && self.plan.system.membership;
+        if can_shrink && self.plan.failover && self.can_go_on(ended) {
+            ended = self.decommission()?;
         }
         if healed && ended != Ended::Interrupted {
             self.idle(self.plan.system.settle)?;
@@ -223,13 +240,16 @@ impl<'a> Interpreter<'a> {
             if self.plan.failover && ended != Ended::Violation && self.record.problems.is_empty() {
                 self.failover()?;
             }
-            let can_shrink = self.plan.liveness && self.plan.system.membership;
             if can_shrink && self.can_go_on(ended) {
                 self.shrink_and_grow()?;
             }
-            if self.plan.system.always_answers {
-                self.await_answers()?;
+            if self.plan.liveness && self.plan.system.comes_to_rest && self.can_go_on(ended) {
+                self.await_rest()?;
             }
+            if self.plan.liveness && self.plan.system.always_answers && self.can_go_on(ended) {
+                self.send_bad_requests()?;
+            }
+            self.await_answers()?;
         }
         self.sink.flush()?;
         Ok(ended)
@@ -335,6 +355,9 @@ impl<'a> Interpreter<'a> {
         if let Some((_, context)) = client.contexts.iter().find(|(key, _)| *key == invocation.key) {
             request.body.insert(CONTEXT.to_owned(), context.clone());
         }
+        if self.plan.liveness {
+            self.last_requests.insert(invocation.f, request.body.clone());
+        }
         let nodes = self.route(home, &invocation, &request.body);
         let first = nodes[0];
         let op = self.op(Kind::Invoke, process, &invocation, invocation.value.clone(), None, first);
@@ -352,12 +375,16 @@ impl<'a> Interpreter<'a> {
     /// The order starts at the node that the invocation names, or else at the client's own node if that serves the
     /// request.
     fn route(&self, home: NodeId, invocation: &Invocation, body: &Body) -> Vec<NodeId> {
-        let kind = body.get("type").and_then(Value::as_str).unwrap_or_default();
-        let serving = self.roles.serving(kind);
-        let nodes = if serving.is_empty() { &self.nodes } else { &serving };
+        let nodes = &self.serving(body);
         let wanted = invocation.node.unwrap_or(home);
         let first = if nodes.contains(&wanted) { wanted } else { nodes[usize::from(home.0) % nodes.len()] };
         NodeId::starting_at(first, nodes)
+    }
+
+    /// The nodes that serve a request, or else all.
+    fn serving(&self, body: &Body) -> Vec<NodeId> {
+        let serving = self.roles.serving(body.get("type").and_then(Value::as_str).unwrap_or_default());
+        if serving.is_empty() { self.nodes.clone() } else { serving }
     }
 
     fn op(
@@ -462,7 +489,7 @@ impl<'a> Interpreter<'a> {
         let op = self.write(op)?;
         self.clients.update(open.thread, &op);
         if let Some(liveness) = &mut self.liveness {
-            liveness.observe(open.invoked, &op);
+            liveness.observe(open.invoked, open.first, &op);
         }
         let totals = &mut self.record.totals;
         totals.duration = op.time;

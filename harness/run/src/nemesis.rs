@@ -77,6 +77,14 @@ impl FaultScheduler {
         FaultScheduler { start: now, ..self }
     }
 
+    /// Lets random faults begin again at `now`, after all were healed. Returns false for other faults.
+    pub fn resume(&mut self, now: Time, unused: FaultId) -> bool {
+        let now = self.elapsed(now);
+        let Kind::Random(random) = &mut self.kind else { return false };
+        random.resume(now, unused);
+        random.next_due().is_some()
+    }
+
     /// How much of the run is over.
     fn elapsed(&self, now: Time) -> Time {
         Time::ZERO + now.since(self.start)

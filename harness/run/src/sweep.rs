@@ -108,6 +108,8 @@ pub fn plan_of(seed: u64, flags: &PlanFile) -> Result<Plan, PlanError> {
 mod tests {
     use std::time::Duration;
 
+    use rashomon_core::{FaultKind, SystemInfo};
+
     use super::*;
     use crate::registry;
 
@@ -168,7 +170,7 @@ mod tests {
             plan_of(3, &PlanFile { system: Some(system.to_owned()), ..PlanFile::default() }).unwrap()
         };
         assert!(judge(&plan("raft")).problems.iter().all(|problem| problem.contains("vacuous")));
-        let mut paxos = plan("paxos");
+        let mut paxos = Plan { failover: false, ..plan("paxos") };
         paxos.system.membership = true;
         let problems = judge(&paxos).problems;
         assert!(problems.iter().any(|problem| problem.contains("not reduced to one node")), "{problems:?}");
@@ -185,6 +187,58 @@ mod tests {
         });
         let problems = judge(&plan).problems;
         assert!(problems.iter().any(|problem| problem.contains("the leader changed")), "{problems:?}");
+    }
+
+    /// A short run with these faults and a liveness check.
+    fn with_liveness(system: &str, kinds: Vec<FaultKind>, seed: u64) -> Plan {
+        let flags = PlanFile {
+            system: Some(system.to_owned()),
+            time_limit: Some(Duration::from_secs(2)),
+            rate: Some(50),
+            liveness: Some(true),
+            ..PlanFile::default()
+        };
+        Plan::assemble(flags, None, None, Faults { kinds: Some(kinds), ..Faults::default() }, seed).unwrap()
+    }
+
+    #[test]
+    fn a_liveness_check_shows_a_system_that_promises_too_much() {
+        let plan = with_liveness("sharding", Vec::new(), 1);
+        assert_eq!(judge(&plan).valid, Validity::Valid);
+        let system = plan.system;
+        for (system, expected) in [
+            (SystemInfo { comes_to_rest: true, ..system }, "a node wrote to its disk"),
+            (SystemInfo { tolerated_delay: Duration::from_secs(1), ..system }, "were delayed by 1s"),
+        ] {
+            let problems = judge(&Plan { system, ..plan.clone() }).problems;
+            assert!(problems[0].contains(expected), "{problems:?}");
+        }
+        let mut plan = with_liveness("raft", Vec::new(), 1);
+        plan.system.every_node_serves = true;
+        assert!(judge(&plan).problems[0].contains("served no request"));
+    }
+
+    #[test]
+    fn a_liveness_check_repeats_the_faults() {
+        let plan = with_liveness("paxos", vec![FaultKind::Kill], 1);
+        let (with, without) = (judge(&plan), judge(&Plan { liveness: false, ..plan }));
+        assert_eq!(with.valid, Validity::Valid, "{}", with.summary);
+        assert!(with.coverage[0].injected >= without.coverage[0].injected + 8);
+    }
+
+    #[test]
+    fn a_failover_under_load_shows_data_that_stays_on_removed_nodes() {
+        let invalid = |membership| {
+            let is_invalid = |seed: &u64| {
+                let mut plan = Plan { failover: true, ..with_liveness("dynamo", Vec::new(), *seed) };
+                // Nodes get no time to hand over their keys.
+                (plan.system.settle, plan.system.membership) = (Duration::ZERO, membership);
+                judge(&plan).valid == Validity::Invalid
+            };
+            (0..10).filter(is_invalid).count()
+        };
+        assert_eq!(invalid(false), 0);
+        assert!(invalid(true) > 0);
     }
 
     #[test]
@@ -214,6 +268,7 @@ mod tests {
             ("gfs", 371),
             ("gfs", 7219),
             ("gfs", 11_436),
+            ("chord", 13_954),
             ("paxos", 16_550),
             ("paxos", 17_582),
             ("synod", 16_670),

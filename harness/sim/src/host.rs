@@ -13,6 +13,10 @@ use crate::disk::Disk;
 
 /// The most inputs that wait for a paused process. Further ones are dropped, as by a full socket buffer.
 const MAX_WAITING: usize = 4096;
+/// The most messages that a node receives in a second without clients. More are a storm: each message causes the next.
+const MOST_MESSAGES: u64 = 50_000;
+/// How many more it may receive for each attempt of a client.
+const MESSAGES_PER_ATTEMPT: u64 = 20;
 
 /// A message on its way, with what the live world puts into the header of a frame.
 #[derive(Clone, Debug)]
@@ -138,6 +142,8 @@ pub(crate) struct Host<P: Protocol> {
     pub(crate) counters: NodeCounters,
     /// The millisecond of its last step, and the number of steps in it.
     last_steps: (u64, u32),
+    /// The second of its last message, the number of messages in it, and the attempts of all clients before them.
+    last_messages: (u64, u64, u64),
 }
 
 impl<P: Protocol> Host<P> {
@@ -163,6 +169,7 @@ impl<P: Protocol> Host<P> {
             incarnations: vec![0; nodes],
             counters: NodeCounters::default(),
             last_steps: (0, 0),
+            last_messages: (0, 0, 0),
         }
     }
 
@@ -241,6 +248,19 @@ impl<P: Protocol> Host<P> {
         self.wall.set(now, skews);
         self.monotonic.set_rate(now, self.wall.rate());
         self.wake_up = None;
+    }
+
+    /// Counts a message, after so many `attempts` of all clients. Returns false if there are far more messages in this second
+    /// than timers and clients can cause.
+    pub(crate) fn count_message(&mut self, now: Time, attempts: u64) -> bool {
+        const SECOND: u64 = 1_000_000_000;
+        let (second, messages, before) = &mut self.last_messages;
+        if *second != now.0 / SECOND {
+            (*second, *messages, *before) = (now.0 / SECOND, 0, attempts);
+        }
+        *messages += 1;
+        self.counters.received += 1;
+        *messages <= MOST_MESSAGES + MESSAGES_PER_ATTEMPT * (attempts - *before)
     }
 
     /// Counts a step. Returns false if there are more than `limit` in this millisecond.

@@ -174,7 +174,10 @@ impl ChordNode {
             Purpose::Myself if self.is_joining && !is_complete => {}
             Purpose::Myself => self.on_my_place(start, from, successors, cx),
             Purpose::Finger(index) => drop(self.fingers.insert(index, owner)),
-            Purpose::Transfer(key) => self.transfer(&key, successors, cx),
+            Purpose::Transfer(key) => {
+                self.transfer_contact = Some(start);
+                self.transfer(&key, successors, cx);
+            }
         }
         self.end(id, cx);
     }

@@ -55,6 +55,8 @@ pub(super) struct ChordNode {
     pub(super) sets: BTreeMap<String, Set>,
     /// The last key for which it looked for the owner.
     pub(super) last_transfer: String,
+    /// The member through which that succeeded. A node that has left asks it again, since most others may have left too.
+    pub(super) transfer_contact: Option<NodeId>,
     /// The number of records since the last checkpoint.
     logged: usize,
 }
@@ -86,6 +88,7 @@ impl ChordNode {
             lookups: BTreeMap::new(),
             sets,
             last_transfer: String::new(),
+            transfer_contact: None,
             logged,
             config,
         }

@@ -119,7 +119,9 @@ impl ChordNode {
         let Some((key, set)) = next else { return self.finish_leaving(cx) };
         let (key, position) = (key.clone(), set.position);
         self.last_transfer.clone_from(&key);
-        let start = if self.ring.is_some() { Some(self.config.me) } else { self.next_contact() };
+        let me = self.config.me;
+        let contact = self.transfer_contact.take().filter(|contact| *contact != me);
+        let start = if self.ring.is_some() { Some(me) } else { contact.or_else(|| self.next_contact()) };
         if let Some(start) = start {
             self.look_up(Purpose::Transfer(key), position, start, cx);
         }

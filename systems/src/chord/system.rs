@@ -59,6 +59,9 @@ impl System for Chord {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            every_node_serves: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(30),
             ..SystemInfo::DEFAULT
         }
     }

@@ -57,6 +57,9 @@
 //! the new one has its first. If too few members are left to replace a replica, each of them reads all keys in this way.
 //! `transfer.rs`
 //!
+//! `dynamo` confirms a change before any key has moved. So a removed node must run until anti-entropy has passed on its
+//! copies. If several are switched off at once before that, acknowledged changes are lost.
+//!
 //! # What must hold
 //!
 //! | invariant             | says                                                                                       |

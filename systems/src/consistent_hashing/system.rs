@@ -30,6 +30,9 @@ impl System for ConsistentHashing {
             options: OPTIONS,
             bugs: BUGS,
             always_answers: true,
+            every_node_serves: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(55),
             ..SystemInfo::DEFAULT
         }
     }

@@ -107,6 +107,8 @@ impl System for Gfs {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            every_node_serves: true,
+            comes_to_rest: true,
             ..SystemInfo::DEFAULT
         }
     }

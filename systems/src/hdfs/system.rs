@@ -118,6 +118,9 @@ impl System for Hdfs {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            every_node_serves: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(12),
             ..SystemInfo::DEFAULT
         }
     }

@@ -106,6 +106,8 @@ impl Claim {
         if round != self.round || self.confirmed == round {
             return Tally::Undecided;
         }
+        // The request was repeated. If this denial ends the round, the holder releases what was granted before.
+        self.granted.remove(&server);
         self.denied.insert(server);
         if self.is_lost(servers, quorum) { Tally::Denied } else { Tally::Undecided }
     }
@@ -146,6 +148,16 @@ mod tests {
         assert_eq!(claim.grant(SERVERS[2], first, 2), Tally::Undecided, "an answer to the earlier round");
         assert_eq!(claim.grant(SERVERS[0], second, 2), Tally::Undecided);
         assert_eq!(claim.grant(SERVERS[2], second, 2), Tally::Granted);
+    }
+
+    #[test]
+    fn a_denial_takes_back_the_grant_of_the_same_server() {
+        let mut claim = Claim::default();
+        let round = claim.start_round();
+        assert_eq!(claim.grant(SERVERS[0], round, 2), Tally::Undecided);
+        assert_eq!(claim.deny(SERVERS[0], round, 3, 2), Tally::Undecided);
+        assert_eq!(claim.deny(SERVERS[1], round, 3, 2), Tally::Denied);
+        assert_eq!(claim.grant(SERVERS[2], round, 2), Tally::Undecided, "the round is released");
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The systems `lock` and `redlock`.
 
+use std::time::Duration;
+
 use rashomon_core::{BootError, Invariant, KnownFlaw, Node, RoleInfo, Setup, System, SystemInfo};
 
 use super::bugs::{BUGS, CONTROLS};
@@ -29,6 +31,9 @@ impl System for Lock {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            every_node_serves: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(25),
             ..SystemInfo::DEFAULT
         }
     }
@@ -70,6 +75,9 @@ impl System for Redlock {
                 plan: Some(include_str!("plans/redlock.json")),
             }),
             always_answers: true,
+            every_node_serves: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(25),
             ..SystemInfo::DEFAULT
         }
     }

@@ -1,5 +1,7 @@
 //! Multi-Paxos as a system: options, and how nodes boot.
 
+use std::time::Duration;
+
 use rashomon_core::{
     BootError, Context, Invariant, Node, NodeId, OptionInfo, Setup, System, SystemInfo, Tolerance, Unit,
 };
@@ -83,6 +85,8 @@ impl System for Paxos {
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, WINDOW],
             bugs: BUGS,
             always_answers: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(60),
             ..SystemInfo::DEFAULT
         }
     }

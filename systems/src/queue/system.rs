@@ -152,6 +152,8 @@ impl System for Queue {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(40),
             ..SystemInfo::DEFAULT
         }
     }

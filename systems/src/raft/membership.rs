@@ -33,7 +33,7 @@ use super::state::StateMachine;
 use super::system::Cx;
 
 /// The number of rounds that may take too long before the change fails.
-const SLOW_ROUNDS: u32 = 10;
+const SLOW_ROUNDS: usize = 10;
 
 /// A new server that receives the log and does not count yet.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub(super) struct CatchUp {
     /// Whether the round has taken an election timeout.
     slow: bool,
     /// The number of further rounds that may take too long.
-    left: u32,
+    left: usize,
 }
 
 impl<M: StateMachine> RaftNode<M> {
@@ -110,7 +110,8 @@ impl<M: StateMachine> RaftNode<M> {
         let goal = self.log.last().index;
         let Role::Leader(leadership) = &mut self.role else { return };
         leadership.followers.insert(node, Progress::new(goal));
-        leadership.catch_up = Some(CatchUp { node, ticket, goal, slow: false, left: SLOW_ROUNDS });
+        leadership.catch_up =
+            Some(CatchUp { node, ticket, goal, slow: false, left: cx.limit(SLOW_ROUNDS, 1) });
         cx.set_timer(Timer::CatchUp, self.config.timing.election_min);
         self.send_append(node, cx);
     }

@@ -1,5 +1,7 @@
 //! Raft as a system: options, and how nodes boot.
 
+use std::time::Duration;
+
 use rashomon_core::{
     BootError, Context, Invariant, Node, NodeId, OptionInfo, Setup, System, SystemInfo, Tolerance, Unit,
 };
@@ -76,6 +78,8 @@ impl System for Raft {
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, BATCH],
             bugs: BUGS,
             always_answers: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(60),
             ..SystemInfo::DEFAULT
         }
     }

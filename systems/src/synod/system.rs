@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rashomon_core::{BootError, Invariant, Node, NodeId, Setup, System, SystemInfo, Ticket, Tolerance};
 
@@ -29,6 +30,9 @@ impl System for Synod {
             options: OPTIONS,
             bugs: BUGS,
             always_answers: true,
+            every_node_serves: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(60),
             ..SystemInfo::DEFAULT
         }
     }

@@ -16,7 +16,7 @@ use super::protocol::{
     Answer, Decision, Message, Operation, ParticipantRecord, Probe, Record, Refusal, Timer, TransactionId,
     TwoPhaseCommitProtocol, Vote,
 };
-use super::termination::{Outcome, Outcomes};
+use super::termination::{Outcome, Outcomes, REMEMBERED};
 
 /// A participant. What it votes for is on disk before it votes.
 #[derive(Debug)]
@@ -312,6 +312,7 @@ impl Node<TwoPhaseCommitProtocol> for Participant {
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
+        self.outcomes.keep(cx.limit(REMEMBERED, 8));
         match message {
             Message::Execute { transaction, operation } => self.on_execute(transaction, &operation, cx),
             Message::Prepare { transaction, incarnation, writers } => {

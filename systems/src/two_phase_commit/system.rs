@@ -1,5 +1,7 @@
 //! The system `two_phase_commit`: what the harness knows about it, and how its nodes boot.
 
+use std::time::Duration;
+
 use rashomon_core::{BootError, Invariant, Node, Setup, System, SystemInfo};
 
 use super::bugs::{BUGS, CONTROLS};
@@ -34,6 +36,8 @@ impl System for TwoPhaseCommit {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(40),
             ..SystemInfo::DEFAULT
         }
     }

@@ -16,7 +16,7 @@ use super::participant::Participant;
 use super::protocol::{Answer, Decision, Message, ParticipantRecord, Probe, Timer, TransactionId};
 
 /// The number of outcomes that a participant remembers.
-const REMEMBERED: usize = 512;
+pub(super) const REMEMBERED: usize = 512;
 
 /// How a participant's part of a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,12 @@ impl Outcomes {
 
     pub(super) fn insert(&mut self, id: TransactionId, outcome: Outcome) {
         self.latest.push_back((id, outcome));
-        if self.latest.len() > REMEMBERED
+        self.keep(REMEMBERED);
+    }
+
+    /// Forgets all but the latest outcomes.
+    pub(super) fn keep(&mut self, most: usize) {
+        while self.latest.len() > most
             && let Some((oldest, _)) = self.latest.pop_front()
         {
             self.forget(oldest);

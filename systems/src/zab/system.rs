@@ -86,6 +86,9 @@ impl System for Zab {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            every_node_serves: true,
+            comes_to_rest: true,
+            tolerated_delay: Duration::from_millis(40),
             ..SystemInfo::DEFAULT
         }
     }

@@ -15,8 +15,21 @@ use serde_json::json;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Redlock is known to fail if processes pause or crash, or messages are late. It gets only the faults that it is meant for.
-const REDLOCK: &str = r#"{"version": 1, "rate": 50, "options": {"work": 10}, "simulation": {}, "nemesis": {"kinds": ["loss", "isolate"]}}"#;
+/// Redlock is known to fail if processes pause or crash, or messages are late. It gets only the faults that it is meant for: lost
+/// messages in even seeds, and in odd seeds a network to its servers that repeats and reorders them.
+const REDLOCK: [&str; 2] = [
+    r#"{"kinds": ["loss", "isolate"]}"#,
+    r#"{"script": [
+        {"at": "0s", "do": {"fault": "duplicate", "target": {"role": "server"}, "percent": 50}, "for": "14s"},
+        {"at": "0s", "do": {"fault": "reorder", "target": {"role": "server"}, "percent": 30}, "for": "14s"}]}"#,
+];
+
+fn flags(system: &str, seed: u64) -> PlanFile {
+    let nemesis = REDLOCK[seed as usize % 2];
+    let redlock = format!(r#"{{"version": 1, "rate": 50, "options": {{"work": 10}}, "simulation": {{}}, "nemesis": {nemesis}}}"#);
+    let given = if system == "redlock" { plan::parse(system, &redlock).expect("a plan") } else { PlanFile::default() };
+    PlanFile { version: 1, system: Some(system.to_owned()), ..given }
+}
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
@@ -24,11 +37,9 @@ fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     // A sweep waits for other programs, and only its processor time is limited.
     let limits = Limits { time: Duration::from_hours(1), ..Limits::default() };
-    let given = if system == "redlock" { plan::parse(system, REDLOCK).expect("a plan") } else { PlanFile::default() };
-    let flags = PlanFile { version: 1, system: Some(system.clone()), ..given };
     let mut cases = Vec::new();
     for seed in 0..seeds.parse().expect("a number of seeds") {
-        let plan = plan_of(seed, &flags).expect("a system");
+        let plan = plan_of(seed, &flags(system, seed)).expect("a system");
         let verdict = match rashomon_run::in_memory(&plan, limits, &AtomicBool::new(false)) {
             Ok(verdict) => verdict,
             Err(error) => {

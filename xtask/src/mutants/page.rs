@@ -199,7 +199,8 @@ The last four classes come from reading the code, and `systems/mutants.toml` has
 or missed. The last column also counts *liveness only* as missed. That is the stricter figure, since many that were found
 break only liveness, too.
 
-The row of `consistent_hashing` includes `dynamo`. That of `lock` includes `redlock`, with lost messages as its only fault.
+A mistake that is not found is tried again in a system with the same code: those of `consistent_hashing` in `dynamo`, those of `raft`
+in `sharding`, and those of `lock` in `redlock`, which gets only lost, duplicated and reordered messages.
 The command fails if a correct system is accused of anything.
 [figures.md](figures.md#mistakes-that-were-not-seeded) has the results of earlier samples.
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::{AnyProbe, Invariant, Kind, NodeId, Outcome, Time};
+use rashomon_results::Ended;
 
 use super::failover::after;
 use super::{Completed, Interpreter, InterpreterError, TICK, Thread};
@@ -21,11 +22,18 @@ use crate::nemesis::FaultCommand;
 const FINAL_READS: Duration = Duration::from_secs(10);
 /// How long invariants about recovery may be broken, and requests unanswered, after the final reads: several times the longest
 /// timeout of a system.
-const RECOVERY: Duration = Duration::from_secs(10);
+pub(super) const RECOVERY: Duration = Duration::from_secs(10);
 /// A final read that fails for this long will always fail.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The pause before a failed final read is repeated.
 const RETRY: Duration = Duration::from_millis(50);
+
+/// What the clients do while the membership changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Clients {
+    Wait,
+    Continue,
+}
 
 impl Interpreter<'_> {
     /// Waits for open operations for one deadline. The rest becomes `info`.
@@ -51,12 +59,12 @@ impl Interpreter<'_> {
             self.problem(error.to_string());
             return Ok(false);
         }
-        self.await_membership("restored")?;
+        self.await_membership("restored", Clients::Wait)?;
         if self.faults.membership_is_settled()
             && let Some(arrived) = self.faults.expect_late_changes()
         {
             self.idle(arrived.since(self.world.now()) + TICK)?;
-            self.await_membership("restored")?;
+            self.await_membership("restored", Clients::Wait)?;
         }
         Ok(true)
     }
@@ -74,7 +82,7 @@ impl Interpreter<'_> {
     }
 
     /// Changes the membership until it is as the faults in force want it. Without any, every node is a member.
-    pub(super) fn await_membership(&mut self, goal: &str) -> Result<(), InterpreterError> {
+    pub(super) fn await_membership(&mut self, goal: &str, clients: Clients) -> Result<(), InterpreterError> {
         let end = self.calm_from() + FINAL_READS;
         while !self.faults.membership_is_settled() && !self.interrupted.load(Ordering::Relaxed) {
             let now = self.world.now();
@@ -85,7 +93,14 @@ impl Interpreter<'_> {
                 ));
                 break;
             }
-            self.change_membership(end.min(now + TICK))?;
+            if clients == Clients::Wait {
+                self.change_membership(end.min(now + TICK))?;
+                continue;
+            }
+            self.faults.administer(self.world);
+            if self.run_clients(RETRY)? != Ended::TimeLimit {
+                break;
+            }
         }
         Ok(())
     }
@@ -190,10 +205,12 @@ impl Interpreter<'_> {
         Ok(Some((done, wanted)))
     }
 
-    /// Waits until the nodes have answered every request that they got. A client that gives up or retries hides a lost request.
+    /// Waits until the nodes have answered every request that they got, if they promise that. A client that gives up or retries
+    /// hides a lost request.
     pub(super) fn await_answers(&mut self) -> Result<(), InterpreterError> {
         let end = self.calm_from() + RECOVERY;
-        while let Some((at, node, request)) = self.world.oldest_unanswered()
+        while self.plan.system.always_answers
+            && let Some((at, node, request)) = self.world.oldest_unanswered()
             && self.record.problems.is_empty()
             && !self.interrupted.load(Ordering::Relaxed)
         {
@@ -210,7 +227,14 @@ impl Interpreter<'_> {
     /// Judges the invariants that must hold again after the faults. Each must hold at some moment from now on. Nodes that
     /// crashed are a problem of their own, and the others may miss them.
     pub(super) fn judge_recovery(&mut self, killed: &[NodeId]) -> Result<(), InterpreterError> {
-        let end = self.calm_from() + RECOVERY;
+        self.judge_recovery_until(self.calm_from() + RECOVERY, killed)
+    }
+
+    pub(super) fn judge_recovery_until(
+        &mut self,
+        end: Time,
+        killed: &[NodeId],
+    ) -> Result<(), InterpreterError> {
         let about_recovery = |(position, invariant): (usize, &Invariant<AnyProbe>)| {
             invariant.needs_recovery().then_some(position)
         };

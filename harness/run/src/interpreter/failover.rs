@@ -11,6 +11,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rashomon_core::{AnyProbe, Disruption, Fault, FaultId, NodeId, Rng, Target, Tolerance};
 use rashomon_results::Ended;
 
+use super::ending::Clients;
 use super::{Interpreter, InterpreterError};
 use crate::nemesis::{FaultCommand, REACTION, up_to};
 use crate::progress::{Event, Phase};
@@ -108,13 +109,47 @@ impl Interpreter<'_> {
             }
             let mut rng = self.plan.seed.split("failover").split_number(round).rng();
             let killed = self.kill_one_by_one(&mut rng)?;
-            ended = self.await_service(&killed)?;
+            ended = self.await_service(&after(&killed))?;
             if ended == Ended::TimeLimit {
                 self.idle(self.plan.system.settle)?;
                 self.judge_recovery(&killed)?;
             }
             self.heal()?;
         }
+        self.record.coverage = coverage;
+        Ok(ended)
+    }
+
+    /// Removes nodes while clients continue, and switches them off. The others must serve the clients, and have all data.
+    ///
+    /// Half of the time the removed nodes restart first, and must not come back as members. An eventually consistent system
+    /// gets its settle time to move their data.
+    pub(super) fn decommission(&mut self) -> Result<Ended, InterpreterError> {
+        self.observer.event(&Event::Phase(Phase::Failover));
+        let coverage = self.record.coverage.clone();
+        let mut rng = self.plan.seed.split("decommission").rng();
+        let mut members = self.nodes.clone();
+        members.shuffle(&mut rng);
+        let mut removed = members.split_off(rng.random_range(1..members.len()));
+        removed.sort_unstable();
+        self.shrink(vec![self.nodes.clone(), members])?;
+        self.await_membership("reduced", Clients::Continue)?;
+        let mut ended = Ended::TimeLimit;
+        if self.faults.membership_is_settled() {
+            if rng.random_bool(0.5) {
+                self.restart(removed.clone())?;
+            }
+            self.run_clients(self.plan.system.settle + up_to(LONGEST_GAP, &mut rng))?;
+            self.kill(removed.clone())?;
+            ended = self.await_service(&after(&removed))?;
+            if self.can_go_on(ended) {
+                self.idle(self.plan.system.settle)?;
+                self.final_reads(&removed)?;
+                self.judge_recovery(&removed)?;
+            }
+        }
+        self.drain()?;
+        self.heal()?;
         self.record.coverage = coverage;
         Ok(ended)
     }
@@ -165,6 +200,11 @@ impl Interpreter<'_> {
         let trigger = self.trigger.as_mut()?;
         trigger.wanted = Some(probes);
         trigger.source.take()
+    }
+
+    pub(super) fn restart(&mut self, nodes: Vec<NodeId>) -> Result<(), InterpreterError> {
+        let id = self.kill(nodes)?;
+        self.carry_out(FaultCommand::Heal { id })
     }
 
     fn kill(&mut self, nodes: Vec<NodeId>) -> Result<FaultId, InterpreterError> {

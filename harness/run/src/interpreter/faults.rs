@@ -76,6 +76,12 @@ impl Faults {
         self.stopped = true;
     }
 
+    /// Lets random faults begin again, after all were healed. Returns false if the plan has none.
+    pub(super) fn resume(&mut self, now: Time) -> bool {
+        self.stopped = !self.scheduler.resume(now, self.unused_id());
+        !self.stopped
+    }
+
     pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
         if let Some(term) = self.leads.and_then(|leads| leads(probe)) {
             self.leaders.insert(node, term);

@@ -7,16 +7,20 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rand::RngExt;
 use rand::seq::SliceRandom;
+use rashomon_core::rpc::Body;
+use rashomon_core::switch::LinkRule;
 use rashomon_core::{
-    Call, Disruption, Event as WorldEvent, Fault, Kind, MembershipChange, NodeId, Op, Outcome,
-    Reconfiguration, Time,
+    Call, Disruption, Event as WorldEvent, Fault, Kind, Link, MembershipChange, NodeId, Op, Outcome,
+    Reconfiguration, Target, Time,
 };
 use rashomon_results::Ended;
 
+use super::ending::{Clients, RECOVERY};
 use super::failover::after;
 use super::{Interpreter, InterpreterError, TICK};
-use crate::nemesis::FaultCommand;
+use crate::nemesis::{FaultCommand, up_to};
 use crate::progress::{Event, Phase};
 
 /// The time that a system gets to recover while clients continue, in addition to its settle time.
@@ -25,8 +29,15 @@ const GRACE: Duration = Duration::from_secs(6);
 const CHECKED: Duration = Duration::from_secs(5);
 /// How long the nodes that a failover has left must serve them.
 const SERVED: Duration = Duration::from_secs(2);
+/// How often faults are repeated, and for how long at most.
+const RECOVERIES: usize = 8;
+const LONGEST_FAULTS: Duration = Duration::from_secs(3);
+/// How long a system without clients must stay at rest: longer than its timeouts.
+const REST: Duration = Duration::from_secs(3);
 /// A system may refuse an operation for what it asks, but not so many of one kind without any success.
 const MOST_REFUSED: u32 = 30;
+/// A node that must serve may send a client to another one, but not so often without serving one itself.
+const MOST_BYPASSED: u32 = 15;
 
 /// What came of the operations that began during the check.
 pub(super) struct Liveness {
@@ -36,17 +47,23 @@ pub(super) struct Liveness {
     unanswered: Option<String>,
     /// For each kind of operation: how many were refused, or `None` after a success.
     refused: BTreeMap<String, Option<u32>>,
+    /// For each node that must serve: how often it was asked first and another node served, or `None` after it did.
+    bypassed: BTreeMap<NodeId, Option<u32>>,
 }
 
 impl Liveness {
-    fn new(since: Time, patience: Duration) -> Liveness {
-        Liveness { since, patience, unanswered: None, refused: BTreeMap::new() }
+    fn new(since: Time, patience: Duration, must_serve: &[NodeId]) -> Liveness {
+        let bypassed = must_serve.iter().map(|node| (*node, Some(0))).collect();
+        Liveness { since, patience, unanswered: None, refused: BTreeMap::new(), bypassed }
     }
 
-    /// Counts the completion of an operation.
-    pub(super) fn observe(&mut self, invoked: Time, op: &Op) {
+    /// Counts the completion of an operation, for which the node `first` was asked first.
+    pub(super) fn observe(&mut self, invoked: Time, first: NodeId, op: &Op) {
         if invoked < self.since {
             return;
+        }
+        if let Some(count) = self.bypassed.get_mut(&first).filter(|_| op.kind == Kind::Ok) {
+            *count = count.filter(|_| op.node != Some(first.to_string())).map(|count| count + 1);
         }
         let refused = self.refused.entry(op.f.clone()).or_insert(Some(0));
         match op.kind {
@@ -61,14 +78,40 @@ impl Liveness {
 
     /// Why the system did not serve its clients.
     fn problem(self) -> Option<String> {
-        self.unanswered.or_else(|| {
-            let (f, _) = self.refused.iter().find(|(_, count)| **count > Some(MOST_REFUSED))?;
-            Some(format!("every `{f}` was refused"))
-        })
+        let always_refused = self.refused.iter().find(|(_, count)| **count > Some(MOST_REFUSED));
+        let no_success = !self.refused.is_empty() && self.refused.values().all(Option::is_some);
+        let bypassed = self.bypassed.iter().find(|(_, count)| **count > Some(MOST_BYPASSED));
+        self.unanswered
+            .or_else(|| always_refused.map(|(f, _)| format!("every `{f}` was refused")))
+            .or_else(|| bypassed.map(|(node, _)| format!("{node} served no request")))
+            .or_else(|| no_success.then(|| "no operation succeeded".to_owned()))
     }
 }
 
 impl Interpreter<'_> {
+    /// Lets the system recover without clients, and then repeats the faults for a moment, several times.
+    ///
+    /// A node that is stuck often gets free with the next request or the next fault. So only the end of the faults shows it,
+    /// and one end in each run is too few.
+    pub(super) fn repeat_recovery(&mut self) -> Result<Ended, InterpreterError> {
+        self.observer.event(&Event::Phase(Phase::Liveness));
+        let mut rng = self.plan.seed.split("recoveries").rng();
+        let mut ended = Ended::TimeLimit;
+        for round in 0..=RECOVERIES {
+            self.faults.stop();
+            self.judge_recovery_until(self.calm_from() + self.plan.system.settle + RECOVERY, &[])?;
+            self.await_answers()?;
+            let is_last = round == RECOVERIES || !self.can_go_on(ended) || !self.record.violations.is_empty();
+            if is_last || !self.faults.resume(self.world.now()) {
+                break;
+            }
+            ended = self.run_clients(up_to(LONGEST_FAULTS, &mut rng))?;
+            self.drain()?;
+            self.heal()?;
+        }
+        Ok(ended)
+    }
+
     /// Lets the clients continue without faults, and judges the last seconds.
     pub(super) fn check_liveness(&mut self) -> Result<Ended, InterpreterError> {
         self.observer.event(&Event::Phase(Phase::Liveness));
@@ -77,25 +120,69 @@ impl Interpreter<'_> {
         if ended != Ended::TimeLimit {
             return self.drain().map(|()| ended);
         }
-        let (ended, problem) = self.observe_service(CHECKED)?;
-        self.report_outage(problem, &[]);
+        let must_serve = if self.plan.system.every_node_serves { self.nodes.clone() } else { Vec::new() };
+        let (ended, problem) = self.observe_service(CHECKED, &must_serve)?;
+        self.report_outage(problem, &after(&[]));
         Ok(ended)
     }
 
-    /// Lets the clients continue until the nodes that were not `killed` have served them for a while.
-    pub(super) fn await_service(&mut self, killed: &[NodeId]) -> Result<Ended, InterpreterError> {
+    /// Delays every message between nodes, and lets one client continue until it is served. A system that gives up a round
+    /// before the answers can arrive never finishes one.
+    pub(super) fn check_slow_network(&mut self) -> Result<Ended, InterpreterError> {
+        let by = self.plan.system.tolerated_delay;
+        let (id, fault) = (self.faults.unused_id(), Fault::Delay { target: Target::All, by });
+        let (links, rule) = (Link::all(&self.nodes).collect(), LinkRule { delay: by, ..LinkRule::default() });
+        let disruption = Disruption::Links { kind: fault.kind(), links, rule };
+        let coverage = self.record.coverage.clone();
+        self.carry_out(FaultCommand::Inject { id, fault, disruption })?;
+        // Clients that compete would need longer than their time limit.
+        let position = self.plan.seed.split("slow network").rng().random_range(0..self.free.len());
+        let one = vec![self.free[position]];
+        let all = std::mem::replace(&mut self.free, one);
+        let ended = self.await_service(&format!("all messages were delayed by {by:?}"))?;
+        self.free = all;
+        self.heal()?;
+        self.record.coverage = coverage;
+        Ok(ended)
+    }
+
+    /// Lets the clients continue until they were served for a while. `after` says what has happened.
+    pub(super) fn await_service(&mut self, after: &str) -> Result<Ended, InterpreterError> {
         let recovered = self.calm_from() + self.grace();
         loop {
             let is_last = self.world.now() >= recovered;
-            let (ended, problem) = self.observe_service(SERVED)?;
+            let (ended, problem) = self.observe_service(SERVED, &[])?;
             if problem.is_none() || ended != Ended::TimeLimit {
                 return Ok(ended);
             }
             if is_last {
-                self.report_outage(problem, killed);
+                self.report_outage(problem, after);
                 return Ok(ended);
             }
         }
+    }
+
+    /// Leaves the system alone until there was no election and no write to a disk for a while. Clients would hide a leader
+    /// that needs their requests to stay in office.
+    pub(super) fn await_rest(&mut self) -> Result<(), InterpreterError> {
+        let activity = |this: &Self| (this.faults.leader_changes(), this.world.records_written());
+        let end = self.calm_from() + RECOVERY;
+        let (mut last, mut since) = (activity(self), self.world.now());
+        while self.world.now().since(since) < REST && !self.interrupted.load(Ordering::Relaxed) {
+            self.idle(TICK)?;
+            let before = std::mem::replace(&mut last, activity(self));
+            if last == before {
+                continue;
+            }
+            since = self.world.now();
+            if since >= end {
+                let what = if last.0 == before.0 { "a node wrote to its disk" } else { "the leader changed" };
+                let seconds = RECOVERY.as_secs();
+                self.problem(format!("not recovered: {what}, more than {seconds} s after the last request"));
+                break;
+            }
+        }
+        Ok(())
     }
 
     fn grace(&self) -> Duration {
@@ -103,9 +190,13 @@ impl Interpreter<'_> {
     }
 
     /// Runs the clients for this long. Returns also why the system did not serve them.
-    fn observe_service(&mut self, duration: Duration) -> Result<(Ended, Option<String>), InterpreterError> {
+    fn observe_service(
+        &mut self,
+        duration: Duration,
+        must_serve: &[NodeId],
+    ) -> Result<(Ended, Option<String>), InterpreterError> {
         let leader_changes = self.faults.leader_changes();
-        self.liveness = Some(Liveness::new(self.world.now(), self.world.call_limit() / 2));
+        self.liveness = Some(Liveness::new(self.world.now(), self.world.call_limit() / 2, must_serve));
         let ended = self.run_clients(duration)?;
         self.drain()?;
         let liveness = self.liveness.take().expect("it was set above");
@@ -117,15 +208,15 @@ impl Interpreter<'_> {
         Ok((ended, liveness.problem().or(election)))
     }
 
-    fn report_outage(&mut self, problem: Option<String>, killed: &[NodeId]) {
+    fn report_outage(&mut self, problem: Option<String>, after: &str) {
         if let Some(problem) = problem {
-            let (seconds, after) = (self.grace().as_secs(), after(killed));
+            let seconds = self.grace().as_secs();
             self.problem(format!("not recovered: {problem}, more than {seconds} s after {after}"));
         }
     }
 
-    /// Removes all nodes but one, adds them again, and repeats the final reads. In between, the system must refuse to remove
-    /// its last member, and to add a node that does not exist.
+    /// Removes all nodes but one, adds them again, and repeats the final reads. In between all nodes restart, and the system
+    /// must then refuse to remove its last member, and to add a node that does not exist.
     pub(super) fn shrink_and_grow(&mut self) -> Result<(), InterpreterError> {
         use MembershipChange::{Add, Remove};
         self.observer.event(&Event::Phase(Phase::Liveness));
@@ -134,12 +225,14 @@ impl Interpreter<'_> {
         let steps = (1..=nodes.len()).rev().map(|members| nodes[..members].to_vec()).collect();
         // Whether the faults of the plan took effect does not depend on this one.
         let coverage = self.record.coverage.clone();
-        let (id, fault) = (self.faults.unused_id(), Fault::Membership { change: Reconfiguration::Shrink });
-        self.carry_out(FaultCommand::Inject { id, fault, disruption: Disruption::Membership { steps } })?;
-        self.await_membership("reduced to one node")?;
-        self.idle(self.plan.system.settle)?;
+        self.shrink(steps)?;
+        self.await_membership("reduced to one node", Clients::Wait)?;
+        self.restart(self.nodes.clone())?;
+        self.idle(self.plan.system.settle + SERVED)?;
         for change in [Remove(nodes[0]), Add(NodeId(self.plan.nodes + 1))] {
-            if self.faults.membership_is_settled() && matches!(self.request(change)?, Outcome::Ok(..)) {
+            if self.faults.membership_is_settled()
+                && matches!(self.request(self.nodes.clone(), change.body())?, Outcome::Ok(..))
+            {
                 self.problem(format!("with {} as its only member, the system agreed to {change}", nodes[0]));
             }
         }
@@ -160,11 +253,17 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Requests a change once, while no other call is open.
-    fn request(&mut self, change: MembershipChange) -> Result<Outcome, InterpreterError> {
-        let (process, nodes) = (self.next_process, self.nodes.clone());
+    /// Asks for these memberships, one after the other, until the next healing.
+    pub(super) fn shrink(&mut self, steps: Vec<Vec<NodeId>>) -> Result<(), InterpreterError> {
+        let (id, fault) = (self.faults.unused_id(), Fault::Membership { change: Reconfiguration::Shrink });
+        self.carry_out(FaultCommand::Inject { id, fault, disruption: Disruption::Membership { steps } })
+    }
+
+    /// Makes one call that is not in the history, while no other is open.
+    pub(super) fn request(&mut self, nodes: Vec<NodeId>, body: Body) -> Result<Outcome, InterpreterError> {
+        let process = self.next_process;
         self.next_process += 1;
-        self.world.call(Call { process, sequence: 1, nodes, read_only: false, body: change.body() });
+        self.world.call(Call { process, sequence: 1, nodes, read_only: false, body });
         loop {
             match self.world.poll(self.world.now() + TICK) {
                 Some(WorldEvent::Completion { outcome, .. }) => return Ok(outcome),
@@ -181,10 +280,14 @@ mod tests {
 
     use super::*;
 
-    /// Judges writes, each with the milliseconds at which it began and ended. The check begins at 1000.
+    /// Judges writes, each with the milliseconds at which it began and ended. The check begins at 1000. Node 1 answers.
     fn problem(writes: impl IntoIterator<Item = (u64, u64, Kind)>) -> Option<String> {
+        problem_through(NodeId(1), writes)
+    }
+
+    fn problem_through(first: NodeId, writes: impl IntoIterator<Item = (u64, u64, Kind)>) -> Option<String> {
         let at = |millis| Time::ZERO + Duration::from_millis(millis);
-        let mut liveness = Liveness::new(at(1000), Duration::from_millis(500));
+        let mut liveness = Liveness::new(at(1000), Duration::from_millis(500), &[first]);
         for (began, ended, kind) in writes {
             let (process, f, error) = (Process::Client(0), "write".to_owned(), Some("no".to_owned()));
             let op = Op {
@@ -196,9 +299,9 @@ mod tests {
                 value: Value::Null,
                 key: None,
                 error,
-                node: None,
+                node: Some("n1".to_owned()),
             };
-            liveness.observe(at(began), &op);
+            liveness.observe(at(began), first, &op);
         }
         liveness.problem()
     }
@@ -215,9 +318,17 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_must_serve_cannot_leave_all_requests_to_others() {
+        let writes = [(1000, 1010, Kind::Ok); 16];
+        assert_eq!(problem_through(NodeId(1), writes), None);
+        assert_eq!(problem_through(NodeId(2), writes).unwrap(), "n2 served no request");
+    }
+
+    #[test]
     fn every_kind_of_operation_needs_a_success() {
         let refused = [(1000, 1010, Kind::Fail); 31];
         assert_eq!(problem(refused).unwrap(), "every `write` was refused");
+        assert_eq!(problem([refused[0]]).unwrap(), "no operation succeeded");
         assert_eq!(problem([(1000, 1005, Kind::Ok)].into_iter().chain(refused)), None);
     }
 }

@@ -60,6 +60,8 @@ pub(super) struct RandomFaults {
     kinds: Bag<FaultKind>,
     /// The faults that begin with the first one, and last until the time limit.
     constant: Vec<Fault>,
+    /// Whether they have begun.
+    has_begun: bool,
     /// Whose messages a fault changes: those between nodes, or those of clients. Empty if it is always the former.
     messages: Bag<Target>,
     shapes: Bag<Shape>,
@@ -128,6 +130,7 @@ impl RandomFaults {
             interval: timetable.interval,
             kinds: Bag::new(kinds),
             constant,
+            has_begun: false,
             messages: Bag::new(if plan.clients { vec![Target::All, Target::Clients] } else { Vec::new() }),
             shapes: Bag::new(Shape::NAMED.iter().map(|(shape, _)| shape.clone()).collect()),
             directions: Bag::new(vec![
@@ -159,6 +162,14 @@ impl RandomFaults {
             records: 0,
             last: Vec::new(),
         }
+    }
+
+    /// Begins again at `now`, after all faults were healed. Their numbers begin at `unused` or later.
+    pub(super) fn resume(&mut self, now: Time, unused: FaultId) {
+        self.heals.clear();
+        self.planned.clear();
+        (self.has_begun, self.next_id) = (false, self.next_id.max(unused.0));
+        self.next_start = self.next_start.map(|_| now);
     }
 
     pub(super) fn next_due(&self) -> Option<Time> {
@@ -234,7 +245,8 @@ impl RandomFaults {
             commands.push(FaultCommand::Heal { id });
         }
         if self.next_start.is_some_and(|start| start <= now) {
-            for fault in std::mem::take(&mut self.constant) {
+            let has_begun = std::mem::replace(&mut self.has_begun, true);
+            for fault in if has_begun { Vec::new() } else { self.constant.clone() } {
                 let id = self.fresh_id();
                 commands.push(match fault.resolve(cluster, rng) {
                     Some(disruption) => FaultCommand::Inject { id, fault, disruption },

@@ -61,7 +61,7 @@ pub fn mixture(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> 
     let (clients, aimed) = (of(&[0, 1]) == 1, of(&[0, 1]) == 1);
     let at_once = Some(of(&[1, 2, 2, 3, 4]) as u8);
     let random = Random { kinds, interval: Some(interval), clients, late: None, aimed, at_once, stragglers };
-    let small_limits = matches!(seed % 16, 2 | 6 | 14);
+    let small_limits = matches!(seed % 16, 2 | 3 | 6 | 14);
     let old_copies = matches!(seed % 16, 1 | 2 | 9 | 10 | 14);
     let failover = seed % 8 == 2 || Seed(seed).split("has failover").rng().random_ratio(1, 3);
     PlanFile {

@@ -57,6 +57,11 @@ impl<R> Clients<R> {
         Clients { policy, open: BTreeMap::new(), tickets: BTreeMap::new(), counter: 0 }
     }
 
+    /// The number of attempts and pauses so far.
+    pub(super) fn attempts(&self) -> u64 {
+        self.counter
+    }
+
     /// How many attempts wait for a node.
     pub(super) fn pending(&self, node: NodeId) -> usize {
         let waits = |open: &&OpenCall<R>| open.current.as_ref().is_some_and(|attempt| attempt.node == node);

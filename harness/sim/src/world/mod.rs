@@ -237,6 +237,10 @@ impl<S: System> World for SimWorld<S> {
         self.hosts.iter().filter_map(of_host).min()
     }
 
+    fn records_written(&self) -> u64 {
+        self.hosts.iter().map(|host| host.counters.records).sum()
+    }
+
     fn poll(&mut self, until: Time) -> Option<Event> {
         loop {
             if let Some(event) = self.events.pop_front() {

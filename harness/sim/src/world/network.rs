@@ -155,11 +155,16 @@ impl<S: System> SimWorld<S> {
     /// Gives a message to the state machine.
     pub(super) fn receive(&mut self, to: NodeId, envelope: Envelope<<S::Protocol as Protocol>::Message>) {
         let Envelope { from, incarnation, message, .. } = envelope;
+        let (now, attempts) = (self.now, self.clients.attempts());
         let host = self.host_mut(to);
         let latest = &mut host.incarnations[usize::from(from.0) - 1];
         host.counters.stale += u64::from(incarnation < *latest);
         *latest = incarnation.max(*latest);
-        host.counters.received += 1;
+        if !host.count_message(now, attempts) && host.has_started() {
+            let last = trace::text(&message);
+            return self
+                .crash(to, format!("a storm of messages in the second before {now}, such as\n{last:.200}"));
+        }
         self.step(to, |state, cx| state.on_message(from, message, cx));
     }
 

@@ -61,6 +61,15 @@ fn a_node_in_an_endless_loop_has_crashed() {
 }
 
 #[test]
+fn a_storm_of_messages_crashes_its_receiver() {
+    let mut cluster = cluster();
+    cluster.begin(1, json!({"type": "misbehave", "how": "storm"}));
+    cluster.pass(Duration::from_secs(2));
+    let crashes = cluster.crashes();
+    assert!(matches!(&crashes[..], [(NodeId(2), report)] if report.contains("a storm")), "{crashes:?}");
+}
+
+#[test]
 fn encoding_messages_finds_those_that_cannot_be_decoded() {
     let through_json = || TestCluster::new(Config { through_json: true, ..config(1) });
     assert!(crash(through_json(), "send a large message").contains("too large"));

@@ -172,6 +172,7 @@ impl TestNode {
             "send to an unknown node" => cx.send(NodeId(99), empty),
             "reply with a list" => cx.reply(ticket, json!([1, 2])),
             "reply without a type" => cx.reply(ticket, json!({"value": 1})),
+            "storm" => (0..200_000).for_each(|_| cx.send(NodeId(2), empty.clone())),
             "loop" => cx.set_timer(Timer::Loop, self.every),
             "never return" => loop {
                 cx.cancel_timer(Timer::Loop);

@@ -1,0 +1,87 @@
+//! Bad requests: no client may crash a node, or make it lose a request.
+//!
+//! Workloads send only requests that make sense. So at the end of a run, their last requests are sent again, each with an extreme
+//! value in one field. The system may accept or refuse them. Their effect is unknown, so neither checkers nor invariants see them.
+
+use rand::seq::SliceRandom;
+use rashomon_core::Value;
+use rashomon_core::rpc::Body;
+
+use super::{Interpreter, InterpreterError};
+
+/// The number of bad requests in one run.
+const REQUESTS: usize = 12;
+/// More bytes or elements than fit into a message.
+const TOO_MANY: usize = 10_000;
+
+impl Interpreter<'_> {
+    /// Sends bad requests, one after the other.
+    pub(super) fn send_bad_requests(&mut self) -> Result<(), InterpreterError> {
+        self.invariants.clear();
+        self.controls.clear();
+        let mut rng = self.plan.seed.split("bad requests").rng();
+        let mut requests: Vec<Body> = self.last_requests.values().flat_map(variants).collect();
+        requests.shuffle(&mut rng);
+        for body in requests.into_iter().take(REQUESTS) {
+            let mut nodes = self.serving(&body);
+            nodes.shuffle(&mut rng);
+            self.request(nodes, body.clone())?;
+            if !self.crashed.is_empty() {
+                let text = Value::Object(body).to_string();
+                self.problem(format!("a node crashed after this bad request:\n{text:.200}"));
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Copies of a request, each with an extreme value in one field.
+fn variants(request: &Body) -> Vec<Body> {
+    let with = |name: &String, value| {
+        let mut request = request.clone();
+        request.insert(name.clone(), value);
+        request
+    };
+    let fields = request.iter().filter(|(name, _)| *name != "type");
+    fields.flat_map(|(name, value)| extremes(value).into_iter().map(|value| with(name, value))).collect()
+}
+
+/// Extreme values of the same type.
+fn extremes(value: &Value) -> Vec<Value> {
+    match value {
+        Value::Number(_) => {
+            let small = [0, -1, i64::MIN].map(Value::from);
+            let large = [u64::from(u32::MAX), i64::MAX.cast_unsigned(), u64::MAX].map(Value::from);
+            [small, large].concat()
+        }
+        Value::String(_) => vec!["".into(), "x".repeat(TOO_MANY).into()],
+        Value::Array(elements) => {
+            let firsts = elements.first().into_iter().flat_map(extremes).map(|first| vec![first]);
+            let many = elements.iter().cycle().take(TOO_MANY).cloned().collect();
+            firsts.chain([Vec::new(), many]).map(Value::Array).collect()
+        }
+        Value::Object(fields) => variants(fields).into_iter().map(Value::Object).collect(),
+        Value::Null | Value::Bool(_) => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_variant_changes_one_field_and_keeps_the_type() {
+        let request = json!({"type": "send", "key": "a", "offsets": {"b": 7}, "values": [3]});
+        let variants = extremes(&request);
+        assert_eq!(variants.len(), 2 + 6 + 8);
+        for (field, value) in [("key", json!("")), ("offsets", json!({"b": -1})), ("values", json!([0]))] {
+            let mut expected = request.clone();
+            expected[field] = value;
+            assert!(variants.contains(&expected), "{expected}");
+        }
+        assert!(variants.iter().all(|variant| variant["type"] == "send" && *variant != request));
+    }
+}
