@@ -113,6 +113,10 @@ impl Workload for AppendOnly {
         }
     }
 
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         read_every_replica(&self.keys)
     }

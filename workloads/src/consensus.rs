@@ -104,6 +104,10 @@ impl Workload for Consensus {
         }
     }
 
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.all().iter().map(|key| Invocation::new("learn", key.as_str(), Value::Null)).collect()
     }

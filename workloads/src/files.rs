@@ -163,6 +163,10 @@ impl Workload for Files {
         }
     }
 
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         read_every_replica(&self.keys)
     }

@@ -220,6 +220,10 @@ impl Workload for Kafka {
         }
     }
 
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         let assign = |keys: &[String]| invocation("assign", json!({"keys": keys, "seek-to-beginning": true}));
         self.keys.all().chunks(LOGS_AT_ONCE).map(assign).collect()

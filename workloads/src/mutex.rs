@@ -157,6 +157,10 @@ impl Workload for Mutex {
     }
 
     /// None: a lock may still be held by a client that is gone.
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()
     }

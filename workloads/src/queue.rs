@@ -118,6 +118,10 @@ impl Workload for Queue {
         }
     }
 
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.all().iter().map(|key| dequeue(key)).collect()
     }

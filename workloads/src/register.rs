@@ -185,6 +185,10 @@ impl Workload for Register {
         (invocation.f == "cas" && !invocation.value[0].is_null()).then_some(Value::Bool(false))
     }
 
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.all().iter().map(|key| Invocation::new("read", key.as_str(), Value::Null)).collect()
     }

@@ -107,6 +107,10 @@ impl Workload for RemovalSet {
         expect_type(reply, "remove_ok").map(|()| invocation.value.clone())
     }
 
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.all().iter().map(|key| Invocation::new("read", key.as_str(), "final")).collect()
     }

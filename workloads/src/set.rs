@@ -93,6 +93,10 @@ impl Workload for Set {
         }
     }
 
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.all().iter().map(|key| Invocation::new("read", key.as_str(), Value::Null)).collect()
     }

@@ -171,6 +171,10 @@ impl Workload for Transactions {
         Ok(done.clone().into())
     }
 
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         let reads = |keys: &[String]| transaction(keys.iter().map(|key| read(key)).collect());
         self.keys.all().chunks(self.longest).map(reads).collect()

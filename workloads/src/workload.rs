@@ -1,6 +1,6 @@
 //! The interface of workloads, and the list of them.
 
-use rashomon_core::generator::{Generator, Invocation};
+use rashomon_core::generator::{Generator, Invocation, Keys};
 use rashomon_core::rpc::Body;
 pub use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Kind, Op, Value};
@@ -57,6 +57,11 @@ pub trait Workload: Generator<Invocation> {
     /// example until a queue is empty.
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
         (completion.kind != Kind::Ok).then(|| invocation.clone())
+    }
+
+    /// Its keys, if it replaces them by new ones from time to time. A plan can then change their sizes.
+    fn keys(&mut self) -> Option<&mut Keys> {
+        None
     }
 
     /// What a thread asks when it repeats an operation of another run. By default that is the same.

@@ -77,7 +77,8 @@ pub struct OptionInfo {
     pub unit: Unit,
     /// Its value when the plan does not set it.
     pub default: u64,
-    /// The lowest and the highest value that a sweep draws. The system works with any combination of such values.
+    /// The lowest and the highest value that a sweep draws. The system works with any combination of such values. A few seeds
+    /// go higher with a count, unless the nodes refuse to start with it.
     pub range: (u64, u64),
 }
 
@@ -145,7 +146,8 @@ pub struct SystemInfo {
     pub every_node_serves: bool,
     /// Whether it comes to rest without faults and clients: no election, and no write to a disk. A liveness check tests this.
     pub comes_to_rest: bool,
-    /// The delay of every message between nodes with which it still serves one client. A liveness check tests this.
+    /// The delay of every message between nodes with which it still serves one client, if its times have their defaults. A
+    /// liveness check tests this.
     #[serde(with = "humantime_serde")]
     pub tolerated_delay: Duration,
     /// Whether its nodes keep their state on disk. Without it, a kill loses everything by design.
@@ -209,10 +211,22 @@ impl SystemInfo {
 
     /// The longest interval or timeout, with these options. `None` for a system without options that are times.
     pub fn longest_timeout(&self, options: &Map<String, Value>) -> Option<Duration> {
+        self.times(options).map(|(value, _)| value).max().map(Duration::from_millis)
+    }
+
+    /// The tolerated delay with these options. A shorter timeout leaves less time for messages, and so may a longer interval.
+    /// So the delay shrinks by the factor by which each time differs from its default.
+    pub fn tolerated_delay_with(&self, options: &Map<String, Value>) -> Duration {
+        let factor =
+            |(value, default): (u64, u64)| value.min(default) as f64 / value.max(default).max(1) as f64;
+        self.times(options).map(factor).fold(self.tolerated_delay, Duration::mul_f64)
+    }
+
+    /// The value and the default of each option that is a time.
+    fn times(&self, options: &Map<String, Value>) -> impl Iterator<Item = (u64, u64)> {
         let times = self.options.iter().filter(|option| option.unit == Unit::Milliseconds);
-        let value =
-            |option: &OptionInfo| options.get(option.name).and_then(Value::as_u64).unwrap_or(option.default);
-        times.map(value).max().map(Duration::from_millis)
+        let value = |name| options.get(name).and_then(Value::as_u64);
+        times.map(move |option| (value(option.name).unwrap_or(option.default), option.default))
     }
 }
 
@@ -290,6 +304,13 @@ impl Setup {
         }
     }
 
+    /// The value of an option that must be from 1 to `most`.
+    pub fn count(&self, info: &OptionInfo, most: usize) -> Result<usize, BootError> {
+        let value = self.positive(info)?;
+        let count = usize::try_from(value).ok().filter(|count| *count <= most);
+        count.ok_or_else(|| BootError(format!("option `{}` is {value}; it can be at most {most}", info.name)))
+    }
+
     /// The duration that an option gives in milliseconds; it must not be 0.
     pub fn milliseconds(&self, info: &OptionInfo) -> Result<Duration, BootError> {
         self.positive(info).map(Duration::from_millis)
@@ -362,6 +383,16 @@ mod tests {
     }
 
     #[test]
+    fn the_tolerated_delay_shrinks_with_other_times() {
+        let town = SystemInfo { tolerated_delay: Duration::from_millis(40), ..TOWN };
+        let delay =
+            |options: &[(&str, Value)]| town.tolerated_delay_with(&setup(&[], options).unwrap().options);
+        assert_eq!(delay(&[]), town.tolerated_delay);
+        assert_eq!(delay(&[("dead", 150.into())]), town.tolerated_delay / 2);
+        assert_eq!(delay(&[("dead", 150.into()), ("ping", 100.into())]), town.tolerated_delay / 4);
+    }
+
+    #[test]
     fn option_values_are_checked() {
         let error = |value: Value| {
             let setup = setup(&[], &[("ping", value)]).unwrap();
@@ -371,6 +402,9 @@ mod tests {
         assert_eq!(error(299.into()), "");
         assert_eq!(error(0.into()), "option `ping` is 0; it must be at least 1");
         assert_eq!(error(300.into()), "option `ping` must be below `dead`");
+        let count = |most| setup(&[], &[]).unwrap().count(&PING, most).map_err(|error| error.to_string());
+        assert_eq!(count(50), Ok(50));
+        assert_eq!(count(49).unwrap_err(), "option `ping` is 50; it can be at most 49");
         assert!(error("x".into()).contains("takes a non-negative integer"));
     }
 }

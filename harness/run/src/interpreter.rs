@@ -220,17 +220,17 @@ impl<'a> Interpreter<'a> {
             ended = self.repeat_recovery()?;
         }
         if self.plan.liveness && self.plan.failover && self.can_go_on(ended) {
-            ended = self.failovers_under_load()?;
+            ended = self.uncounted(Self::failovers_under_load)?;
         }
         if self.plan.liveness && self.can_go_on(ended) {
             ended = self.check_liveness()?;
         }
         if self.plan.liveness && !self.plan.system.tolerated_delay.is_zero() && self.can_go_on(ended) {
-            ended = self.check_slow_network()?;
+            ended = self.uncounted(Self::check_slow_network)?;
         }
         let can_shrink = self.plan.liveness && self.plan.system.membership;
         if can_shrink && self.plan.failover && self.can_go_on(ended) {
-            ended = self.decommission()?;
+            ended = self.uncounted(Self::decommission)?;
         }
         if healed && ended != Ended::Interrupted {
             self.idle(self.plan.system.settle)?;
@@ -238,10 +238,10 @@ impl<'a> Interpreter<'a> {
             self.record.final_reads = self.final_reads(&[])?;
             self.judge_recovery(&[])?;
             if self.plan.failover && ended != Ended::Violation && self.record.problems.is_empty() {
-                self.failover()?;
+                self.uncounted(Self::failover)?;
             }
             if can_shrink && self.can_go_on(ended) {
-                self.shrink_and_grow()?;
+                self.uncounted(Self::shrink_and_grow)?;
             }
             if self.plan.liveness && self.plan.system.comes_to_rest && self.can_go_on(ended) {
                 self.await_rest()?;
@@ -253,6 +253,14 @@ impl<'a> Interpreter<'a> {
         }
         self.sink.flush()?;
         Ok(ended)
+    }
+
+    /// Runs a step with faults of its own. Whether the faults of the plan took effect does not depend on them.
+    fn uncounted<T>(&mut self, step: fn(&mut Self) -> T) -> T {
+        let coverage = self.record.coverage.clone();
+        let result = step(self);
+        self.record.coverage = coverage;
+        result
     }
 
     /// Whether the run has gone as planned so far.

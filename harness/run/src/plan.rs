@@ -14,6 +14,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
+use rashomon_core::generator::KeySizes;
 use rashomon_core::{
     Fault, FaultKind, FoundIn, Map, NodeId, Roles, Seed, Setup, SystemInfo, Tolerance, Unit, Value,
 };
@@ -113,6 +114,8 @@ pub struct Plan {
     pub rate: u32,
     /// The number of concurrent clients.
     pub concurrency: usize,
+    /// The sizes of the workload's keys, if they are not the usual ones.
+    pub keys: Option<KeySizes>,
     /// The seed of all random decisions.
     pub seed: Seed,
     /// How real processes are connected.
@@ -146,6 +149,7 @@ fn overlay(base: PlanFile, over: PlanFile) -> PlanFile {
         time_limit: over.time_limit.or(base.time_limit),
         rate: over.rate.or(base.rate),
         concurrency: over.concurrency.or(base.concurrency),
+        keys: over.keys.or(base.keys),
         seed: over.seed.or(base.seed),
         fabric: over.fabric.or(base.fabric),
         bugs: if over.bugs.is_empty() { base.bugs } else { over.bugs },
@@ -182,6 +186,10 @@ fn onto_mixture(mut mixture: PlanFile, asked: PlanFile, system: &SystemInfo, fau
         is_plain && !has_script && !has_load && mixture.seed.is_some_and(|seed| matches!(seed % 8, 2 | 3));
     if asked.liveness.unwrap_or(is_drawn) {
         mixture = with_liveness(mixture, system);
+    }
+    let has_sizes = asked.nodes.is_some() || asked.time_limit.is_some() || asked.liveness == Some(true);
+    if is_plain && !has_faults && !has_load && !has_sizes {
+        mixture = crate::sweep::with_extremes(mixture, system);
     }
     if let (Some(Nemesis::Random(random)), Some(nodes)) =
         (&mut mixture.nemesis, asked.nodes.or(mixture.nodes))
@@ -275,7 +283,7 @@ impl Plan {
             Some((file, ..)) => overlay(file, flags),
             None => overlay(PlanFile::default(), flags),
         };
-        let needs_failover = asked.failover == Some(true);
+        let (needs_failover, needs_keys) = (asked.failover == Some(true), asked.keys.is_some());
         let Some(name) = asked.system.clone() else {
             let names = registry::names().join(", ");
             return Err(wrong("{", format!("no system is named; there are: {names}")));
@@ -293,6 +301,10 @@ impl Plan {
             .map_err(|reason| wrong(asked.workload.as_deref().unwrap_or_default(), reason))?;
         let promised = promised(asked.promised.as_deref(), &system, workload)
             .map_err(|reason| wrong("\"promised\"", reason))?;
+        let keys = asked.keys.filter(|_| has_keys(workload));
+        if needs_keys && keys.is_none() {
+            return Err(wrong("\"keys\"", format!("the keys of the workload {workload} are fixed")));
+        }
         options(&asked.options, &system).map_err(|(name, reason)| wrong(&name, reason))?;
         let nodes = asked.nodes.unwrap_or(system.nodes);
         if !(1..=MOST_NODES).contains(&nodes) {
@@ -330,6 +342,7 @@ impl Plan {
             time_limit,
             rate: asked.rate.unwrap_or(DEFAULT_RATE),
             concurrency,
+            keys,
             seed: Seed(asked.seed.unwrap_or(fresh_seed)),
             fabric,
             bugs: asked.bugs,
@@ -383,6 +396,7 @@ impl Plan {
             time_limit: Some(self.time_limit),
             rate: Some(self.rate),
             concurrency: Some(self.concurrency),
+            keys: self.keys,
             seed: Some(self.seed.0),
             // What a run of a program does by default depends on the machine.
             fabric: Some(self.fabric)
@@ -417,6 +431,11 @@ fn workload(asked: Option<&str>, system: &SystemInfo) -> Result<&'static str, St
     known.ok_or_else(|| {
         registry::unknown(&format!("workload of {}", system.name), name, system.workloads.to_vec())
     })
+}
+
+/// Whether a plan can change the sizes of a workload's keys.
+fn has_keys(workload: &str) -> bool {
+    registry::workload(workload).is_some_and(|info| (info.make)().keys().is_some())
 }
 
 /// The isolation level to judge a workload by: that of the plan, or else that of the system.

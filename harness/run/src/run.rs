@@ -145,10 +145,14 @@ impl Subject {
             (timely || !invariant.needs_timely_nodes) && (is_simulated || !invariant.needs_recovery())
         });
         let workload = registry::workload(plan.workload).expect("a plan names a workload that exists");
+        let mut clients = (workload.make)();
+        if let (Some(keys), Some(sizes)) = (clients.keys(), plan.keys) {
+            keys.resize(sizes);
+        }
         Subject {
             invariants,
             state_views: entry.state_views,
-            clients: (workload.make)(),
+            clients,
             checkers: workload.checkers,
             availability: None,
         }

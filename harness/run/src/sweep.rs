@@ -4,6 +4,7 @@
 //! et al., *Swarm Testing*, 2012). For example, a bug that needs kills and no partitions stays hidden as long as there
 //! are always both.
 
+mod extremes;
 mod mixture;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use crate::judge::Limits;
 use crate::plan::{Faults, Plan, PlanError, PlanFile};
 use crate::run::{in_memory, info};
 use crate::side_by_side;
+pub(crate) use extremes::with_extremes;
 pub use mixture::{describe, mixture};
 
 /// A seed whose run is not valid, although its faults took effect.
@@ -269,6 +271,8 @@ mod tests {
             ("gfs", 7219),
             ("gfs", 11_436),
             ("chord", 13_954),
+            ("dynamo", 196),
+            ("dynamo", 204),
             ("paxos", 16_550),
             ("paxos", 17_582),
             ("synod", 16_670),

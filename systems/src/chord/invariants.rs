@@ -27,6 +27,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         complete_list_at_join(),
         durable_sets(),
         stays_responsible(),
+        members_take_sets(),
         becomes_ideal(),
         keys_in_place(),
     ]
@@ -291,6 +292,26 @@ fn stays_responsible() -> Invariant<Probe> {
     )
 }
 
+/// A node that has left may be switched off for good, with elements that only it has.
+fn members_take_sets() -> Invariant<Probe> {
+    let mut outside = BTreeSet::new();
+    Invariant::new(
+        "members-take-sets",
+        "only a member takes elements, as their owner or as a replica",
+        move |_, node, probe| {
+            match probe {
+                Probe::Outside => drop(outside.insert(node)),
+                Probe::Pointers { .. } => drop(outside.remove(&node)),
+                Probe::Received { key, .. } | Probe::Grown { key, .. } if outside.contains(&node) => {
+                    return Err(format!("{node} has taken key {key}, and is not in the ring"));
+                }
+                _ => {}
+            }
+            Ok(())
+        },
+    )
+}
+
 /// The invariants of a quiet ring say nothing about a ring whose pointers change for ever.
 fn becomes_ideal() -> Invariant<Probe> {
     Invariant::once_recovered(
@@ -517,6 +538,15 @@ mod tests {
         assert_eq!(judge([taken(), offered(), confirmed(Some(7))]), [""; 0]);
         assert_eq!(judge([offered(), taken(), confirmed(Some(7))]), ["stays-responsible"]);
         assert_eq!(judge([taken(), offered(), copy]), ["stays-responsible"]);
+    }
+
+    #[test]
+    fn a_node_takes_a_set_after_it_has_left() {
+        let taken = || Probe::Received { key: "x".to_owned(), is_transfer: true, is_pending: true };
+        let joined = || Probe::Pointers { predecessor: None, successors: Vec::new() };
+        let judge = |probes: [Probe; 3]| violated(all(), &probes.map(|probe| (1, 1, probe)));
+        assert_eq!(judge([Probe::Outside, joined(), taken()]), [""; 0]);
+        assert_eq!(judge([joined(), Probe::Outside, taken()]), ["members-take-sets"]);
     }
 
     #[test]

@@ -163,6 +163,13 @@ impl ChordNode {
             }
             Purpose::Client(_, ask) => {
                 lookup.asked = owner;
+                // The answer may be from before this node left.
+                if owner == me && self.ring.is_none() {
+                    return self.on_silence(id, cx);
+                }
+                if owner == me && self.is_full(&ask) {
+                    return self.on_full(me, id, cx);
+                }
                 if owner == me {
                     let elements = self.execute(&ask, cx);
                     return self.on_executed(me, id, elements, cx);
@@ -187,8 +194,20 @@ impl ChordNode {
         if self.ring.is_none() {
             return cx.send(from, Message::NotMember { lookup: Some(lookup) });
         }
+        if self.is_full(ask) {
+            return cx.send(from, Message::Full { lookup });
+        }
         let elements = self.execute(ask, cx);
         cx.send(from, Message::Executed { lookup, elements });
+    }
+
+    /// The owner has no room for an element. A former owner may have added it, if its answer was lost.
+    pub(super) fn on_full(&mut self, from: NodeId, id: LookupId, cx: &mut Cx<'_>) {
+        let Some(lookup) = self.expected(from, id) else { return };
+        if let Purpose::Client(ticket, _) = lookup.purpose {
+            cx.refuse(ticket, RpcError::new(ErrorCode::Crash, "the set is full"));
+        }
+        self.end(id, cx);
     }
 
     /// The owner has carried out the request.

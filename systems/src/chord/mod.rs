@@ -45,6 +45,7 @@
 //! | `complete-list-at-join` | a node that joins a quiet ring has r successors at once                                  |
 //! | `durable-sets`          | a node has elements on disk before it confirms them, and never loses them                |
 //! | `stays-responsible`     | a node is responsible for a set until another one confirms a later transfer              |
+//! | `members-take-sets`     | only a member takes elements, as their owner or as a replica                             |
 //! | `becomes-ideal`         | once the faults are over, each member has the right predecessor and r successors         |
 //! | `keys-in-place`         | once the faults are over, the owner of a key and its successors have all of it           |
 //!
@@ -71,7 +72,8 @@
 //! - Agreement on who leaves. A node stays if it knows no other member, but the last two can leave at the same time.
 //! - Nodes delete nothing: they keep keys that they no longer own or replicate.
 //! - Quorums. One node acknowledges an element, and replicas get it later. Until then it is unavailable if that node is down.
-//! - A set must fit into one message.
+//! - A set must fit into one message, so an owner refuses more than 256 elements. Nodes that are owners at the same time each
+//!   take as many, and with very long numbers their union would not fit.
 //!
 //! # Departures
 //!

@@ -44,6 +44,8 @@ pub enum Message {
     Execute { lookup: LookupId, ask: Ask },
     /// The answer to `Execute`, with the elements if the client reads them.
     Executed { lookup: LookupId, elements: Option<BTreeSet<i64>> },
+    /// The answer to `Execute` if the set takes no more elements.
+    Full { lookup: LookupId },
     /// Asks for the pointers of the receiver.
     GetPointers,
     /// The answer to `GetPointers`.

@@ -25,6 +25,8 @@ use super::ring::Position;
 
 /// The most sets that a node sends at a time.
 const MOST_SETS: usize = 32;
+/// The most elements that an owner lets clients add, since a set travels in one message.
+const MOST_ELEMENTS: usize = 256;
 
 /// A node's copy of a set.
 #[derive(Debug)]
@@ -78,6 +80,12 @@ impl ChordNode {
             cx.probe(Probe::Grown { key: key.to_owned(), before, after });
         }
         self.sets.get_mut(key).expect("it was inserted above")
+    }
+
+    /// Whether a client adds to a set that has no room.
+    pub(super) fn is_full(&self, ask: &Ask) -> bool {
+        let Ask::Add { key, .. } = ask else { return false };
+        self.sets.get(key).is_some_and(|set| set.elements.len() >= MOST_ELEMENTS)
     }
 
     /// Carries out a client's request on the node's own copy, and returns the elements if the client reads them.

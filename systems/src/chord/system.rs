@@ -19,6 +19,8 @@ const SUCCESSORS: OptionInfo = OptionInfo {
     default: 2,
     range: (2, 3),
 };
+/// As many as a ring of 2^32 positions has fingers.
+const MOST_SUCCESSORS: usize = 32;
 const STABILIZE: OptionInfo = OptionInfo {
     name: "stabilize",
     summary: "milliseconds after which a node checks its pointers, fingers and keys again",
@@ -70,7 +72,7 @@ impl System for Chord {
         let config = Config {
             me: setup.me,
             nodes: setup.nodes.clone(),
-            successors: usize::try_from(setup.positive(&SUCCESSORS)?).unwrap_or(usize::MAX),
+            successors: setup.count(&SUCCESSORS, MOST_SUCCESSORS)?,
             stabilize: setup.milliseconds(&STABILIZE)?,
             timeout: setup.milliseconds(&TIMEOUT)?,
         };

@@ -23,7 +23,7 @@ use super::bugs::{
     CONTEXT_IGNORED, LAST_WRITE_WINS, NO_WRITE_BACK, NUMBER_REUSED, SAME_NUMBER_TWICE, SLOPPY_QUORUM,
 };
 use super::config::{Cx, Promise};
-use super::node::RingNode;
+use super::node::{MESSAGE_BYTES, RingNode};
 use super::object::{Object, Sibling, Version};
 use super::protocol::{Ask, Message, OpId, Probe, Reply, Timer};
 use super::ring::Epoch;
@@ -127,7 +127,7 @@ impl RingNode {
     }
 
     /// Whether enough nodes have answered this phase.
-    fn is_quorum(&self, operation: &Operation, cx: &mut Cx<'_>) -> bool {
+    fn is_quorum(&self, op: OpId, operation: &Operation, cx: &mut Cx<'_>) -> bool {
         let replicas = self.replicas(operation.ask.key());
         let needed = match (self.config.promise, &operation.phase) {
             (Promise::Strict, _) => replicas.len() / 2 + 1,
@@ -139,10 +139,17 @@ impl RingNode {
         if operation.answers.len() < needed || !(has_replica || self.config.is_strict()) {
             return false;
         }
+        let version = |copy: &Object| match &operation.phase {
+            Phase::Query => copy.version,
+            Phase::Store(object) => object.version,
+        };
         cx.probe(Probe::Quorum {
+            op,
+            epoch: self.ring.epoch,
             key: operation.ask.key().to_owned(),
+            is_query: matches!(operation.phase, Phase::Query),
             replicas: replicas.into_iter().collect(),
-            answers: operation.answers.keys().copied().collect(),
+            answers: operation.answers.iter().map(|(node, copy)| (*node, version(copy))).collect(),
         });
         true
     }
@@ -156,7 +163,7 @@ impl RingNode {
         }
         operation.answers.insert(from, object);
         let operation = &self.operations[&op];
-        if !self.is_quorum(operation, cx) {
+        if !self.is_quorum(op, operation, cx) {
             return;
         }
         let ask = operation.ask.clone();
@@ -186,6 +193,10 @@ impl RingNode {
                 object.version = Version { number, tie_breaker: op.0, value: Some(value) };
             }
             Ask::Add { element, .. } => {
+                // A set travels in one message. Nodes add to it without waiting for each other, so each has a share.
+                if object.bytes_added_by(self.config.me) >= MESSAGE_BYTES / self.config.nodes.len() {
+                    return self.refuse(op, ErrorCode::Abort, "this node's share of the set is full", cx);
+                }
                 let number = object.next_change(self.config.me);
                 object.siblings.insert(Sibling(self.config.me, number, element));
             }
@@ -232,7 +243,7 @@ impl RingNode {
         operation.answers.insert(from, Object::default());
         let operation = &self.operations[&op];
         if let Phase::Store(object) = &operation.phase
-            && self.is_quorum(operation, cx)
+            && self.is_quorum(op, operation, cx)
         {
             let (object, key) = (object.clone(), operation.ask.key().to_owned());
             if self.config.is_strict() {
@@ -281,7 +292,8 @@ impl RingNode {
         }
         if !self.config.is_strict() || cx.has(SLOPPY_QUORUM) {
             let silent = operation.asked.iter().filter(|node| !operation.answers.contains_key(node)).count();
-            operation.asked = self.now.nodes(operation.ask.key(), self.config.replicas + silent);
+            operation.asked =
+                self.now.nodes(operation.ask.key(), self.config.replicas.saturating_add(silent));
         }
         cx.set_timer(Timer::Operation(op), self.config.retry);
         self.ask_others(op, cx);

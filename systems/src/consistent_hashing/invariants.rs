@@ -14,13 +14,20 @@ use crate::chapter::{all_equal, remember};
 
 /// The invariants of both systems.
 fn of_the_ring() -> Vec<Invariant<Probe>> {
-    vec![one_ring_per_epoch(), rings_never_go_back(), few_keys_move(), balanced(), ring_complete()]
+    vec![
+        one_ring_per_epoch(),
+        rings_never_go_back(),
+        few_keys_move(),
+        balanced(),
+        ring_complete(),
+        durable_copies(),
+    ]
 }
 
 /// All invariants of the strict system.
 pub(super) fn strict() -> Vec<Invariant<Probe>> {
     let mut all = of_the_ring();
-    all.extend([transfer_first(), strict_quorums(), changes_wait(), inherits_all()]);
+    all.extend([transfer_first(), strict_quorums(), changes_wait(), inherits_all(), old_rings_end()]);
     all
 }
 
@@ -231,11 +238,78 @@ fn strict_quorums() -> Invariant<Probe> {
         "strict-quorums",
         "each phase of an operation ends with the answers of a majority of the key's replicas",
         |_, node, probe| {
-            let Probe::Quorum { key, replicas, answers } = probe else { return Ok(()) };
+            let Probe::Quorum { key, replicas, answers, .. } = probe else { return Ok(()) };
+            let answers: BTreeSet<NodeId> = answers.iter().map(|(node, _)| *node).collect();
             if answers.intersection(replicas).count() * 2 > replicas.len() {
                 return Ok(());
             }
             Err(format!("{node} counted {answers:?} as a quorum of key {key}, which {replicas:?} replicate"))
+        },
+    )
+}
+
+/// When each operation began.
+#[derive(Default)]
+struct Operations(BTreeMap<(NodeId, OpId), Time>);
+
+impl Operations {
+    /// Adds a probe. For a quorum, returns when its operation began: every answer is from after that.
+    fn observe(&mut self, at: Time, node: NodeId, probe: &Probe) -> Option<Time> {
+        match probe {
+            Probe::Begin { op } => *remember(&mut self.0, (node, *op), || at) = at,
+            Probe::Quorum { op, .. } => return self.0.get(&(node, *op)).copied(),
+            _ => {}
+        }
+        None
+    }
+}
+
+/// The other answers of a quorum usually hide that one node has lost a version, or never had it.
+fn durable_copies() -> Invariant<Probe> {
+    let mut operations = Operations::default();
+    // The greatest version that a quorum has counted of each copy, and since when.
+    let mut counted: BTreeMap<(String, NodeId), (Version, Time)> = BTreeMap::new();
+    Invariant::new(
+        "durable-copies",
+        "a node that has sent or confirmed a version answers no later operation with an older one (Attiya et al.)",
+        move |at, node, probe| {
+            let begun = operations.observe(at, node, probe);
+            let Probe::Quorum { key, is_query, answers, .. } = probe else { return Ok(()) };
+            for (holder, version) in answers {
+                let (known, since) = remember(&mut counted, (key.clone(), *holder), || (*version, at));
+                if *version > *known {
+                    (*known, *since) = (*version, at);
+                } else if *is_query && *version < *known && Some(*since) < begun {
+                    return Err(format!("{holder} had {known:?} of key {key}, and later sent {version:?}"));
+                }
+            }
+            Ok(())
+        },
+    )
+}
+
+/// A transfer relies on this: what the old ring stored later would not reach the new replicas.
+fn old_rings_end() -> Invariant<Probe> {
+    let mut operations = Operations::default();
+    let mut entered: BTreeMap<NodeId, (Epoch, Time)> = BTreeMap::new();
+    Invariant::new(
+        "old-rings-end",
+        "a node that has entered a ring answers no later operation of an earlier ring",
+        move |at, node, probe| {
+            let begun = operations.observe(at, node, probe);
+            if let Probe::Enter { epoch, .. } = probe {
+                entered.insert(node, (*epoch, at));
+            }
+            let Probe::Quorum { epoch, answers, .. } = probe else { return Ok(()) };
+            for (other, _) in answers {
+                if let Some((later, since)) = entered.get(other)
+                    && later > epoch
+                    && Some(*since) < begun
+                {
+                    return Err(format!("{other} was in ring {later}, and answered {node} in ring {epoch}"));
+                }
+            }
+            Ok(())
         },
     )
 }
@@ -336,15 +410,34 @@ mod tests {
         }
     }
 
+    /// A quorum in the first ring, whose answers all have the version with this number.
+    fn quorum(is_query: bool, answers: &[u16], number: u64) -> Probe {
+        let version = Version { number, ..Version::default() };
+        let answers = answers.iter().map(|node| (NodeId(*node), version)).collect();
+        let (op, epoch, replicas) = (OpId(1), Epoch(1), nodes(&[1, 2, 3]));
+        Probe::Quorum { op, epoch, key: "x".into(), is_query, replicas, answers }
+    }
+
+    #[test]
+    fn an_answer_with_an_older_version_or_in_an_earlier_ring() {
+        let judge = |earlier, begun| {
+            let begin = (begun, 1, Probe::Begin { op: OpId(1) });
+            violated(strict(), &[earlier, begin, (4, 1, quorum(true, &[1, 2], 5))])
+        };
+        let stored = |number| (2, 3, quorum(false, &[2, 3], number));
+        assert_eq!(judge(stored(5), 3), [""; 0]);
+        assert_eq!(judge(stored(6), 1), [""; 0], "n2 may have answered before");
+        assert_eq!(judge(stored(6), 3), ["durable-copies"]);
+        assert_eq!(judge(enter(2, 2, &[1, 2]), 1), [""; 0], "n2 may have answered before");
+        assert_eq!(judge(enter(2, 2, &[1, 2]), 3), ["old-rings-end"]);
+    }
+
     #[test]
     fn keys_and_quorums_need_a_majority_of_replicas() {
         let ready = |silent| (1, 1, Probe::Ready { epoch: Epoch(2), silent, may_be_silent: 1 });
         assert_eq!(violated(strict(), &[ready(1)]), [""; 0]);
         assert_eq!(violated(strict(), &[ready(2)]), ["transfer-first"]);
-        let quorum = |answers: &[u16]| {
-            let (replicas, answers) = (nodes(&[1, 2, 3]), nodes(answers));
-            violated(strict(), &[(1, 1, Probe::Quorum { key: "x".into(), replicas, answers })])
-        };
+        let quorum = |answers: &[u16]| violated(strict(), &[(1, 1, quorum(true, answers, 0))]);
         assert_eq!(quorum(&[2, 3]), [""; 0]);
         assert_eq!(quorum(&[3, 4]), ["strict-quorums"]);
     }

@@ -69,13 +69,15 @@
 //! | `few-keys-move`       | not many more than K/N keys move when a node joins or leaves (Karger, *monotonicity*)      |
 //! | `balanced`            | no node is the first replica of many more than K/N keys (Karger, *balance*; Dynamo, 6.2)   |
 //! | `ring-complete`       | once the faults are over, all nodes are in one ring, and have their keys                   |
+//! | `durable-copies`      | a node that has sent or confirmed a version answers no later operation with an older one   |
 //! | `replicas-converge`   | in `dynamo`, once the faults are over, each replica has every change that any node has     |
 //! | `transfer-first`      | a node serves a key that it takes over when a majority of the former replicas has sent it  |
 //! | `strict-quorums`      | each phase ends with the answers of a majority of the key's replicas                       |
 //! | `changes-wait`        | the ring changes only when all its members have their keys                                 |
 //! | `inherits-all`        | a node that takes over a key has everything that was acknowledged in earlier rings          |
+//! | `old-rings-end`       | a node that has entered a ring answers no later operation of an earlier ring               |
 //!
-//! The last four are only of `consistent_hashing`, whose clients see linearizable registers. Clients of `dynamo` may
+//! The last five are only of `consistent_hashing`, whose clients see linearizable registers. Clients of `dynamo` may
 //! read old copies. But once the faults are over, every node shows every acknowledged addition, and no element whose
 //! removal was acknowledged. Each register keeps the four session guarantees at all times.
 //!
@@ -95,7 +97,7 @@
 //! - Merkle trees (4.7), which find differences among many keys without naming each.
 //! - Nodes delete nothing: they keep keys that they no longer replicate, as Cassandra does until its operator runs
 //!   `cleanup`.
-//! - A set must fit into one message.
+//! - A set must fit into one message. So each node may add only its share of one, and refuses further elements.
 //! - In `dynamo` a change of a set needs one replica of its key that clients can reach, to coordinate it.
 //!
 //! # Departures

@@ -83,6 +83,15 @@ impl Object {
         *number
     }
 
+    /// The length in JSON of the elements that a node has added.
+    pub fn bytes_added_by(&self, node: NodeId) -> usize {
+        let digits = |number: u64| number.checked_ilog10().unwrap_or(0) as usize + 1;
+        let added = self.siblings.iter().filter(|sibling| sibling.0 == node);
+        added
+            .map(|sibling| r#"["n10",,-],"#.len() + digits(sibling.1) + digits(sibling.2.unsigned_abs()))
+            .sum()
+    }
+
     /// An upper bound of the length of its JSON.
     pub fn bytes(&self) -> usize {
         128 + 32 * self.seen.len() + 48 * self.siblings.len()

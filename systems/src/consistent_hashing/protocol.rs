@@ -105,8 +105,16 @@ pub enum Probe {
     Ready { epoch: Epoch, silent: usize, may_be_silent: usize },
     /// An operation begins.
     Begin { op: OpId },
-    /// A phase of an operation on a key ends with the answers of these nodes.
-    Quorum { key: String, replicas: BTreeSet<NodeId>, answers: BTreeSet<NodeId> },
+    /// A phase of an operation on a key ends with the answers of these nodes. Each has sent this version to a query, or has
+    /// stored it.
+    Quorum {
+        op: OpId,
+        epoch: Epoch,
+        key: String,
+        is_query: bool,
+        replicas: BTreeSet<NodeId>,
+        answers: Vec<(NodeId, Version)>,
+    },
     /// A node acknowledges a change of a set, its own with this number.
     Changed { key: String, number: u64 },
     /// A read of a set returns what reflects these versions.

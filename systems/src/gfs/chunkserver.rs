@@ -165,10 +165,10 @@ impl Chunkserver {
             return;
         };
         if replica.version < version {
-            let blocks = std::mem::take(&mut replica.blocks);
+            let (from, blocks) = (replica.version, std::mem::take(&mut replica.blocks));
             *replica = Replica { version, blocks, ..Replica::default() };
             self.log(Record::Version { chunk, version }, cx);
-            cx.probe(Probe::Replica { chunk, version });
+            cx.probe(Probe::Replica { chunk, version, from });
         }
         let round = self.begin_round(chunk, cx);
         cx.send(self.config.master, Message::Raised { chunk, version, round });
@@ -343,7 +343,7 @@ impl Chunkserver {
         if replica.version < version {
             *replica = Replica { version, blocks: blocks.clone(), ..Replica::default() };
             self.log(Record::Replica { chunk, version, serial: 0, blocks }, cx);
-            cx.probe(Probe::Replica { chunk, version });
+            cx.probe(Probe::Replica { chunk, version, from: version });
             cx.send(self.config.master, Message::Copied { chunk, version });
         }
     }
@@ -419,7 +419,9 @@ impl Node<GfsProtocol> for Chunkserver {
 
     fn status(&self) -> Option<Probe> {
         let versions = self.replicas.iter().map(|(chunk, replica)| (*chunk, replica.version)).collect();
-        Some(Probe::Replicas { versions })
+        let leased =
+            self.replicas.iter().filter_map(|(chunk, replica)| replica.lease.as_ref().map(|_| *chunk));
+        Some(Probe::Replicas { versions, leased: leased.collect() })
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {

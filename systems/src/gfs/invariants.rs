@@ -16,6 +16,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         one_order(),
         versions_rise(),
         replicas_advance(),
+        stale_stays_stale(),
         on_every_replica(),
         versions_durable(),
         only_stale_collected(),
@@ -84,7 +85,7 @@ fn replicas_advance() -> Invariant<Probe> {
     Invariant::new("replicas-advance", promise, move |_, node, probe| {
         let replicas = servers.entry(node).or_default();
         let (chunk, position, attempt) = match *probe {
-            Probe::Replica { chunk, version } => (chunk, (version, 0), None),
+            Probe::Replica { chunk, version, .. } => (chunk, (version, 0), None),
             Probe::Apply { chunk, version, serial, attempt, .. } => (chunk, (version, serial), Some(attempt)),
             _ => return Ok(()),
         };
@@ -101,6 +102,24 @@ fn replicas_advance() -> Invariant<Probe> {
         last.filter(|last| *last >= attempt.number).map_or(Ok(()), |last| {
             Err(format!("{node} applies attempt {attempt} to chunk {chunk} after attempt {last}"))
         })
+    })
+}
+
+/// A replica may skip versions that the master has not logged, since no lease was granted in them.
+fn stale_stays_stale() -> Invariant<Probe> {
+    let mut logged: BTreeMap<(Handle, Version), NodeId> = BTreeMap::new();
+    let promise = "a replica that has missed a version gets a later one only by a copy (4.5)";
+    Invariant::new("stale-stays-stale", promise, move |_, node, probe| {
+        if let Probe::Version { chunk, version, .. } = *probe {
+            remember(&mut logged, (chunk, version), || node);
+        }
+        let Probe::Replica { chunk, version, from } = *probe else { return Ok(()) };
+        match logged.range((chunk, Version::default())..(chunk, version)).next_back() {
+            Some(((_, missed), master)) if from < *missed => Err(format!(
+                "chunk {chunk} on {node} goes from version {from} to {version}; {master} logged {missed}"
+            )),
+            _ => Ok(()),
+        }
     })
 }
 
@@ -125,7 +144,7 @@ fn on_every_replica() -> Invariant<Probe> {
                     applied.retain(|(.., other), _| *other != node);
                     return Ok(());
                 }
-                Probe::Replica { chunk, version } => {
+                Probe::Replica { chunk, version, .. } => {
                     remember(&mut applied, (*chunk, *version, node), BTreeSet::new);
                 }
                 Probe::Apply { chunk, version, serial, .. } => {
@@ -182,7 +201,7 @@ fn versions_durable() -> Invariant<Probe> {
             (Probe::Primary { chunk, version }, Some(master)) => {
                 used.add(master, at, (*chunk, (*version, 0)));
             }
-            (Probe::Replica { chunk, version }, _) => {
+            (Probe::Replica { chunk, version, .. }, _) => {
                 disk.insert(*chunk, (*version, 0));
             }
             (Probe::Apply { chunk, version, serial, .. }, _) => {
@@ -214,7 +233,7 @@ fn leases_end() -> Invariant<Probe> {
     let promise = "after the faults and the last write, every lease and every copy ends (3.1, 4.3)";
     Invariant::once_recovered("leases-end", promise, |status| {
         let busy = status.values().find_map(|probe| match probe {
-            Probe::Chunks { busy, .. } => busy.first(),
+            Probe::Chunks { busy, .. } | Probe::Replicas { leased: busy, .. } => busy.first(),
             _ => None,
         });
         // Each repair grants another lease.
@@ -234,7 +253,7 @@ fn replicas_restored() -> Invariant<Probe> {
             for (node, probe) in status {
                 match probe {
                     Probe::Chunks { copies, versions, .. } => master = Some((*copies, versions)),
-                    Probe::Replicas { versions } => {
+                    Probe::Replicas { versions, .. } => {
                         servers.insert(*node, versions.iter().copied().collect());
                     }
                     _ => {}
@@ -335,7 +354,7 @@ mod tests {
 
     #[test]
     fn a_replica_goes_back_or_repeats_an_attempt() {
-        let copy = (2, 4, Probe::Replica { chunk: CHUNK, version: VERSION });
+        let copy = (2, 4, Probe::Replica { chunk: CHUNK, version: VERSION, from: VERSION });
         for late in [copy, apply(2, 4, 1, 8, 0), apply(2, 4, 3, 7, 2)] {
             assert_eq!(
                 violated(&[apply(1, 4, 2, 7, 1), restore(2, 4, 2), (2, 4, Probe::Start), late.clone()]),
@@ -346,7 +365,22 @@ mod tests {
     }
 
     #[test]
+    fn a_stale_replica_gets_a_new_version() {
+        let (file, replicas) = ("f".to_owned(), BTreeSet::new());
+        let logged = (1, 1, Probe::Version { chunk: CHUNK, file, version: VERSION, replicas });
+        let raised = |from, to| {
+            let (from, version) = (Version(1, from), Version(1, to));
+            violated(&[logged.clone(), (2, 4, Probe::Replica { chunk: CHUNK, version, from })])
+        };
+        assert_eq!(raised(5, 8), [""; 0]);
+        assert_eq!(raised(3, 5), [""; 0]);
+        assert_eq!(raised(4, 6), ["stale-stays-stale"]);
+    }
+
+    #[test]
     fn a_lease_stays() {
+        let primary = Probe::Replicas { versions: Vec::new(), leased: vec![CHUNK] };
+        assert_eq!(chapter::not_recovered(all(), &[primary]), ["leases-end"]);
         let status = Probe::Chunks { copies: 2, versions: Vec::new(), busy: vec![CHUNK] };
         assert_eq!(chapter::not_recovered(all(), &[status]), ["leases-end"]);
     }
@@ -359,7 +393,8 @@ mod tests {
             (time, 4, Probe::Acknowledge { chunk, version, serial: 1, secondaries })
         };
         let other = |time| (time, 5, Probe::Primary { chunk: Handle(9), version: VERSION });
-        let before = [(0, 5, Probe::Replica { chunk: CHUNK, version: VERSION }), apply(1, 4, 1, 7, 0)];
+        let before =
+            [(0, 5, Probe::Replica { chunk: CHUNK, version: VERSION, from: VERSION }), apply(1, 4, 1, 7, 0)];
         let then = |probes: &[(u64, u16, Probe)]| violated(&[&before[..], probes].concat());
         assert_eq!(then(&[apply(2, 5, 1, 7, 0), answer(3), other(4)]), [""; 0]);
         assert_eq!(then(&[answer(3), other(4)]), ["on-every-replica"]);
@@ -383,6 +418,7 @@ mod tests {
                 vec![Probe::Chunks { copies: 2, versions: vec![(CHUNK, VERSION)], busy: vec![] }];
             status.extend(numbers.map(|number| Probe::Replicas {
                 versions: number.into_iter().map(|number| (CHUNK, Version(1, number))).collect(),
+                leased: Vec::new(),
             }));
             chapter::not_recovered(all(), &status)
         };

@@ -56,6 +56,7 @@
 //! | `one-order`            | all replicas apply the same mutations at the same places and in the same order | 3.1     |
 //! | `versions-rise`        | no version of a chunk is used twice                                           | 4.5      |
 //! | `replicas-advance`     | a replica takes versions, mutations and attempts in rising order, each once   | 3.1, 4.5 |
+//! | `stale-stays-stale`    | a replica that has missed a version gets a later one only by a copy           | 4.5      |
 //! | `on-every-replica`     | when a client gets its answer, every replica has the mutation                 | 3.1      |
 //! | `versions-durable`     | a version is on the disks before it is used, and no restart goes back         | 2.6, 4.5 |
 //! | `only-stale-collected` | a replica is only deleted if the chunk has a later version                    | 4.4, 4.5 |

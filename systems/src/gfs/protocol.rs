@@ -211,8 +211,8 @@ pub enum Probe {
     Start,
     /// A chunkserver becomes the primary of a chunk.
     Primary { chunk: Handle, version: Version },
-    /// A replica gets a new version, or is replaced by a copy.
-    Replica { chunk: Handle, version: Version },
+    /// A replica gets a new version, or is replaced by a copy. Its contents are those of the version `from`.
+    Replica { chunk: Handle, version: Version, from: Version },
     /// A replica applies a mutation.
     Apply { chunk: Handle, version: Version, serial: u64, attempt: Attempt, at: u32, is_record: bool },
     /// A primary answers a client, since these secondaries have the mutation, too.
@@ -222,8 +222,8 @@ pub enum Probe {
     /// The status of the master: how many replicas a chunk needs, the version of each chunk that has one, and the chunks
     /// with a lease, or for which one is prepared.
     Chunks { copies: usize, versions: Vec<(Handle, Version)>, busy: Vec<Handle> },
-    /// The status of a chunkserver: the version of each replica.
-    Replicas { versions: Vec<(Handle, Version)> },
+    /// The status of a chunkserver: the version of each replica, and the chunks of which it is the primary.
+    Replicas { versions: Vec<(Handle, Version)>, leased: Vec<Handle> },
 }
 
 impl Probe {

@@ -14,6 +14,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
     vec![
         one_writer(),
         stamps_rise(),
+        stamps_confirmed(),
         equal_replicas(),
         on_every_replica(),
         recovery_keeps_flushed(),
@@ -63,6 +64,36 @@ fn stamps_rise() -> Invariant<Probe> {
             return Ok(());
         }
         Err(format!("block {block} had stamp {before} on {node}, which now accepts {stamp}"))
+    })
+}
+
+/// Otherwise the NameNode counts on a replica that is stale, and deletes it later.
+fn stamps_confirmed() -> Invariant<Probe> {
+    // The stamp of each replica. Those of a node that has restarted are not known: its last probes may be missing.
+    let mut stamps: BTreeMap<(BlockId, NodeId), Stamp> = BTreeMap::new();
+    let mut logged: Claims<(BlockId, Stamp)> = Claims::default();
+    let promise = "when the NameNode logs a pipeline or a recovery, all of its replicas have the stamp";
+    Invariant::new("stamps-confirmed", promise, move |at, node, probe| {
+        if matches!(probe, Probe::Start) {
+            stamps.retain(|(_, other), _| *other != node);
+        }
+        // This probe is later than the claims that are due, so it does not confirm them.
+        for (block, stamp) in logged.due(node, at) {
+            if let Some(own) = stamps.get(&(block, node)).filter(|own| **own < stamp) {
+                return Err(format!("stamp {stamp} of block {block} was logged while {node} had {own}"));
+            }
+        }
+        match probe {
+            Probe::Replica { block, stamp, .. } => *remember(&mut stamps, (*block, node), || *stamp) = *stamp,
+            Probe::Pipeline { block, stamp, replicas, .. }
+            | Probe::Recovered { block, stamp, replicas, .. } => {
+                for replica in replicas {
+                    logged.add(*replica, at, (*block, *stamp));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
     })
 }
 
@@ -137,7 +168,7 @@ fn recovery_keeps_flushed() -> Invariant<Probe> {
         move |_, _, probe| {
             let (latest, block, stamp, length) = match probe {
                 Probe::Flushed { block, stamp, length, .. } => (&mut flushed, block, stamp, length),
-                Probe::Recovered { block, stamp, length } => (&mut recovered, block, stamp, length),
+                Probe::Recovered { block, stamp, length, .. } => (&mut recovered, block, stamp, length),
                 _ => return Ok(()),
             };
             let latest = remember(latest, *block, Default::default);
@@ -255,7 +286,7 @@ mod tests {
         let lease = |lease| (0, 1, Probe::Lease { file: file(), lease: Stamp(lease) });
         let pipeline = |lease, stamp| {
             let (lease, stamp) = (Stamp(lease), Stamp(stamp));
-            (0, 1, Probe::Pipeline { file: file(), lease, block: BLOCK, stamp })
+            (0, 1, Probe::Pipeline { file: file(), lease, block: BLOCK, stamp, replicas: Vec::new() })
         };
         assert_eq!(violated(&[lease(1), pipeline(1, 2), lease(3), pipeline(3, 4)]), [""; 0]);
         assert_eq!(violated(&[lease(1), lease(3), pipeline(1, 4)]), ["one-writer"]);
@@ -270,6 +301,18 @@ mod tests {
         let fenced = (1, 4, Probe::Fenced { block: BLOCK, stamp: Stamp(8) });
         assert_eq!(violated(&[fenced, stored(2, 4, 1)]), ["stamps-rise"]);
         assert_eq!(violated(&[replica(1, 4, 7, &[], false), replica(2, 4, 6, &[], false)]), ["stamps-rise"]);
+    }
+
+    #[test]
+    fn a_stamp_is_logged_before_a_replica_has_it() {
+        let then = |probe| {
+            let logged =
+                Probe::Recovered { block: BLOCK, stamp: Stamp(8), length: 0, replicas: vec![NodeId(4)] };
+            violated(&[replica(1, 4, 7, &[], false), (3, 1, logged), probe, replica(5, 4, 9, &[], false)])
+        };
+        assert_eq!(then(replica(2, 4, 8, &[], true)), [""; 0]);
+        assert_eq!(then((4, 4, Probe::Start)), [""; 0], "a probe was lost");
+        assert_eq!(then(replica(2, 5, 8, &[], true)), ["stamps-confirmed"]);
     }
 
     #[test]
@@ -292,7 +335,8 @@ mod tests {
 
     #[test]
     fn a_recovery_cuts_off_a_flushed_value() {
-        let recovered = |length| (3, 1, Probe::Recovered { block: BLOCK, stamp: Stamp(8), length });
+        let recovered =
+            |length| (3, 1, Probe::Recovered { block: BLOCK, stamp: Stamp(8), length, replicas: Vec::new() });
         assert_eq!(violated(&[flushed(1, 7, 2), recovered(2), flushed(4, 9, 3)]), [""; 0]);
         assert_eq!(violated(&[flushed(1, 7, 2), recovered(1)]), ["recovery-keeps-flushed"]);
         assert_eq!(violated(&[recovered(1), flushed(1, 7, 2)]), ["recovery-keeps-flushed"]);

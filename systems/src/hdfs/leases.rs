@@ -122,9 +122,9 @@ impl NameNode {
         let Some(recovery) = lease.and_then(|lease| lease.recovery) else { return };
         if stamp == recovery || cx.has(OLD_RECOVERY_ACCEPTED) {
             (state.stamp, state.length, state.is_open) = (stamp, length, false);
-            state.replicas = replicas.into_iter().collect();
+            state.replicas = replicas.iter().copied().collect();
             self.log_block(block, cx);
-            cx.probe(Probe::Recovered { block, stamp, length });
+            cx.probe(Probe::Recovered { block, stamp, length, replicas });
             self.close(&file, cx);
         }
     }

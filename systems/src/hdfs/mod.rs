@@ -51,6 +51,7 @@
 //! |--------------------------|-------------------------------------------------------------------------------------|---------------|
 //! | `one-writer`             | only the client that got the last lease of a file writes it                         | III.A         |
 //! | `stamps-rise`            | no block or replica gets an earlier stamp again, or values of a stopped writer      | Append design |
+//! | `stamps-confirmed`       | when the NameNode logs a pipeline or a recovery, all of its replicas have the stamp | Append design |
 //! | `equal-replicas`         | all finalized replicas of a block with the same stamp are equal                     | Append design |
 //! | `on-every-replica`       | when a client learns that a value is flushed, every DataNode of the pipeline has it | III.A         |
 //! | `recovery-keeps-flushed` | the length on which replicas agree in a recovery includes all flushed values        | Append design |

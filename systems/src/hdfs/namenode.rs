@@ -186,9 +186,9 @@ impl NameNode {
     ) {
         let state = self.block(file, block);
         if state.stamp < stamp {
-            (state.stamp, state.replicas) = (stamp, replicas.into_iter().collect());
+            (state.stamp, state.replicas) = (stamp, replicas.iter().copied().collect());
             self.log_block(block, cx);
-            cx.probe(Probe::Pipeline { file: file.to_owned(), lease, block, stamp });
+            cx.probe(Probe::Pipeline { file: file.to_owned(), lease, block, stamp, replicas });
         }
     }
 

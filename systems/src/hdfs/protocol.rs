@@ -199,9 +199,9 @@ pub enum Probe {
     /// The NameNode gives the lease of a file to a client or a recovery, or starts with it.
     Lease { file: String, lease: Stamp },
     /// The NameNode has logged the new pipeline of a writer.
-    Pipeline { file: String, lease: Stamp, block: BlockId, stamp: Stamp },
-    /// The NameNode has logged the length on which the replicas of a block have agreed.
-    Recovered { block: BlockId, stamp: Stamp, length: u32 },
+    Pipeline { file: String, lease: Stamp, block: BlockId, stamp: Stamp, replicas: Vec<NodeId> },
+    /// The NameNode has logged the length on which these replicas of a block have agreed.
+    Recovered { block: BlockId, stamp: Stamp, length: u32, replicas: Vec<NodeId> },
     /// A DataNode starts.
     Start,
     /// A replica gets a new stamp, or is finalized.

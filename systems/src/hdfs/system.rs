@@ -68,12 +68,11 @@ impl Config {
     fn new(setup: &Setup) -> Result<Config, BootError> {
         setup.require_below(&HEARTBEAT, &SERVER_TIMEOUT)?;
         setup.require_below(&SOFT_LIMIT, &HARD_LIMIT)?;
-        // A block has to fit into a message.
-        let block_size = u32::try_from(setup.positive(&BLOCK_SIZE)?).ok().filter(|size| *size <= 256);
         Ok(Config {
             namenode: setup.roles.nodes(NAMENODE.name)[0],
             copies: setup.positive(&COPIES)? as usize,
-            block_size: block_size.ok_or_else(|| BootError("at most 256 values in a block".to_owned()))?,
+            // A block has to fit into a message.
+            block_size: setup.count(&BLOCK_SIZE, 256)? as u32,
             soft_limit: setup.milliseconds(&SOFT_LIMIT)?,
             hard_limit: setup.milliseconds(&HARD_LIMIT)?,
             heartbeat: setup.milliseconds(&HEARTBEAT)?,
@@ -103,7 +102,8 @@ impl System for Hdfs {
             settle: Duration::from_secs(4),
             tolerates: Some(|setup| {
                 let copies = setup.positive(&COPIES)? as usize;
-                Ok(vec![Tolerance::up_to(copies - 1, setup.roles.nodes(DATANODE.name))])
+                let datanodes = Tolerance::up_to(copies - 1, setup.roles.nodes(DATANODE.name));
+                Ok(vec![datanodes, Tolerance::up_to(1, setup.roles.nodes(CLIENT.name))])
             }),
             options: &[
                 COPIES,

@@ -72,7 +72,8 @@ mod tests {
     fn a_replica_that_is_missing_in_a_pipeline_is_stale_until_it_is_deleted() {
         let block = BlockId(3);
         let pipeline = |stamp| {
-            (1, Probe::Pipeline { file: "7".to_owned(), lease: Stamp(3), block, stamp: Stamp(stamp) })
+            let (file, replicas) = ("7".to_owned(), Vec::new());
+            (1, Probe::Pipeline { file, lease: Stamp(3), block, stamp: Stamp(stamp), replicas })
         };
         let replica = |node, stamp| {
             (node, Probe::Replica { block, stamp: Stamp(stamp), values: Vec::new(), is_final: false })

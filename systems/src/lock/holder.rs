@@ -74,7 +74,8 @@ impl Holder {
             Stage::Writing { read, step } => (step, Access::Write { step, value: read + step }),
         };
         let (owner, token) = (*owner, claim.token);
-        cx.probe(Probe::Act { lock: key.clone(), token, owner, step });
+        let (grants, servers) = (claim.grants(), self.config.servers.len());
+        cx.probe(Probe::Act { lock: key.clone(), token, owner, step, grants, servers });
         cx.send(
             self.config.resource,
             Message::Access { key: key.clone(), owner, token, work: *work, access },
@@ -97,6 +98,7 @@ impl Holder {
             return;
         };
         let id = owner.section;
+        section.claim.received.insert((round, token, from));
         if section.stage != Stage::Acquiring && token != section.claim.token {
             // This is another lease; the one that the section started with is over.
             return self.abort(id, "its lease expired", cx);
@@ -188,8 +190,9 @@ impl Holder {
         Some(section)
     }
 
-    fn release(&self, id: SectionId, cx: &mut Cx<'_>) {
-        let Some(section) = self.sections.get(&id) else { return };
+    fn release(&mut self, id: SectionId, cx: &mut Cx<'_>) {
+        let Some(section) = self.sections.get_mut(&id) else { return };
+        section.claim.released = section.claim.round;
         for server in &self.config.servers {
             cx.send(*server, section.lock_message(Action::Release));
         }

@@ -30,6 +30,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         no_work_past_lease(),
         leases_renewed(),
         owner_not_denied(),
+        majority_granted(),
         sections_apart(),
         locks_free(),
     ]
@@ -309,6 +310,20 @@ fn owner_not_denied() -> Invariant<Probe> {
     })
 }
 
+/// Grants of different rounds or tokens do not add up: each may have ended before the next one began.
+pub(super) fn majority_granted() -> Invariant<Probe> {
+    Invariant::new(
+        "majority-granted",
+        "a holder works only under a lease that a majority of the servers granted, and that it has not released",
+        |_, _, probe| match probe {
+            Probe::Act { lock, owner, grants, servers, .. } if *grants <= servers / 2 => {
+                Err(format!("{owner} used lock {lock} with grants from {grants} of {servers} servers"))
+            }
+            _ => Ok(()),
+        },
+    )
+}
+
 pub(super) fn sections_apart() -> Invariant<Probe> {
     // The section whose access each key accepted last, and all sections before it.
     let mut sections: BTreeMap<String, (Owner, BTreeSet<Owner>)> = BTreeMap::new();
@@ -379,7 +394,8 @@ mod tests {
     }
 
     fn act(at: u64, node: u16, token: u64) -> (u64, u16, Probe) {
-        (at, node, Probe::Act { lock: A.into(), token: Some(Token(token)), owner: owner(node), step: 0 })
+        let (token, owner) = (Some(Token(token)), owner(node));
+        (at, node, Probe::Act { lock: A.into(), token, owner, step: 0, grants: 1, servers: 1 })
     }
 
     fn accept(node: u16, token: u64) -> (u64, u16, Probe) {
@@ -485,6 +501,16 @@ mod tests {
         let deny = |to| (2, 1, Probe::Deny { lock: A.into(), token: Token(1), to: owner(to) });
         assert_eq!(violated(all(), &[grant(1, 3), deny(4)]), [""; 0]);
         assert_eq!(violated(all(), &[grant(1, 3), deny(3)]), ["owner-not-denied"]);
+    }
+
+    #[test]
+    fn a_holder_works_with_a_minority() {
+        let judge = |grants, servers| {
+            let act = Probe::Act { lock: A.into(), token: None, owner: owner(7), step: 0, grants, servers };
+            violated(all(), &[(1, 7, act)])
+        };
+        assert_eq!(judge(3, 5), [""; 0]);
+        assert_eq!(judge(2, 4), ["majority-granted"]);
     }
 
     #[test]

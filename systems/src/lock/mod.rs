@@ -45,6 +45,7 @@
 //! | `no-work-past-lease`  | a holder does not use a lease that has expired, while clocks are right and no process pauses |
 //! | `leases-renewed`      | a holder lets a lease run out only while it tries to renew it, under the same conditions |
 //! | `owner-not-denied`    | the owner of a lease in force may renew it                                               |
+//! | `majority-granted`    | a holder works only under a lease that a majority granted, and that it has not released  |
 //! | `sections-apart`      | the reads and writes of two critical sections do not interleave at the resource          |
 //! | `locks-free`          | once no client works any more, every section ends and every lock is free                |
 //!

@@ -226,8 +226,8 @@ pub enum Probe {
     Release { lock: String, token: Token, owner: Owner, by: Owner },
     /// A lease expires.
     Expire { lock: String, token: Token },
-    /// A holder accesses the resource; step 0 is the read.
-    Act { lock: String, token: Option<Token>, owner: Owner, step: u64 },
+    /// A holder accesses the resource; step 0 is the read. Its lease has unreleased `grants` from so many of the `servers`.
+    Act { lock: String, token: Option<Token>, owner: Owner, step: u64, grants: usize, servers: usize },
     /// A holder has the value, or has written, and works before the write of this step.
     Work { lock: String, owner: Owner, step: u64 },
     /// A holder asks a server to renew its lease.

@@ -57,6 +57,10 @@ pub(super) struct Claim {
     over: Round,
     /// The token of the lease.
     pub(super) token: Option<Token>,
+    /// Every grant that has arrived, whether it counted or not. Only probes use it.
+    pub(super) received: BTreeSet<(Round, Option<Token>, NodeId)>,
+    /// The last round that was released. Only probes use it.
+    pub(super) released: Round,
 }
 
 /// What the answers of the servers add up to.
@@ -121,6 +125,12 @@ impl Claim {
     pub(super) fn expire(&mut self, round: Round) -> bool {
         self.over = self.over.max(round);
         self.confirmed <= self.over
+    }
+
+    /// How many servers have granted the round and the token that the section relies on, unless it has released them.
+    pub(super) fn grants(&self) -> usize {
+        let unreleased = self.received.iter().filter(|(round, ..)| *round > self.released);
+        unreleased.filter(|(round, token, _)| (*round, *token) == (self.confirmed, self.token)).count()
     }
 
     /// The rounds whose lease is not over.

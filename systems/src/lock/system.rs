@@ -92,6 +92,6 @@ impl System for Redlock {
     }
 
     fn invariants() -> Vec<Invariant<Probe>> {
-        vec![invariants::sections_apart(), invariants::locks_free()]
+        vec![invariants::majority_granted(), invariants::sections_apart(), invariants::locks_free()]
     }
 }

@@ -3,7 +3,7 @@
 //! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported first. A missing
 //! probe never violates an invariant.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Invariant, NodeId, Time};
 
@@ -24,8 +24,10 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         votes_are_kept(),
         states_agree(),
         applied_in_order(),
+        progress_is_kept(),
         all_caught_up(),
         proposals_end(),
+        leader_is_highest(),
     ]
 }
 
@@ -51,6 +53,26 @@ fn proposals_end() -> Invariant<Probe> {
                 Probe::Status { pending: Some(slot), .. } => Err(format!("{node} waits for slot {slot}")),
                 _ => Ok(()),
             })
+        },
+    )
+}
+
+/// A leader with a lower ballot keeps the others from an election, although they may refuse all that it proposes.
+fn leader_is_highest() -> Invariant<Probe> {
+    Invariant::once_recovered(
+        "leader-is-highest",
+        "once the faults are over, no acceptor has promised a ballot above that of a leader (2.4)",
+        |status| {
+            let nodes = status.iter().filter_map(|(node, probe)| match probe {
+                Probe::Status { promised, leads, .. } => Some((*promised, *node, *leads)),
+                _ => None,
+            });
+            match (nodes.clone().filter(|(.., leads)| *leads).min(), nodes.max()) {
+                (Some((ballot, leader, _)), Some((highest, node, _))) if ballot < highest => {
+                    Err(format!("{leader} leads in ballot {ballot}, and {node} has promised {highest}"))
+                }
+                _ => Ok(()),
+            }
         },
     )
 }
@@ -167,7 +189,8 @@ fn promises_never_fall() -> Invariant<Probe> {
             let highest = promised.entry(node).or_default();
             let ballot = match probe {
                 Probe::Boot { promised, .. } => promised,
-                Probe::Promise { ballot } => ballot,
+                // A proposer counts its own promise of each ballot that it begins.
+                Probe::Promise { ballot } | Probe::Prepare { ballot } => ballot,
                 // Whether the acceptor may accept in this ballot is judged by `nothing-below-promise`.
                 Probe::Accept { ballot, .. } => (&*highest).max(ballot),
                 _ => return Ok(()),
@@ -342,6 +365,36 @@ fn applied_in_order() -> Invariant<Probe> {
     )
 }
 
+/// No node is sent again what it has learned, and its snapshot replaces the votes that it has discarded.
+fn progress_is_kept() -> Invariant<Probe> {
+    // For each node: its last snapshot, its last applied slot, and the later slots that it knows to be chosen.
+    let mut nodes: BTreeMap<NodeId, (Slot, Slot, BTreeSet<Slot>)> = BTreeMap::new();
+    Invariant::new(
+        "progress-is-kept",
+        "a node applies a chosen value as soon as it has all earlier ones, and restarts with its last snapshot (3)",
+        move |_, node, probe| {
+            let (snapshot, last, learned) = nodes.entry(node).or_default();
+            match probe {
+                Probe::Boot { applied, .. } => {
+                    (*last, *learned) = (*applied, BTreeSet::new());
+                    if applied < snapshot {
+                        return Err(format!("{node} restarts without its snapshot up to slot {snapshot}"));
+                    }
+                }
+                Probe::Chosen { slot, .. } | Probe::Learn { slot, .. } => drop(learned.insert(*slot)),
+                Probe::Apply { slot, .. } => (*last, *learned) = (*slot, learned.split_off(slot)),
+                Probe::Restore { slot, .. } => (*snapshot, *last) = (*slot, *slot),
+                Probe::Snapshot { slot } => *snapshot = *slot,
+                _ if learned.contains(&last.next()) => {
+                    return Err(format!("{node} has learned slot {}, and does not apply it", last.next()));
+                }
+                _ => {}
+            }
+            Ok(())
+        },
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -430,6 +483,8 @@ mod tests {
         assert_eq!(judge(&[(1, promise(2)), (1, boot(2, 0)), (2, boot(1, 0))]), [""; 0]);
         assert_eq!(judge(&[(1, promise(2)), (1, boot(1, 0))]), ["promises-never-fall"]);
         assert_eq!(judge(&[(1, accept(2, 7)), (1, promise(1))]), ["promises-never-fall"]);
+        let begin = Probe::Prepare { ballot: ballot(1) };
+        assert_eq!(judge(&[(1, promise(2)), (1, begin)]), ["promises-never-fall"]);
     }
 
     #[test]
@@ -478,9 +533,29 @@ mod tests {
         assert_eq!(after(restore(5, 8)), ["states-agree"]);
     }
 
+    fn status(slot: u64, pending: Option<Slot>, round: u64, leads: bool) -> Probe {
+        Probe::Status { applied: Slot(slot), digest: Digest(slot), pending, promised: ballot(round), leads }
+    }
+
+    #[test]
+    fn a_leader_below_a_promise() {
+        let beside =
+            |round, leads| not_recovered(all(), &[status(5, None, 2, false), status(5, None, round, leads)]);
+        assert_eq!([beside(1, false), beside(2, true), beside(3, true)], [[""; 0]; 3]);
+        assert_eq!(beside(1, true), ["leader-is-highest"]);
+    }
+
+    #[test]
+    fn progress_that_is_lost() {
+        let after =
+            |probe| judge(&[(1, chosen(SLOT, 1, 7)), (1, restore(2, 7)), (1, probe), (1, promise(1))]);
+        assert_eq!([after(apply(3, 8)), after(boot(0, 2))], [[""; 0]; 2]);
+        assert_eq!([after(boot(0, 1)), after(chosen(Slot(4), 1, 8))], [["progress-is-kept"]; 2]);
+    }
+
     #[test]
     fn a_node_never_learns_what_is_chosen() {
-        let status = |slot, pending| Probe::Status { applied: Slot(slot), digest: Digest(slot), pending };
+        let status = |slot, pending| status(slot, pending, 1, false);
         assert_eq!(not_recovered(all(), &[status(5, None), status(5, None)]), [""; 0]);
         assert_eq!(not_recovered(all(), &[status(5, Some(SLOT))]), ["proposals-end"]);
         assert_eq!(not_recovered(all(), &[status(5, None), status(4, None)]), ["all-caught-up"]);

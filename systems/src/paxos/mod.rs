@@ -49,8 +49,10 @@
 //! | `votes-are-kept`        | no restart loses a vote, and no leader ignores a vote of its quorum   | 2.5, P2c |
 //! | `proposals-end`         | once the faults are over, every proposal is chosen and answered       | 2.4      |
 //! | `all-caught-up`         | once the faults are over, every node learns all that is chosen        | 2.3      |
+//! | `leader-is-highest`     | once the faults are over, no node has promised more than a leader     | 2.4      |
 //! | `states-agree`          | all nodes have the same state after the same slot                     | 3        |
 //! | `applied-in-order`      | a node applies the slots in order, and its state never goes back      | 3        |
+//! | `progress-is-kept`      | a node applies what it has learned, and restarts with its snapshot    | 3        |
 //!
 //! They are judged by the [probes](Probe). A value comes with its ballot of origin and a digest of all of it, a state with a
 //! digest of the whole state.

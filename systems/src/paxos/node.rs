@@ -6,7 +6,7 @@ use rashomon_core::{BootError, Node, NodeId, Ticket};
 
 use super::acceptor::Acceptor;
 use super::learner::Learner;
-use super::proposer::Proposer;
+use super::proposer::{Proposer, Role};
 use super::protocol::{Message, PaxosProtocol, Probe, Record, Slot, Timer, Vote};
 use super::system::{Config, Cx};
 use crate::kv::{Request, Snapshot};
@@ -82,6 +82,7 @@ impl Node<PaxosProtocol> for PaxosNode {
             Message::Accept { ballot, first, values } => self.on_accept(from, ballot, first, values, cx),
             Message::Accepted { ballot, first, count } => self.on_accepted(from, ballot, first, count, cx),
             Message::Preempted { promised } => self.yield_to(promised, cx),
+            Message::Collecting { ballot } => self.on_collecting(ballot, cx),
             Message::Heartbeat { ballot, chosen } => self.on_heartbeat(from, ballot, chosen, cx),
             Message::Following { ballot } => self.record_answer(from, ballot),
             Message::Learn { from: slot } => self.on_learn(from, slot, cx),
@@ -101,7 +102,8 @@ impl Node<PaxosProtocol> for PaxosNode {
 
     fn status(&self) -> Option<Probe> {
         let (applied, digest) = (self.learner.applied, self.learner.digest());
-        Some(Probe::Status { applied, digest, pending: self.pending() })
+        let (promised, leads) = (self.acceptor.promised, matches!(self.proposer.role, Role::Leading(_)));
+        Some(Probe::Status { applied, digest, pending: self.pending(), promised, leads })
     }
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {

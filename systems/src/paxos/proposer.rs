@@ -44,6 +44,8 @@ pub(super) enum Role {
 pub(super) struct Preparation {
     /// For each acceptor, the first slot of the next part of its promise; `None` when the promise is complete.
     parts: BTreeMap<NodeId, Option<Slot>>,
+    /// Whether a part has arrived since the last heartbeat, and more follow.
+    has_progress: bool,
     /// Values are chosen for all slots up to here, since the proposer has applied them or an acceptor has discarded them.
     pub(super) base: Slot,
     /// For each slot, the accepted value with the highest ballot.
@@ -74,7 +76,7 @@ impl PaxosNode {
         parts.insert(self.config.me, None);
         let votes = self.acceptor.votes.range(from..).map(|(slot, vote)| (*slot, vote.clone())).collect();
         let base = self.learner.applied.max(self.acceptor.base);
-        self.proposer.role = Role::Preparing(Preparation { parts, base, votes });
+        self.proposer.role = Role::Preparing(Preparation { parts, has_progress: false, base, votes });
         self.request_promises(cx);
         cx.cancel_timer(Timer::Election);
         cx.set_timer(Timer::Heartbeat, self.config.timing.heartbeat);
@@ -82,8 +84,13 @@ impl PaxosNode {
     }
 
     /// Asks every acceptor for the next part of its promise.
-    pub(super) fn request_promises(&self, cx: &mut Cx<'_>) {
-        let Role::Preparing(preparation) = &self.proposer.role else { return };
+    ///
+    /// Long promises can take longer than an election timeout. Other nodes would then interrupt each ballot with one of their own.
+    pub(super) fn request_promises(&mut self, cx: &mut Cx<'_>) {
+        let Role::Preparing(preparation) = &mut self.proposer.role else { return };
+        if std::mem::take(&mut preparation.has_progress) {
+            cx.broadcast(&self.config.nodes, &Message::Collecting { ballot: self.proposer.ballot });
+        }
         for (node, next) in &preparation.parts {
             if let Some(from) = next {
                 cx.send(*node, Message::Prepare { ballot: self.proposer.ballot, from: *from });
@@ -106,6 +113,7 @@ impl PaxosNode {
             return;
         }
         preparation.parts.insert(acceptor, next);
+        preparation.has_progress |= next.is_some();
         preparation.base = preparation.base.max(base);
         for vote in votes {
             // Of the values accepted for a slot, the one with the highest ballot counts (P2c).
@@ -161,6 +169,13 @@ impl PaxosNode {
             let factor = 1 << self.proposer.lost.min(MOST_DOUBLINGS);
             let timeout = self.config.timing.election_timeout(factor, cx.rng());
             cx.set_timer(Timer::Election, timeout);
+        }
+    }
+
+    /// Gives a proposer more time, unless a higher ballot is promised.
+    pub(super) fn on_collecting(&self, ballot: Ballot, cx: &mut Cx<'_>) {
+        if ballot >= self.acceptor.promised {
+            self.reset_election_timer(cx);
         }
     }
 

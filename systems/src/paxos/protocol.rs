@@ -161,6 +161,8 @@ pub enum Message {
     Accepted { ballot: Ballot, first: Slot, count: usize },
     /// An acceptor refused a ballot, because it has promised another. The paper recommends this as an optimisation (2.2).
     Preempted { promised: Ballot },
+    /// A proposer still receives parts of long promises, so no other node should begin a ballot (2.4).
+    Collecting { ballot: Ballot },
     /// A leader is active, so that no other node tries to lead (2.4). It knows that all slots up to `chosen` are chosen.
     Heartbeat { ballot: Ballot, chosen: Slot },
     /// Answers a heartbeat, so that a leader that is cut off can notice.
@@ -224,8 +226,9 @@ pub enum Record {
 pub enum Probe {
     /// A node starts. Its acceptor has discarded its votes up to `base`, and has later ones in these slots and ballots.
     Boot { promised: Ballot, base: Slot, votes: Vec<(RangeInclusive<Slot>, Ballot)>, applied: Slot },
-    /// The status of a node: its state, and a slot for which it still proposes a value or owes an answer.
-    Status { applied: Slot, digest: Digest, pending: Option<Slot> },
+    /// The status of a node: its state, a slot for which it still proposes a value or owes an answer, the ballot that it has
+    /// promised, and whether it leads in that ballot.
+    Status { applied: Slot, digest: Digest, pending: Option<Slot>, promised: Ballot, leads: bool },
     /// A proposer begins a ballot.
     Prepare { ballot: Ballot },
     /// An acceptor promises a ballot.

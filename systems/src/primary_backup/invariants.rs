@@ -23,6 +23,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         copies_survive(),
         operations_stay(),
         reads_confirmed(),
+        no_wait_alone(),
         backed_up(),
     ]
 }
@@ -328,7 +329,7 @@ fn reads_confirmed() -> Invariant<Probe> {
                 Probe::Acknowledge { view } => {
                     acknowledged.insert(node, (view, at));
                 }
-                Probe::Read { ticket } => *remember(&mut arrivals, (node, ticket), || at) = at,
+                Probe::Read { ticket, .. } => *remember(&mut arrivals, (node, ticket), || at) = at,
                 Probe::Answer { ticket, view, backup } => {
                     if let Some((arrival, backup)) = arrivals.remove(&(node, ticket)).zip(backup) {
                         answered.add(backup, at, (view, arrival));
@@ -344,6 +345,17 @@ fn reads_confirmed() -> Invariant<Probe> {
             }
         },
     )
+}
+
+/// No acknowledgement will release such answers. If they fill the queue, the primary refuses all requests.
+fn no_wait_alone() -> Invariant<Probe> {
+    let promise = "a primary without a backup holds no answer back";
+    Invariant::new("no-wait-alone", promise, |_, node, probe| match probe {
+        Probe::Read { backup: None, waiting: waiting @ 1.., .. } => {
+            Err(format!("{node} has no backup, and still holds {waiting} of its answers back"))
+        }
+        _ => Ok(()),
+    })
 }
 
 /// Does not hold: a primary can be replaced without knowing it. See the control `replaced-and-unaware`.
@@ -503,13 +515,20 @@ mod tests {
     fn a_read_relies_on_an_earlier_acknowledgement() {
         let view = ViewNumber(1);
         let judge = |at, next| {
-            let read = (2, 2, Probe::Read { ticket: 1 });
+            let read = (2, 2, Probe::Read { ticket: 1, backup: Some(NodeId(3)), waiting: 0 });
             let answer = (4, 2, Probe::Answer { ticket: 1, view, backup: Some(NodeId(3)) });
             chapter::violated(all(), &[read, answer, (at, 3, Probe::Acknowledge { view }), (5, 3, next)])
         };
         assert_eq!(judge(3, Probe::Acknowledge { view }), [""; 0]);
         assert_eq!(judge(1, Probe::Boot { view, op: OpNumber(0) }), [""; 0], "a probe is missing");
         assert_eq!(judge(1, Probe::Acknowledge { view }), ["reads-confirmed"]);
+    }
+
+    #[test]
+    fn answers_wait_without_a_backup() {
+        let read = |backup, waiting| violated(&[(2, Probe::Read { ticket: 1, backup, waiting })]);
+        assert_eq!([read(Some(NodeId(3)), 2), read(None, 0)], [[""; 0]; 2]);
+        assert_eq!(read(None, 2), ["no-wait-alone"]);
     }
 
     #[test]

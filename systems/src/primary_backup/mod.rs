@@ -46,6 +46,7 @@
 //! | `copies-survive`       | the primary and the backup have what is committed, also when they restart                |
 //! | `operations-stay`      | a server that has the state of a view loses no operation in that view                    |
 //! | `reads-confirmed`      | a primary answers a read only if its backup was still in the view after the read arrived |
+//! | `no-wait-alone`        | a primary without a backup holds no answer back                                          |
 //! | `backed-up`            | once the faults are over, the primary has a backup, which has its state                  |
 //!
 //! # Disk

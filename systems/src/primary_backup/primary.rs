@@ -116,7 +116,8 @@ impl Server {
         }
         let (answer, round, at_once) = match request.ask {
             Ask::Query(query) => {
-                cx.probe(Probe::Read { ticket: ticket.0 });
+                let (backup, waiting) = (self.view.backup, primary.waiting.len());
+                cx.probe(Probe::Read { ticket: ticket.0, backup, waiting });
                 primary.round += 1;
                 (Ok(self.machine.answer(&query)), Some(primary.round), cx.has(LOCAL_READ))
             }

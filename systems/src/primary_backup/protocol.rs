@@ -162,8 +162,8 @@ pub enum Probe {
     Apply { view: ViewNumber, op: OpNumber, digest: Digest },
     /// A primary learns that the backup has all operations up to this one.
     Commit { view: ViewNumber, op: OpNumber, backup: Option<NodeId> },
-    /// A primary executes the read with this ticket, and holds its answer back.
-    Read { ticket: u64 },
+    /// A primary executes the read with this ticket, and holds its answer back. `waiting` counts the earlier answers that it holds.
+    Read { ticket: u64, backup: Option<NodeId>, waiting: usize },
     /// A backup sends an acknowledgement, and is in this view.
     Acknowledge { view: ViewNumber },
     /// A primary answers the read with this ticket.

@@ -69,11 +69,13 @@ impl Broker {
     fn logs(&self) -> Probe {
         let log = |replica: &Replica| (replica.log.end(), replica.high_watermark);
         let members = self.coordinator.members().to_vec();
+        let last_offsets = self.replicas.iter().flat_map(|replica| replica.log.last_offsets());
+        let state = Hasher::new("broker").number(self.coordinator.digest().0);
         Probe::Logs {
             broker_epoch: self.config.broker_epoch,
             logs: self.replicas.iter().map(log).collect(),
             members,
-            state: self.coordinator.digest(),
+            state: last_offsets.fold(state, |state, offset| state.number(offset.0)).finish(),
         }
     }
 

@@ -18,6 +18,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         one_leader_per_epoch(),
         leader_completeness(),
         committed_stays(),
+        fetched_stays(),
         same_log(),
         producers_are_fenced(),
         generations_are_fenced(),
@@ -94,9 +95,24 @@ fn committed_stays() -> Invariant<Probe> {
         "committed-stays",
         "a replica never removes records that it knows to be committed",
         |_, node, probe| match probe {
-            Probe::Truncate { partition, to, high_watermark } if to < high_watermark => Err(format!(
+            Probe::Truncate { partition, to, high_watermark, .. } if to < high_watermark => Err(format!(
                 "{node} removed the records of partition {partition} from {to} on, although it knew those before \
                  {high_watermark} to be committed"
+            )),
+            _ => Ok(()),
+        },
+    )
+}
+
+/// A leader's log only grows, even across a restart, and a follower appends only to a prefix of it.
+fn fetched_stays() -> Invariant<Probe> {
+    Invariant::new(
+        "fetched-stays",
+        "a follower removes only records that it had before it began to follow its leader (KIP-101)",
+        |_, node, probe| match probe {
+            Probe::Truncate { partition, to, end, inherited, .. } if end > inherited => Err(format!(
+                "{node} removed the records of partition {partition} from {to} up to {end:?}, although \
+                 its log ended at {inherited:?} when it began to follow its leader"
             )),
             _ => Ok(()),
         },
@@ -148,12 +164,12 @@ fn producers_are_fenced() -> Invariant<Probe> {
     )
 }
 
-/// This needs a new generation for each change of the members.
+/// This needs a new generation for each change of the members. A generation without one fences members for no reason.
 fn generations_are_fenced() -> Invariant<Probe> {
     let mut generations: BTreeMap<Offset, (Generation, usize)> = BTreeMap::new();
     Invariant::new(
         "generations-are-fenced",
-        "the coordinator accepts offsets from members of the latest generation only",
+        "only members of the latest generation can commit, and it lasts until the members change",
         move |_, _, probe| {
             let Probe::Group { at, generation, members } = probe else { return Ok(()) };
             remember(&mut generations, *at, || (*generation, *members));
@@ -163,6 +179,9 @@ fn generations_are_fenced() -> Invariant<Probe> {
                 )),
                 Some((_, (latest, before))) if latest == generation && before != members => {
                     Err(format!("generation {generation} had {before} members, and has {members} at {at}"))
+                }
+                Some((_, (latest, before))) if latest.0 + 1 == generation.0 && before == members => {
+                    Err(format!("generation {generation} began by {at}, and no member joined or left"))
                 }
                 _ => Ok(()),
             }

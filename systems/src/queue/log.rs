@@ -91,4 +91,9 @@ impl Log {
     pub(super) fn last_of(&self, producer: &ProducerId) -> Option<&(Origin, Offset)> {
         self.producers.get(producer)
     }
+
+    /// The offset of each producer's last record.
+    pub(super) fn last_offsets(&self) -> impl Iterator<Item = Offset> {
+        self.producers.values().map(|(_, offset)| *offset)
+    }
 }

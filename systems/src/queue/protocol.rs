@@ -284,8 +284,8 @@ pub enum Probe {
         during: LeaderEpoch,
         origin: Option<Origin>,
     },
-    /// A follower removes the records from `to` on.
-    Truncate { partition: PartitionId, to: Offset, high_watermark: Offset },
+    /// A follower removes the records from `to` up to `end`. Its log ended at `inherited` when it began to follow its leader.
+    Truncate { partition: PartitionId, to: Offset, high_watermark: Offset, end: End, inherited: End },
     /// The coordinator applies a record of its log. It accepts the offsets of a member in `generation`, or begins that.
     /// The group then has this number of `members`.
     Group { at: Offset, generation: Generation, members: usize },
@@ -315,7 +315,7 @@ pub enum Probe {
     /// The controller accepts a proposal that the leader made on this `basis`. It publishes the result next.
     Accepted { partition: PartitionId, leader: NodeId, basis: (BrokerEpoch, u64) },
     /// A broker starts with these logs: the end and the high watermark of each. This is also its status, together with the
-    /// members of the consumer group, and the digest of all that the coordinator's log says.
+    /// members of the consumer group, and the digest of all that the coordinator's log says and of each producer's last record.
     Logs { broker_epoch: BrokerEpoch, logs: Vec<(End, Offset)>, members: Vec<u64>, state: Digest },
     /// The coordinator applies a record of its log, with the last offsets that a consumer has processed, by key.
     Offsets { at: Offset, offsets: BTreeMap<String, u64> },

@@ -27,6 +27,8 @@ pub(super) struct Replica {
     pub(super) high_watermark: Offset,
     /// The latest state that the controller has sent to this process.
     pub(super) state: PartitionState,
+    /// The end of the log when this process learned of the present epoch. Only probes use it.
+    inherited: End,
     pub(super) leadership: Option<Leadership>,
 }
 
@@ -62,6 +64,7 @@ impl Replica {
             log: Log::default(),
             high_watermark: Offset::default(),
             state: PartitionState::default(),
+            inherited: End::default(),
             leadership: None,
         }
     }
@@ -74,6 +77,7 @@ impl Replica {
         }
         let before = std::mem::replace(&mut self.state, state);
         if before.epoch < self.state.epoch {
+            self.inherited = self.log.end();
             // The next leader may or may not have the records that clients wait for.
             let former = self.leadership.take().map(|former| former.waiting).unwrap_or_default();
             for ticket in former.into_values().flatten() {
@@ -317,9 +321,10 @@ impl Replica {
     fn truncate(&mut self, to: Offset, cx: &mut Cx<'_>) {
         if to < self.log.end().offset {
             let (partition, high_watermark) = (self.partition, self.high_watermark);
+            let (end, inherited) = (self.log.end(), self.inherited);
             self.log.truncate(to);
             cx.persist(Record::Truncate { partition, to });
-            cx.probe(Probe::Truncate { partition, to, high_watermark });
+            cx.probe(Probe::Truncate { partition, to, high_watermark, end, inherited });
             self.high_watermark = high_watermark.min(to);
         }
     }

@@ -26,6 +26,7 @@ pub(crate) fn all() -> Vec<Invariant<Probe>> {
         majority_decides(),
         own_term_first(),
         rounds_were_sent(),
+        isolated_leader_resigns(),
         committed_stays(),
         state_machine_safety(),
         applied_in_order(),
@@ -210,7 +211,7 @@ fn log_matching() -> Invariant<Probe> {
         "log-matching",
         "logs that contain an entry with the same index and term are identical up to it (5.3)",
         move |_, node, probe| {
-            let (Probe::Append { index, term, chain, members }
+            let (Probe::Append { index, term, chain, members, .. }
             | Probe::Snapshot { index, term, chain, members }) = probe
             else {
                 return Ok(());
@@ -383,6 +384,23 @@ fn rounds_were_sent() -> Invariant<Probe> {
             _ => Ok(()),
         },
     )
+}
+
+/// A leader that sends and does not receive keeps its followers from electing another, for as long as the fault lasts.
+fn isolated_leader_resigns() -> Invariant<Probe> {
+    /// The last answers may arrive right after one check of the quorum. Then they still count at the next.
+    const MOST_TIMEOUTS: u32 = 2;
+    Invariant::new(
+        "isolated-leader-resigns",
+        "a leader that gets no answers from a majority steps down (dissertation 6.2)",
+        |_, node, probe| match probe {
+            Probe::Append { term, isolated, .. } if *isolated > MOST_TIMEOUTS => Err(format!(
+                "{node} still leads term {term} after {isolated} election timeouts without answers from a majority"
+            )),
+            _ => Ok(()),
+        },
+    )
+    .if_nodes_are_timely()
 }
 
 fn committed_stays() -> Invariant<Probe> {

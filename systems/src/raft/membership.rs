@@ -100,6 +100,9 @@ impl<M: StateMachine> RaftNode<M> {
         };
         if let Role::Leader(leadership) = &mut self.role {
             leadership.followers.retain(|follower, _| members.contains(follower));
+            for progress in leadership.followers.values_mut() {
+                progress.silent = 0;
+            }
         }
         self.propose(ticket, Payload::Configuration(members), cx);
         cx.probe(probe);

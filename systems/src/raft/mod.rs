@@ -47,6 +47,7 @@
 //! | `majority-decides`     | elections and commits need a majority of the leader's configuration  | 5.2, 5.3 |
 //! | `own-term-first`       | a leader's commits, reads and membership changes wait for an entry of its term | 5.4.2, 8 |
 //! | `rounds-were-sent`     | a leader counts answers only to heartbeats that it sent in its term  | 8        |
+//! | `isolated-leader-resigns` | a leader that gets no answers from a majority steps down          | dissertation 6.2 |
 //! | `committed-stays`      | a node never removes what it knows to be committed                   | 5.3, 5.4 |
 //! | `state-machine-safety` | no two nodes apply different entries at the same index               | 5.4.3    |
 //! | `applied-in-order`     | a node applies the log in order, and its state never goes back       | 5.3, 7   |

@@ -232,8 +232,9 @@ pub enum Probe {
     /// A node becomes leader with these votes. Its log ends at `last`.
     Leader { term: Term, last: Position, voters: BTreeSet<NodeId> },
     /// A node appends entries. `index` and `term` are those of the last one, and `chain` is the digest of the whole log.
-    /// `members` is the configuration that the node uses from now on.
-    Append { index: Index, term: Term, chain: Digest, members: BTreeSet<NodeId> },
+    /// `members` is the configuration that the node uses from now on. A leader has had no answers from a majority for
+    /// `isolated` election timeouts.
+    Append { index: Index, term: Term, chain: Digest, members: BTreeSet<NodeId>, isolated: u32 },
     /// A node in `term` that knows `commit` removes its entries from an index on.
     Truncate { term: Term, from: Index, commit: Index },
     /// The leader of the term `during` commits this entry, and all before it. These nodes have it on disk.

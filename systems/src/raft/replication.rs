@@ -1,5 +1,6 @@
 //! Replication: how a leader sends its log, how a follower repairs its own, and what is committed (5.3, 5.4.2).
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -27,6 +28,8 @@ pub(super) struct Progress<M: StateMachine> {
     in_flight: Option<Index>,
     /// The latest round of heartbeats that it answered.
     pub(super) round: u64,
+    /// How many heartbeats were due since its last answer, or since the membership changed. Only probes use it.
+    pub(super) silent: u32,
     /// The snapshot that it is receiving.
     transfer: Option<SnapshotSender<Prefix, M::Chunk>>,
 }
@@ -34,7 +37,8 @@ pub(super) struct Progress<M: StateMachine> {
 impl<M: StateMachine> Progress<M> {
     /// Nothing is known about the follower: its log may agree with the leader's up to `last`.
     pub(super) fn new(last: Index) -> Progress<M> {
-        Progress { matched: Index(0), next: last.next(), in_flight: None, round: 0, transfer: None }
+        let next = last.next();
+        Progress { matched: Index(0), next, in_flight: None, round: 0, silent: 0, transfer: None }
     }
 
     /// Records that the logs agree up to an index. An old answer changes nothing.
@@ -121,7 +125,17 @@ impl<M: StateMachine> RaftNode<M> {
         }
         cx.persist(Record::Append { first, entries });
         let Position { term, index } = self.log.last();
-        cx.probe(Probe::Append { index, term, chain: self.log.chain(), members: self.log.members().clone() });
+        let (chain, members) = (self.log.chain(), self.log.members().clone());
+        cx.probe(Probe::Append { index, term, chain, members, isolated: self.isolated() });
+    }
+
+    /// For how many whole election timeouts the node has led without answers from a quorum.
+    fn isolated(&self) -> u32 {
+        let Role::Leader(leadership) = &self.role else { return 0 };
+        let silent = |progress: &Progress<M>| Reverse(progress.silent);
+        let Reverse(heartbeats) = self.reached_by_quorum(&leadership.followers, silent, &[Reverse(0)]);
+        let time = self.config.timing.heartbeat.saturating_mul(heartbeats.saturating_sub(1));
+        time.div_duration_f64(self.config.timing.election_max) as u32
     }
 
     /// The nodes to which a leader replicates its log.
@@ -137,6 +151,7 @@ impl<M: StateMachine> RaftNode<M> {
         let Role::Leader(leadership) = &mut self.role else { return };
         for progress in leadership.followers.values_mut() {
             progress.in_flight = None;
+            progress.silent += 1;
         }
         for follower in self.followers() {
             self.send_chunk(follower, cx);
@@ -228,6 +243,7 @@ impl<M: StateMachine> RaftNode<M> {
             return;
         };
         progress.round = progress.round.max(round);
+        progress.silent = 0;
         leadership.active.insert(from);
         match answer {
             Answer::Matched(matched) => {

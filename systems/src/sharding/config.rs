@@ -25,7 +25,7 @@ const SHARDS: OptionInfo = OptionInfo {
     summary: "parts into which the keys are divided",
     unit: Unit::Count,
     default: 4,
-    range: (1, 8),
+    range: (1, 18),
 };
 const GROUP_SIZE: OptionInfo = OptionInfo {
     name: "group-size",
@@ -60,21 +60,17 @@ pub(super) struct Config {
 
 impl Config {
     pub(super) fn new(setup: &Setup) -> Result<Config, BootError> {
-        let count = |info| Ok(usize::try_from(setup.positive(info)?).unwrap_or(usize::MAX));
         let (most_groups, most_shards) = Configuration::MOST;
         let servers = setup.roles.nodes(SERVER.name);
-        let groups: Vec<Vec<NodeId>> = servers.chunks(count(&GROUP_SIZE)?).map(<[_]>::to_vec).collect();
+        let groups: Vec<Vec<NodeId>> =
+            servers.chunks(setup.count(&GROUP_SIZE, servers.len())?).map(<[_]>::to_vec).collect();
         if !(2..=most_groups).contains(&groups.len()) {
             return Err(BootError(format!("{} groups; there can be 2 to {most_groups}", groups.len())));
-        }
-        let shards = count(&SHARDS)?;
-        if shards > most_shards {
-            return Err(BootError(format!("{shards} shards; there can be at most {most_shards}")));
         }
         Ok(Config {
             controllers: setup.roles.nodes(CONTROLLER.name).to_vec(),
             groups,
-            shards,
+            shards: setup.count(&SHARDS, most_shards)?,
             rebalance_every: setup.milliseconds(&REBALANCE_EVERY)?,
             repeat_after: setup.milliseconds(&HEARTBEAT)?,
         })

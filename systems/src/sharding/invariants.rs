@@ -19,7 +19,15 @@ use crate::raft;
 
 /// All invariants of the system.
 pub(super) fn all() -> Vec<Invariant<Probe>> {
-    let own = [epochs_rise(), one_configuration(), one_owner(), moved_intact(), moves_end(), all_caught_up()];
+    let own = [
+        epochs_rise(),
+        one_configuration(),
+        shards_move(),
+        one_owner(),
+        moved_intact(),
+        moves_end(),
+        all_caught_up(),
+    ];
     own.into_iter().chain(of_raft()).collect()
 }
 
@@ -46,6 +54,28 @@ fn one_configuration() -> Invariant<Probe> {
             Err(format!("in epoch {epoch}, the owners are {first:?} for {other} and {owners:?} for {node}"))
         },
     )
+}
+
+/// The other invariants and the checkers say little about a system whose shards stay where they are.
+fn shards_move() -> Invariant<Probe> {
+    /// One rebalancing may move a shard there and back.
+    const MOST_EPOCHS: u64 = 20;
+    // The owners in the latest epoch, since when they are the same, and that epoch.
+    let (mut last, mut since, mut latest) = (Vec::new(), Epoch(0), Epoch(0));
+    Invariant::new("shards-move", "new configurations move shards", move |_, _, probe| {
+        let Probe::Configure { epoch, owners, .. } = probe else { return Ok(()) };
+        if *epoch <= latest {
+            return Ok(());
+        }
+        if *owners != last || *epoch != latest.next() {
+            (last, since) = (owners.clone(), *epoch);
+        }
+        latest = *epoch;
+        if epoch.0 - since.0 < MOST_EPOCHS {
+            return Ok(());
+        }
+        Err(format!("the owners are {owners:?} in all epochs from {since} to {epoch}"))
+    })
 }
 
 fn one_owner() -> Invariant<Probe> {
@@ -144,12 +174,13 @@ fn of_raft() -> impl Iterator<Item = Invariant<Probe>> {
     let all = raft::invariants::all().into_iter().enumerate();
     all.filter(|(_, invariant)| !invariant.needs_recovery()).map(|(position, invariant)| {
         let mut groups: BTreeMap<Group, Invariant<raft::Probe>> = BTreeMap::new();
-        Invariant::new(invariant.name, invariant.promise, move |at, node, probe| {
+        let in_groups = Invariant::new(invariant.name, invariant.promise, move |at, node, probe| {
             let Probe::Raft { group, report } = probe else { return Ok(()) };
             let own = groups.entry(*group).or_insert_with(|| raft::invariants::all().swap_remove(position));
             own.observe(at, node, report)
                 .map_err(|violation| format!("in group {group}, {}", violation.because))
-        })
+        });
+        if invariant.needs_timely_nodes { in_groups.if_nodes_are_timely() } else { in_groups }
     })
 }
 

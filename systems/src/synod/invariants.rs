@@ -167,15 +167,18 @@ fn promises_never_fall() -> Invariant<Probe> {
         "promises-never-fall",
         "the ballot that an acceptor has promised never falls, also not in a restart (2.2, 2.5)",
         move |_, node, probe| {
-            let (Probe::Promise { key, ballot } | Probe::Restore { key, promised: ballot, .. }) = probe
+            // To accept in a ballot is also to promise it. `nothing-below-promise` judges whether the acceptor may.
+            let (Probe::Promise { key, ballot }
+            | Probe::Accept { key, ballot, .. }
+            | Probe::Restore { key, promised: ballot, .. }) = probe
             else {
                 return Ok(());
             };
             let highest = remember(&mut promises, (key.clone(), node), || *ballot);
-            if ballot < highest {
+            if ballot < highest && !matches!(probe, Probe::Accept { .. }) {
                 return Err(format!("for key {key}, {node} promised ballot {ballot} after ballot {highest}"));
             }
-            *highest = *ballot;
+            *highest = (*highest).max(*ballot);
             Ok(())
         },
     )
@@ -408,6 +411,8 @@ mod tests {
         assert_eq!(then(1, promise("y", ballot(1, 1))), [""; 0]);
         assert_eq!(then(2, promise("x", ballot(1, 1))), [""; 0]);
         assert_eq!(then(1, promise("x", ballot(1, 1))), ["promises-never-fall"]);
+        let probes = [(1, accept(ballot(2, 3), 7)), (1, promise("x", ballot(1, 1)))];
+        assert_eq!(violated(&probes), ["promises-never-fall"], "a vote is a promise");
     }
 
     #[test]

@@ -17,6 +17,9 @@ use super::sessions::{RequestState, Sessions};
 /// The most undecided transactions. A coordinator without its participants refuses further ones.
 const MOST_UNDECIDED: usize = 4096;
 
+/// The most sessions that a probe names, so that it fits into a line of output.
+pub(super) const REPORTED_SESSIONS: usize = 1000;
+
 /// The coordinator. A decision to commit is on disk before any other node can know it.
 #[derive(Debug)]
 pub(super) struct Coordinator {
@@ -281,8 +284,10 @@ impl Node<TwoPhaseCommitProtocol> for Coordinator {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.log(CoordinatorRecord::Epoch(self.epoch), cx);
         let committed = self.committed.keys().copied().collect();
-        cx.probe(Probe::Boot { prepared: Vec::new(), committed, aborted: Vec::new() });
-        cx.probe(Probe::Coordinator { epoch: self.epoch });
+        let forgotten = TransactionId::default();
+        cx.probe(Probe::Boot { prepared: Vec::new(), committed, aborted: Vec::new(), forgotten });
+        let committed = self.sessions.committed().take(REPORTED_SESSIONS).collect();
+        cx.probe(Probe::Coordinator { epoch: self.epoch, committed });
         if cx.has(RECOVERY_GUESSES_ABORT) {
             for (transaction, committed) in std::mem::take(&mut self.committed) {
                 for node in committed.unacknowledged {

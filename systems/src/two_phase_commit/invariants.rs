@@ -13,6 +13,7 @@ use rashomon_core::rpc::RequestId;
 use rashomon_core::{Invariant, NodeId, Time};
 
 use super::account::AccountId;
+use super::coordinator::REPORTED_SESSIONS;
 use super::protocol::{Decision, Probe, TransactionId, Vote};
 use crate::chapter::remember;
 
@@ -27,6 +28,8 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         executed_once(),
         steps_in_order(),
         votes_survive(),
+        commits_survive(),
+        sessions_survive(),
         locks_held_in_doubt(),
         exclusive_locks(),
         termination(),
@@ -268,6 +271,60 @@ fn votes_survive() -> Invariant<Probe> {
     )
 }
 
+/// Otherwise late messages could make the participant install the transaction again.
+fn commits_survive() -> Invariant<Probe> {
+    let mut commits: BTreeMap<(TransactionId, NodeId), ()> = BTreeMap::new();
+    let promise = "a participant that committed and restarts knows that the transaction is over";
+    Invariant::new("commits-survive", promise, move |_, node, probe| {
+        if let Probe::Decide { transaction, decision: Decision::Commit, participants, .. } = probe
+            && participants.is_empty()
+        {
+            remember(&mut commits, (*transaction, node), || ());
+        }
+        let Probe::Boot { committed, forgotten, .. } = probe else { return Ok(()) };
+        let lost =
+            commits.keys().find(|(id, other)| *other == node && id > forgotten && !committed.contains(id));
+        lost.map_or(Ok(()), |(id, _)| {
+            Err(format!("transaction {id}: {node} committed, restarted, and does not know that it is over"))
+        })
+    })
+}
+
+/// Otherwise a repeated transfer could take effect twice, or succeed without an effect.
+fn sessions_survive() -> Invariant<Probe> {
+    let mut requests: BTreeMap<TransactionId, (RequestId, Option<Decision>)> = BTreeMap::new();
+    let promise = "a coordinator that restarts knows which requests committed";
+    Invariant::new("sessions-survive", promise, move |_, node, probe| {
+        match probe {
+            Probe::Begin { transaction, request: Some(request) } => {
+                remember(&mut requests, *transaction, || (*request, None));
+            }
+            Probe::Decide { transaction, decision, participants, .. } if !participants.is_empty() => {
+                requests.entry(*transaction).and_modify(|(_, decided)| *decided = Some(*decision));
+            }
+            Probe::Coordinator { epoch, committed } => {
+                let last: BTreeMap<_, _> = committed.iter().map(|id| (id.session, id.sequence)).collect();
+                let end = committed.get(REPORTED_SESSIONS - 1).map_or(u64::MAX, |id| id.session);
+                for (id, (RequestId { session, sequence }, decision)) in &requests {
+                    let wrong = match decision.filter(|_| *session <= end) {
+                        Some(Decision::Commit) if last.get(session) < Some(sequence) => "has not committed",
+                        // A request that aborted in an earlier epoch may have begun again.
+                        Some(Decision::Abort)
+                            if id.epoch + 1 == *epoch && last.get(session) == Some(sequence) =>
+                        {
+                            "has committed"
+                        }
+                        _ => continue,
+                    };
+                    return Err(format!("after a restart, {node} says that the request of {id} {wrong}"));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    })
+}
+
 fn locks_held_in_doubt() -> Invariant<Probe> {
     let mut doubts = Doubts::default();
     Invariant::new(
@@ -362,7 +419,7 @@ mod tests {
 
     fn boot(prepared: &[TransactionId], committed: &[TransactionId], aborted: &[TransactionId]) -> Probe {
         let (prepared, committed, aborted) = (prepared.to_vec(), committed.to_vec(), aborted.to_vec());
-        Probe::Boot { prepared, committed, aborted }
+        Probe::Boot { prepared, committed, aborted, forgotten: TransactionId::default() }
     }
 
     #[test]
@@ -441,6 +498,27 @@ mod tests {
         let start = (2, boot(&[], &[], &[]));
         assert_eq!(violated(&[(2, vote(Vote::No)), start.clone()]), [""; 0]);
         assert_eq!(violated(&[(2, vote(Vote::Yes)), (2, decide(T, Decision::Abort)), start]), [""; 0]);
+    }
+
+    #[test]
+    fn a_restart_loses_a_commit() {
+        let then = |second: Probe| violated(&[(2, decide(T, Decision::Commit)), (2, second)]);
+        let over = Probe::Boot { prepared: vec![], committed: vec![], aborted: vec![], forgotten: T };
+        assert_eq!([then(boot(&[], &[T], &[])), then(over)], [[""; 0]; 2]);
+        assert_eq!(then(boot(&[], &[], &[])), ["commits-survive"]);
+    }
+
+    #[test]
+    fn a_restart_changes_the_result_of_a_request() {
+        let request = |sequence| RequestId { session: 1, sequence };
+        let judge = |decision, epoch, last| {
+            let begin = (1, Probe::Begin { transaction: T, request: Some(request(5)) });
+            let decide = count(decision, if decision == Decision::Commit { &[2, 3] } else { &[] });
+            violated(&[begin, decide, (1, Probe::Coordinator { epoch, committed: vec![request(last)] })])
+        };
+        assert_eq!([judge(Decision::Commit, 2, 5), judge(Decision::Abort, 2, 6)], [[""; 0]; 2]);
+        assert_eq!([judge(Decision::Commit, 2, 4), judge(Decision::Abort, 2, 5)], [["sessions-survive"]; 2]);
+        assert_eq!(judge(Decision::Abort, 3, 5), [""; 0], "it began again");
     }
 
     #[test]

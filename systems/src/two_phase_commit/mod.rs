@@ -88,6 +88,8 @@
 //! | `executed-once`       | an incarnation of a participant executes a transaction at most once                      |
 //! | `steps-in-order`      | all lock, all vote, the coordinator commits, all writers commit, and then it forgets     |
 //! | `votes-survive`       | a participant that voted yes remembers it after a crash                                  |
+//! | `commits-survive`     | a participant that committed knows after a crash that the transaction is over            |
+//! | `sessions-survive`    | after a crash, the coordinator knows which requests committed                            |
 //! | `locks-held-in-doubt` | a participant that voted yes keeps its locks until it knows the decision                 |
 //! | `exclusive-locks`     | an account that a transaction may change is locked by no other                           |
 //!

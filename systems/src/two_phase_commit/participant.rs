@@ -298,6 +298,7 @@ impl Node<TwoPhaseCommitProtocol> for Participant {
             prepared: self.doubts.keys().copied().collect(),
             committed: self.outcomes.decided(Decision::Commit),
             aborted: self.outcomes.decided(Decision::Abort),
+            forgotten: self.outcomes.forgotten,
         });
         let accounts = |doubt: &Doubt| doubt.writes.iter().map(|write| write.account.clone()).collect();
         let doubts: Vec<_> = self.doubts.iter().map(|(id, doubt)| (*id, accounts(doubt))).collect();

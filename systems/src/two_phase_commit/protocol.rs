@@ -184,10 +184,15 @@ pub enum ParticipantRecord {
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "`transaction` means the same in every probe")]
 pub enum Probe {
-    /// A node starts, and remembers these transactions.
-    Boot { prepared: Vec<TransactionId>, committed: Vec<TransactionId>, aborted: Vec<TransactionId> },
-    /// The coordinator accepts requests.
-    Coordinator { epoch: u64 },
+    /// A node starts, and remembers these transactions. Of those up to `forgotten`, a participant knows that they are over.
+    Boot {
+        prepared: Vec<TransactionId>,
+        committed: Vec<TransactionId>,
+        aborted: Vec<TransactionId>,
+        forgotten: TransactionId,
+    },
+    /// The coordinator accepts requests. `committed` has the last request that committed, for the first sessions.
+    Coordinator { epoch: u64, committed: Vec<RequestId> },
     /// The coordinator begins a transaction. A transfer has the name of its request, if there is one.
     Begin { transaction: TransactionId, request: Option<RequestId> },
     /// This process of a participant has done its part, and holds the locks.

@@ -29,7 +29,7 @@ impl System for TwoPhaseCommit {
             workloads: &["bank"],
             sessions: true,
             leads: Some(|probe| match probe.get() {
-                Some(Probe::Coordinator { epoch }) => Some(*epoch),
+                Some(Probe::Coordinator { epoch, .. }) => Some(*epoch),
                 _ => None,
             }),
             options: OPTIONS,

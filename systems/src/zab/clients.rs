@@ -28,6 +28,8 @@ pub(super) struct Clients {
     waiting: BTreeMap<RequestId, Waiting>,
     /// The sessions that sent requests since the last ping to the leader.
     pub(super) heard: BTreeSet<SessionId>,
+    /// The number of heartbeats since the server started. Only probes use it.
+    pub(super) heartbeats: u64,
 }
 
 #[derive(Debug, Default)]
@@ -95,7 +97,7 @@ impl Clients {
         if self.has_expired(session) {
             return cx.refuse(ticket, Refusal::SessionExpired.into());
         }
-        cx.probe(Probe::Read { zxid: self.tree.zxid });
+        cx.probe(Probe::Read { zxid: self.tree.zxid, session, heartbeats: self.heartbeats });
         let node = self.tree.stat(&path);
         self.reply(&[ticket], id, session, Answer::GetOk { node }, cx);
         if let Some(connection) = session.filter(|_| watch).and_then(|id| self.connections.get_mut(&id)) {

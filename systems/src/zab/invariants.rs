@@ -4,11 +4,12 @@
 //! probe never violates an invariant.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rashomon_core::rpc::RequestId;
 use rashomon_core::{Invariant, NodeId, Time};
 
-use super::protocol::{Epoch, Probe, Stored, Zxid};
+use super::protocol::{Change, Epoch, Probe, SessionId, Stored, Zxid};
 use crate::chapter::{Claims, all_equal, remember};
 
 /// All invariants of Zab.
@@ -25,6 +26,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         quorum_has_promised(),
         history_before_epoch(),
         all_synchronised(),
+        sessions_last(),
         sessions_expire(),
         requests_end(),
     ]
@@ -46,6 +48,52 @@ fn all_synchronised() -> Invariant<Probe> {
             all_equal(states.into_iter())
         },
     )
+}
+
+/// The clients of one follower, since it last chose a leader.
+#[derive(Default)]
+struct Activity {
+    /// The reads that the leader may not know of, by the number of heartbeats before them.
+    reads: BTreeMap<(u64, SessionId), Time>,
+    /// The number of heartbeats before each request to sync, and the session timeout.
+    syncs: BTreeMap<RequestId, (u64, u64)>,
+    /// Until when each session must last.
+    promised: BTreeMap<SessionId, Time>,
+}
+
+/// A follower reports its clients with each heartbeat. When a later sync is answered, the leader has that report, and the
+/// follower has delivered all that was proposed before. A leader is not judged: its probes wait for the disk, its timers do not.
+fn sessions_last() -> Invariant<Probe> {
+    let mut followers: BTreeMap<NodeId, Activity> = BTreeMap::new();
+    let promise = "a read at a follower extends the session, if clocks are right and no process pauses";
+    let invariant = Invariant::new("sessions-last", promise, move |at, node, probe| {
+        match (probe, followers.get_mut(&node)) {
+            (Probe::Follower { .. }, _) => _ = followers.insert(node, Activity::default()),
+            (Probe::Boot { .. } | Probe::Leader { .. }, _) => _ = followers.remove(&node),
+            (Probe::Read { session: Some(session), heartbeats, .. }, Some(Activity { reads, .. })) => {
+                remember(reads, (*heartbeats, *session), || at);
+            }
+            (Probe::Sync { id, heartbeats, timeout_ms }, Some(Activity { syncs, .. })) => {
+                remember(syncs, *id, || (*heartbeats, *timeout_ms));
+            }
+            (Probe::Synced { id, .. }, Some(Activity { reads, syncs, promised })) => {
+                let Some((heartbeats, timeout_ms)) = syncs.get(id) else { return Ok(()) };
+                for ((_, session), read) in reads.extract_if(..(*heartbeats, SessionId(0)), |_, _| true) {
+                    *remember(promised, session, || read) = read + Duration::from_millis(*timeout_ms);
+                }
+            }
+            (Probe::Deliver { change: Change::CloseSession(session), .. }, Some(activity)) => {
+                if let Some(end) = activity.promised.remove(session).filter(|end| at < *end) {
+                    return Err(format!(
+                        "session {session} ended, but a read at {node} extended it to {end}"
+                    ));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    });
+    invariant.if_nodes_are_timely()
 }
 
 fn sessions_expire() -> Invariant<Probe> {
@@ -289,7 +337,7 @@ pub(super) fn latest_read() -> Invariant<Probe> {
                 latest = latest.max((at, *zxid));
                 Ok(())
             }
-            Probe::Read { zxid } if at > latest.0 && *zxid < latest.1 => {
+            Probe::Read { zxid, .. } if at > latest.0 && *zxid < latest.1 => {
                 Err(format!("{node} answered a read from {zxid}, after {} was committed", latest.1))
             }
             _ => Ok(()),
@@ -308,7 +356,7 @@ pub(super) fn latest_sync() -> Invariant<Probe> {
         move |_, node, probe| {
             match probe {
                 Probe::Commit { zxid, .. } => latest = latest.max(*zxid),
-                Probe::Sync { id } => _ = remember(&mut expected, *id, || latest),
+                Probe::Sync { id, .. } => _ = remember(&mut expected, *id, || latest),
                 Probe::Synced { id, zxid } => {
                     if let Some(expected) = expected.remove(id).filter(|expected| zxid < expected) {
                         return Err(format!(
@@ -327,7 +375,6 @@ pub(super) fn latest_sync() -> Invariant<Probe> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::super::protocol::Change;
     use super::*;
     use crate::chapter::{not_recovered, violated};
 
@@ -396,6 +443,26 @@ mod tests {
     }
 
     #[test]
+    fn an_active_session_ends() {
+        let (id, session, zxid) = (RequestId { session: 1, sequence: 1 }, SessionId(1), zxid(1, 1));
+        let judge = |heartbeats, ms| {
+            let close =
+                Probe::Deliver { place: 1, zxid, origin: None, change: Change::CloseSession(session) };
+            let probes = [
+                (0, 2, Probe::Follower { leader: NodeId(1) }),
+                (0, 2, Probe::Read { zxid, session: Some(session), heartbeats: 4 }),
+                (1, 2, Probe::Sync { id, heartbeats, timeout_ms: 300 }),
+                (2, 2, Probe::Synced { id, zxid }),
+                ((Time::ZERO + Duration::from_millis(ms)).0, 2, close),
+            ];
+            violated(all(), &probes)
+        };
+        assert_eq!(judge(5, 300), [""; 0]);
+        assert_eq!(judge(5, 299), ["sessions-last"]);
+        assert_eq!(judge(4, 299), [""; 0], "the leader may not know of the read");
+    }
+
+    #[test]
     fn a_request_waits_forever() {
         let stuck = Probe::Status { stored: stored(1, 1, 3), delivered: zxid(1, 3), sessions: 0, waiting: 1 };
         assert_eq!(not_recovered(all(), &[stuck]), ["requests-end"]);
@@ -455,12 +522,12 @@ mod tests {
     #[test]
     fn reads_and_syncs_are_behind() {
         let id = RequestId { session: 1, sequence: 1 };
-        let read = |counter| Probe::Read { zxid: zxid(1, counter) };
+        let read = |counter| Probe::Read { zxid: zxid(1, counter), session: None, heartbeats: 0 };
         let synced = |counter| Probe::Synced { id, zxid: zxid(1, counter) };
         let committed = (1, 1, commit(zxid(1, 5)));
         assert_eq!(violated(vec![latest_read()], &[committed.clone(), (2, 2, read(5))]), [""; 0]);
         assert_eq!(violated(vec![latest_read()], &[committed.clone(), (2, 2, read(4))]), ["latest-read"]);
-        let sync = (2, 2, Probe::Sync { id });
+        let sync = (2, 2, Probe::Sync { id, heartbeats: 0, timeout_ms: 1000 });
         assert_eq!(
             violated(vec![latest_sync()], &[committed.clone(), sync.clone(), (3, 2, synced(5))]),
             [""; 0]

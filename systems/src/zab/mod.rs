@@ -60,6 +60,7 @@
 //! | `history-before-epoch` | a server has the history with which its current epoch began                    | IV      |
 //! | `all-synchronised`     | once the faults are over, all have one epoch and deliver the whole history     | IV      |
 //! | `requests-end`         | once the faults are over, no request is left waiting for a leader              |         |
+//! | `sessions-last`        | a read at a follower extends the session, if clocks are right and none pauses  | ATC 2.1 |
 //! | `sessions-expire`      | once all clients are silent, their sessions end                                | ATC 2.1 |
 //!
 //! What clients are promised is judged by the workload `znodes` from their histories alone: writes in one order, views that never

@@ -120,6 +120,7 @@ impl Node<ZabProtocol> for Server {
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
         match timer {
             Timer::Heartbeat => {
+                self.clients.heartbeats += 1;
                 match self.role {
                     Role::Looking => self.send_vote(cx),
                     Role::Following(_) => self.ping_leader(cx),
@@ -152,7 +153,8 @@ impl Node<ZabProtocol> for Server {
             return self.clients.get(ticket, id, session, path, watch, cx);
         }
         if ask == Ask::Sync {
-            cx.probe(Probe::Sync { id });
+            let timeout_ms = self.config.session_timeout.as_millis() as u64;
+            cx.probe(Probe::Sync { id, heartbeats: self.clients.heartbeats, timeout_ms });
         }
         self.clients.wait(ticket, id, session, ask.clone());
         self.forward(id, session, ask, cx);

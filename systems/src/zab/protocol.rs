@@ -292,10 +292,10 @@ pub enum Probe {
     Deliver { place: u64, zxid: Zxid, origin: Option<RequestId>, change: Change },
     /// A server removes what is after `to`.
     Truncate { to: Zxid, committed: Zxid },
-    /// A server answers a client's read of a znode from this state.
-    Read { zxid: Zxid },
-    /// A server receives a request to sync.
-    Sync { id: RequestId },
+    /// A server answers a client's read of a znode from this state, after so many heartbeats of its own.
+    Read { zxid: Zxid, session: Option<SessionId>, heartbeats: u64 },
+    /// A server receives a request to sync. A silent session ends after `timeout_ms` milliseconds.
+    Sync { id: RequestId, heartbeats: u64, timeout_ms: u64 },
     /// It answers the request from this state.
     Synced { id: RequestId, zxid: Zxid },
     /// The status of a server: the last transaction that it has delivered, its open sessions and waiting requests.

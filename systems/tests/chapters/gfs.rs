@@ -108,7 +108,7 @@ fn stale_replica_counts_makes_it_a_replica_again() {
     cluster.deliver_all();
     cluster.read();
     cluster.deliver_all();
-    assert_snapshot!(cluster.transcript(&[]));
+    assert_snapshot!(cluster.transcript(&["stale-stays-stale"]));
 }
 
 #[test]

@@ -117,6 +117,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         bugs: Vec::new(),
         control: None,
         liveness: false,
+        keys: None,
         failover: false,
         options: Map::new(),
         simulation: Simulation::default(),

@@ -50,6 +50,7 @@ impl Request {
             time_limit: arguments.time_limit,
             rate: arguments.rate,
             concurrency: arguments.concurrency,
+            keys: None,
             seed: arguments.seed,
             fabric: None,
             bugs: arguments.bug.clone(),

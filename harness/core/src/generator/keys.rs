@@ -1,8 +1,10 @@
 //! The keys of a workload.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use rand::RngExt;
+use serde::{Deserialize, Serialize};
 
 use crate::Rng;
 
@@ -15,12 +17,26 @@ pub struct Keys {
     active: Vec<Key>,
     max_ops: u64,
     max_infos: u64,
+    /// Shorter names are filled with leading zeros.
+    length: usize,
     /// The position of each active key in `active`.
     positions: BTreeMap<String, usize>,
     /// How many keys there were so far.
     created: u64,
     /// Every key so far, in order; of very many, the latest and some of the others.
     all: Vec<String>,
+}
+
+/// What a plan changes about the keys of its workload.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct KeySizes {
+    /// The number of ops after which a key retires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ops: Option<NonZeroU64>,
+    /// The number of digits in the name of a key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub length: Option<u16>,
 }
 
 /// The most keys that are remembered after they have retired.
@@ -47,8 +63,18 @@ impl Keys {
     /// This many active keys. Each retires after `max_ops` ops or `max_infos` ops with unknown outcome.
     pub fn with_limits(active: usize, max_ops: u64, max_infos: u64) -> Keys {
         assert!(active > 0 && max_ops > 0 && max_infos > 0, "the limits must be positive");
+        Keys::of_length(active, max_ops, max_infos, 0)
+    }
+
+    /// Begins again, with other sizes.
+    pub fn resize(&mut self, KeySizes { ops, length }: KeySizes) {
+        let (max_ops, length) = (ops.map_or(self.max_ops, u64::from), length.map_or(0, usize::from));
+        *self = Keys::of_length(self.active.len(), max_ops, self.max_infos, length);
+    }
+
+    fn of_length(active: usize, max_ops: u64, max_infos: u64, length: usize) -> Keys {
         let (active_keys, positions, all) = (Vec::new(), BTreeMap::new(), Vec::new());
-        let mut keys = Keys { active: active_keys, max_ops, max_infos, positions, created: 0, all };
+        let mut keys = Keys { active: active_keys, max_ops, max_infos, length, positions, created: 0, all };
         for position in 0..active {
             let key = keys.create(position);
             keys.active.push(key);
@@ -57,7 +83,7 @@ impl Keys {
     }
 
     fn create(&mut self, position: usize) -> Key {
-        let name = self.created.to_string();
+        let name = format!("{:01$}", self.created, self.length);
         self.created += 1;
         self.positions.insert(name.clone(), position);
         if self.all.len() as u64 == MOST_REMEMBERED {

@@ -30,7 +30,7 @@ use crate::{NodeId, Op, Rng, Time};
 pub use combinators::{
     Limit, Mix, Phases, Repeat, Reserve, Stagger, TimeLimit, UntilOk, mix, phases, repeat, reserve,
 };
-pub use keys::Keys;
+pub use keys::{KeySizes, Keys};
 
 /// What a generator returns.
 #[derive(Clone, Debug, PartialEq)]

@@ -142,6 +142,14 @@ fn of_very_many_keys_the_latest_and_a_sample_are_remembered() {
 }
 
 #[test]
+fn keys_can_have_other_sizes() {
+    let (mut keys, mut rng) = (Keys::new(1), Seed(1).rng());
+    keys.resize(KeySizes { ops: std::num::NonZeroU64::new(2), length: Some(3) });
+    assert_eq!([(); 3].map(|()| keys.draw(&mut rng)), ["000", "000", "001"]);
+    assert_eq!(keys.all(), ["000", "001"]);
+}
+
+#[test]
 fn keys_retire_after_their_ops_or_infos() {
     let mut rng = Seed(1).rng();
     let mut keys = Keys::with_limits(1, 3, 2);

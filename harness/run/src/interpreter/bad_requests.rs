@@ -53,7 +53,9 @@ fn extremes(value: &Value) -> Vec<Value> {
         Value::Number(_) => {
             let small = [0, -1, i64::MIN].map(Value::from);
             let large = [u64::from(u32::MAX), i64::MAX.cast_unsigned(), u64::MAX].map(Value::from);
-            [small, large].concat()
+            // These are often just allowed.
+            let moderate = [100, 1000, 4000].map(Value::from);
+            [small, moderate, large].concat()
         }
         Value::String(_) => vec!["".into(), "x".repeat(TOO_MANY).into()],
         Value::Array(elements) => {
@@ -76,7 +78,7 @@ mod tests {
     fn each_variant_changes_one_field_and_keeps_the_type() {
         let request = json!({"type": "send", "key": "a", "offsets": {"b": 7}, "values": [3]});
         let variants = extremes(&request);
-        assert_eq!(variants.len(), 2 + 6 + 8);
+        assert_eq!(variants.len(), 2 + 9 + 11);
         for (field, value) in [("key", json!("")), ("offsets", json!({"b": -1})), ("values", json!([0]))] {
             let mut expected = request.clone();
             expected[field] = value;

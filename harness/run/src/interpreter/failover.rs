@@ -83,21 +83,17 @@ impl Interpreter<'_> {
             killed.extend(nodes.into_iter().take(failures));
         }
         killed.sort_unstable();
-        // Whether the faults of the plan took effect does not depend on this one.
-        let coverage = self.record.coverage.clone();
         self.kill(killed.clone())?;
         if self.final_reads(&killed)?.is_none() {
             self.problem("vacuous: a failover needs final reads, and the workload has none".to_owned());
         }
         self.heal()?;
-        self.record.coverage = coverage;
         Ok(())
     }
 
     /// Kills nodes while clients continue. The others must pass a liveness check, and recover. This is repeated with other
     /// nodes and at other moments.
     pub(super) fn failovers_under_load(&mut self) -> Result<Ended, InterpreterError> {
-        let coverage = self.record.coverage.clone();
         let mut ended = Ended::TimeLimit;
         self.faults.stop();
         for round in 0..ROUNDS {
@@ -116,7 +112,6 @@ impl Interpreter<'_> {
             }
             self.heal()?;
         }
-        self.record.coverage = coverage;
         Ok(ended)
     }
 
@@ -126,7 +121,6 @@ impl Interpreter<'_> {
     /// gets its settle time to move their data.
     pub(super) fn decommission(&mut self) -> Result<Ended, InterpreterError> {
         self.observer.event(&Event::Phase(Phase::Failover));
-        let coverage = self.record.coverage.clone();
         let mut rng = self.plan.seed.split("decommission").rng();
         let mut members = self.nodes.clone();
         members.shuffle(&mut rng);
@@ -150,7 +144,6 @@ impl Interpreter<'_> {
         }
         self.drain()?;
         self.heal()?;
-        self.record.coverage = coverage;
         Ok(ended)
     }
 
@@ -234,7 +227,7 @@ mod tests {
     #[test]
     fn a_trigger_counts_only_probes_that_it_has_not_seen_during_the_warm_up() {
         let usual = AnyProbe::new(Probe::Status { unfinished: Vec::new() });
-        let unusual = AnyProbe::new(Probe::Coordinator { epoch: 2 });
+        let unusual = AnyProbe::new(Probe::Coordinator { epoch: 2, committed: Vec::new() });
         let mut trigger = Trigger::default();
         trigger.observe(NodeId(1), &usual);
         trigger.wanted = Some(2);

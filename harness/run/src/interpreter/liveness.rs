@@ -129,11 +129,10 @@ impl Interpreter<'_> {
     /// Delays every message between nodes, and lets one client continue until it is served. A system that gives up a round
     /// before the answers can arrive never finishes one.
     pub(super) fn check_slow_network(&mut self) -> Result<Ended, InterpreterError> {
-        let by = self.plan.system.tolerated_delay;
+        let by = self.plan.system.tolerated_delay_with(&self.plan.options);
         let (id, fault) = (self.faults.unused_id(), Fault::Delay { target: Target::All, by });
         let (links, rule) = (Link::all(&self.nodes).collect(), LinkRule { delay: by, ..LinkRule::default() });
         let disruption = Disruption::Links { kind: fault.kind(), links, rule };
-        let coverage = self.record.coverage.clone();
         self.carry_out(FaultCommand::Inject { id, fault, disruption })?;
         // Clients that compete would need longer than their time limit.
         let position = self.plan.seed.split("slow network").rng().random_range(0..self.free.len());
@@ -142,7 +141,6 @@ impl Interpreter<'_> {
         let ended = self.await_service(&format!("all messages were delayed by {by:?}"))?;
         self.free = all;
         self.heal()?;
-        self.record.coverage = coverage;
         Ok(ended)
     }
 
@@ -223,8 +221,6 @@ impl Interpreter<'_> {
         let mut nodes = self.nodes.clone();
         nodes.shuffle(&mut self.plan.seed.split("shrink and grow").rng());
         let steps = (1..=nodes.len()).rev().map(|members| nodes[..members].to_vec()).collect();
-        // Whether the faults of the plan took effect does not depend on this one.
-        let coverage = self.record.coverage.clone();
         self.shrink(steps)?;
         self.await_membership("reduced to one node", Clients::Wait)?;
         self.restart(self.nodes.clone())?;
@@ -241,7 +237,6 @@ impl Interpreter<'_> {
             self.final_reads(&[])?;
         }
         self.heal()?;
-        self.record.coverage = coverage;
         self.idle(self.plan.system.settle)?;
         if self.interrupted.load(Ordering::Relaxed) {
             self.problem("interrupted during the liveness check".to_owned());

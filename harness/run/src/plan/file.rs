@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use rashomon_core::generator::KeySizes;
 use rashomon_core::{Disruption, Fault, FaultKind, Map, NodeId, Value};
 use rashomon_live::FabricKind;
 use rashomon_live::program::ProgramError;
@@ -39,6 +40,9 @@ pub struct PlanFile {
     /// The number of concurrent clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub concurrency: Option<usize>,
+    /// The sizes of the workload's keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<KeySizes>,
     /// The seed of all random decisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,

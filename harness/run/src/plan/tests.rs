@@ -50,6 +50,10 @@ fn errors_name_file_line_and_reason() {
         "plan.json:2: no system is called `raaft`; did you mean `raft`?",
     );
     wrong("{\"version\":1,\"system\":\"raft\",\n\n\"nods\":3}", "plan.json:3: unknown field `nods`");
+    wrong(
+        "{\"version\":1,\"system\":\"chord\",\"workload\":\"lookup\",\n\"keys\":{\"ops\":9}}",
+        "plan.json:2: the keys of the workload lookup are fixed",
+    );
     wrong("{\"version\":7,\"system\":\"raft\"}", "plan.json:1: version 7 of the plan format");
     wrong("{\"version\":1,\"system\":\"raft\",\n\"nodes\":0}", "plan.json:2: 0 nodes");
     wrong(

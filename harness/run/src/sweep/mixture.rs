@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use rashomon_core::generator::KeySizes;
 use rashomon_core::{DurationRange, FaultKind, Map, NodeId, OptionInfo, Rng, Roles, Seed, SystemInfo, Value};
 use rashomon_sim::Timing;
 
@@ -148,6 +149,12 @@ pub fn describe(plan: &Plan) -> String {
     if *workload != plan.system.workloads[0] {
         let _ = write!(text, " ({workload})");
     }
+    if plan.time_limit != TIME_LIMIT {
+        let _ = write!(text, " for {:?}", plan.time_limit);
+    }
+    let KeySizes { ops, length } = plan.keys.unwrap_or_default();
+    text.extend(ops.map(|ops| format!(", {ops} ops on a key")));
+    text.extend(length.map(|length| format!(", keys of {length} bytes")));
     match &plan.nemesis {
         Nemesis::Random(random) if random.kinds.is_empty() => text.push_str("; no faults"),
         Nemesis::Random(Random { kinds, interval, clients, late: _, aimed, at_once, stragglers }) => {

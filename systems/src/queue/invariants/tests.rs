@@ -75,12 +75,24 @@ fn a_leader_lacks_a_committed_record() {
 fn committed_records_are_removed_or_differ() {
     let truncate = |to| {
         let (to, high_watermark) = (Offset(to), Offset(5));
-        (2, Probe::Truncate { partition: PARTITION, to, high_watermark })
+        let end = End { epoch: LeaderEpoch(1), offset: Offset(6) };
+        (2, Probe::Truncate { partition: PARTITION, to, high_watermark, end, inherited: end })
     };
     assert_eq!(violated(&[truncate(5)]), [""; 0]);
     assert_eq!(violated(&[truncate(4)]), ["committed-stays"]);
     assert_eq!(violated(&[commit(4, 2, ("p", 1)), commit(4, 2, ("p", 1))]), [""; 0]);
     assert_eq!(violated(&[commit(4, 2, ("p", 1)), commit(4, 2, ("q", 1))]), ["same-log"]);
+}
+
+#[test]
+fn a_follower_removes_what_it_has_just_fetched() {
+    let truncate = |epoch, offset| {
+        let end = End { epoch: LeaderEpoch(epoch), offset: Offset(offset) };
+        let (to, inherited) = (Offset(0), End { epoch: LeaderEpoch(2), offset: Offset(5) });
+        violated(&[(2, Probe::Truncate { partition: PARTITION, to, high_watermark: to, end, inherited })])
+    };
+    assert_eq!([truncate(2, 5), truncate(1, 3)], [[""; 0]; 2]);
+    assert_eq!([truncate(2, 6), truncate(3, 4)], [["fetched-stays"]; 2]);
 }
 
 #[test]
@@ -91,7 +103,9 @@ fn an_earlier_process_or_generation_goes_on() {
         (2, Probe::Group { at: Offset(at), generation: Generation(generation), members })
     };
     assert_eq!(violated(&[sized(1, 2, 2), sized(3, 2, 1)]), ["generations-are-fenced"]);
-    let group = |at, generation| sized(at, generation, 1);
+    assert_eq!(violated(&[sized(1, 2, 2), sized(3, 3, 2)]), ["generations-are-fenced"]);
+    assert_eq!(violated(&[sized(1, 2, 2), sized(3, 4, 2)]), [""; 0], "a probe is missing");
+    let group = |at, generation| sized(at, generation, generation as usize);
     assert_eq!(violated(&[group(1, 1), group(2, 2), group(3, 2), group(1, 1)]), [""; 0]);
     assert_eq!(violated(&[group(1, 1), group(2, 2), group(3, 1)]), ["generations-are-fenced"]);
 }

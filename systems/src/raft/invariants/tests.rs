@@ -25,7 +25,7 @@ fn boot(term: u64, snapshot: u64) -> Probe {
 
 fn append(index: u64, term: u64, chain: u64) -> Probe {
     let members = [1, 2].map(NodeId).into();
-    Probe::Append { index: Index(index), term: Term(term), chain: Digest(chain), members }
+    Probe::Append { index: Index(index), term: Term(term), chain: Digest(chain), members, isolated: 0 }
 }
 
 fn truncate(term: u64, from: u64, commit: u64) -> Probe {
@@ -122,7 +122,8 @@ fn a_leader_that_removes_entries() {
 fn logs_that_differ_before_a_common_entry() {
     assert_eq!(judge(&[(1, append(5, 2, 7)), (2, append(5, 3, 8)), (2, append(5, 2, 7))]), [""; 0]);
     assert_eq!(judge(&[(1, append(5, 2, 7)), (2, append(5, 2, 8))]), ["log-matching"]);
-    let other = Probe::Append { index: Index(5), term: Term(2), chain: Digest(7), members: [].into() };
+    let (index, term, chain) = (Index(5), Term(2), Digest(7));
+    let other = Probe::Append { index, term, chain, members: [].into(), isolated: 0 };
     assert_eq!(judge(&[(1, append(5, 2, 7)), (2, other)]), ["log-matching"], "another configuration");
     let snapshot = Probe::Snapshot { index: Index(5), term: Term(2), chain: Digest(7), members: [].into() };
     assert_eq!(judge(&[(1, append(5, 2, 7)), (2, snapshot)]), ["log-matching"], "also in a snapshot");
@@ -154,6 +155,14 @@ fn an_answer_to_a_round_that_has_not_begun() {
     let read = |answered| judge(&[(1, Probe::Read { index: Index(6), round: 3, answered })]);
     assert_eq!(read(3), [""; 0]);
     assert_eq!(read(4), ["rounds-were-sent"]);
+}
+
+#[test]
+fn a_leader_that_stays_without_a_majority() {
+    let (index, term, chain) = (Index(5), Term(2), Digest(7));
+    let after = |isolated| judge(&[(1, Probe::Append { index, term, chain, members: [].into(), isolated })]);
+    assert_eq!(after(2), [""; 0]);
+    assert_eq!(after(3), ["isolated-leader-resigns"]);
 }
 
 #[test]
