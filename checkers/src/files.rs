@@ -15,12 +15,13 @@ use crate::anomalies::{Anomalies, Judge, anomaly, by_key, completed, impossible_
 /// - `write` with `[offset, length, number]`;
 /// - `append` with `[length, number]`, which returns `[offset, length, number]`;
 /// - `read`, which returns the numbers of all blocks, `null` for those that were never written. A *final* read has the value
-///   `{"replica": r}`, and is done when all faults are over and the system has had time to repair its files.
+///   `{"replica": r}`, and is done when all faults are over and the system has had time to repair its files. A *fresh* read
+///   has the value `{"fresh": true}`. It bypasses caches, and must show what was acknowledged before it began.
 ///
 /// Anomalies:
 ///
-/// - *lost-write*: a final read shows an older value in a region, or none, although a later write was acknowledged;
-/// - *lost-record*: a final read does not show an acknowledged record at its offset;
+/// - *lost-write*: a final or fresh read shows an older value in a region, or none, although a later write was acknowledged;
+/// - *lost-record*: a final or fresh read does not show an acknowledged record at its offset;
 /// - *inconsistent-region*: final reads of a region differ, although all of its writes were acknowledged;
 /// - *garbage-block*: any read shows a number that no operation had written there.
 ///
@@ -73,6 +74,11 @@ impl Write<'_> {
     /// Whether it had certainly ended before the other began.
     fn is_before(&self, other: &Write<'_>) -> bool {
         self.is_acknowledged() && completed(&self.pair) < other.pair.invoke.index
+    }
+
+    /// Whether this acknowledged write is lost if a later read shows `shown` in one of its blocks.
+    fn is_lost(&self, shown: Option<&Write<'_>>) -> bool {
+        shown.is_none_or(|shown| shown.number != self.number && (self.is_record() || shown.is_before(self)))
     }
 }
 
@@ -139,6 +145,33 @@ impl<'h> File<'h> {
         }
     }
 
+    /// Compares each fresh read with what was acknowledged before it began, and reports its first lost block.
+    fn check_fresh_reads(&self, by_number: &BTreeMap<i64, &Write<'h>>, anomalies: &mut Anomalies) {
+        let mut reads: Vec<_> =
+            self.reads.iter().filter(|read| read.pair.invoke.value["fresh"] == true).collect();
+        reads.sort_by_key(|read| read.pair.invoke.index);
+        let Some(longest) = reads.iter().map(|read| read.blocks.len()).max() else { return };
+        let mut writes: Vec<_> = self.writes.iter().filter(|write| write.is_acknowledged()).collect();
+        writes.sort_by_key(|write| completed(&write.pair));
+        let mut writes = writes.into_iter().peekable();
+        // For each block, the write that began last. A value that is older than any of the writes is older than this one.
+        let mut latest = BTreeMap::new();
+        for read in reads {
+            while let Some(write) = writes.next_if(|write| completed(&write.pair) < read.pair.invoke.index) {
+                let Some(offset) = write.offset else { continue };
+                // One block more than any read has is enough to find the loss of a longer write.
+                for block in (offset..offset + write.length).take(longest + 1) {
+                    let known = latest.entry(block).or_insert(write);
+                    *known = std::cmp::max_by_key(*known, write, |write| write.pair.invoke.index);
+                }
+            }
+            let shown = |block: usize| by_number.get(&read.blocks.get(block)?.as_i64()?).copied();
+            if let Some((block, lost)) = latest.iter().find(|(block, write)| write.is_lost(shown(**block))) {
+                add_lost(lost, read, *block, shown(*block), anomalies);
+            }
+        }
+    }
+
     /// Compares the final reads with what was acknowledged, and with each other.
     fn check_final_reads(&self, by_number: &BTreeMap<i64, &Write<'h>>, anomalies: &mut Anomalies) {
         let ended = self.writes.iter().filter_map(|write| write.pair.completion).map(|op| op.index).max();
@@ -155,13 +188,7 @@ impl<'h> File<'h> {
             for read in &reads {
                 let shown = read.blocks.get(block).and_then(Value::as_i64);
                 let shown_write = shown.and_then(|number| by_number.get(&number).copied());
-                let lost = acknowledged().find(|write| match shown_write {
-                    None => true,
-                    Some(shown) => {
-                        shown.number != write.number && (write.is_record() || shown.is_before(write))
-                    }
-                });
-                if let Some(lost) = lost {
+                if let Some(lost) = acknowledged().find(|write| write.is_lost(shown_write)) {
                     add_lost(lost, read, block, shown_write, anomalies);
                 }
             }
@@ -201,8 +228,9 @@ fn add_lost(
             let when = if shown.is_before(lost) { ", which is older" } else { "" };
             format!("{} (op {}){when}", shown.number, shown.pair.invoke.index)
         });
+        let moment = if read.is_final { "at the end" } else { "in a later fresh read" };
         let because = format!(
-            "{} was written to block {block} (op {}) and acknowledged, but at the end the block contains {shown_text}",
+            "{} was written to block {block} (op {}) and acknowledged, but {moment} the block contains {shown_text}",
             lost.number, lost.pair.invoke.index
         );
         let ops = [lost.pair, read.pair].into_iter().chain(shown.map(|shown| shown.pair)).collect();
@@ -223,6 +251,7 @@ impl Judge for Files {
             budget.check(step, 0)?;
             let by_number = file.writes.iter().map(|write| (write.number, write)).collect();
             file.find_garbage(&by_number, &mut anomalies);
+            file.check_fresh_reads(&by_number, &mut anomalies);
             file.check_final_reads(&by_number, &mut anomalies);
             acknowledged += file.writes.iter().filter(|write| write.is_acknowledged()).count();
             let Some(last) = file.reads.iter().rfind(|read| read.is_final) else { continue };

@@ -12,7 +12,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 ///
 /// The contents of a block are the number of the operation that wrote it. A `write` has the value `[offset, length, number]`. An
 /// `append` has `[length, number]`, and returns the offset before them. A `read` returns the contents of all blocks. At the end
-/// it names the replica that it reads.
+/// it names the replica that it reads. Before that, a third of the reads have the value `{"fresh": true}` and must not be stale.
 #[derive(Debug)]
 pub struct Files {
     keys: Keys,
@@ -38,8 +38,10 @@ fn has_records(key: &str) -> bool {
 /// The request for a whole file.
 pub(crate) fn read_file(invocation: &Invocation) -> Request {
     let mut request = Request::new("read_file", [("key", json!(invocation.key))]).read_only();
-    if let Some(replica) = invocation.value.get("replica") {
-        request.body.insert("replica".to_owned(), replica.clone());
+    for field in ["replica", "fresh"] {
+        if let Some(value) = invocation.value.get(field) {
+            request.body.insert(field.to_owned(), value.clone());
+        }
     }
     request
 }
@@ -63,7 +65,9 @@ impl Files {
         notes: "A file is a sequence of blocks, each with a number, or `null` if it was never written. `write_file` writes `value` \
                 into `length` blocks from `offset` on, and `append_record` into some blocks behind the last one, which it \
                 chooses. At the end, `read_file` has a field `replica`, from 0 to 2, so that differences between the replicas are \
-                seen; a system with fewer counts from the first one again.",
+                seen; a system with fewer counts from the first one again. A `read_file` with `\"fresh\":true` must bypass \
+                caches and show every write and record that was acknowledged before it began. Other reads during the run may \
+                be stale.",
         ops: &["write", "append", "read"],
         requests: &[
             RequestExample {
@@ -76,6 +80,10 @@ impl Files {
             },
             RequestExample {
                 request: r#"{"type":"read_file","key":"0"}"#,
+                reply: r#"{"type":"read_file_ok","blocks":[null,null,null,7,7]}"#,
+            },
+            RequestExample {
+                request: r#"{"type":"read_file","key":"0","fresh":true}"#,
                 reply: r#"{"type":"read_file_ok","blocks":[null,null,null,7,7]}"#,
             },
         ],
@@ -100,8 +108,9 @@ impl Generator<Invocation> for Files {
         let thread = context.thread();
         let key = self.keys.draw(context.rng);
         let mut draw = |range| context.rng.random_range(range);
-        let (f, value) = if draw(0..10) < 3 {
-            ("read", Value::Null)
+        let choice = draw(0..10);
+        let (f, value) = if choice < 3 {
+            ("read", if choice == 0 { json!({ "fresh": true }) } else { Value::Null })
         } else {
             self.written += 1;
             if has_records(&key) {

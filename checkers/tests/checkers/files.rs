@@ -69,6 +69,19 @@ fn records_stay_where_they_were_acknowledged() {
 }
 
 #[test]
+fn fresh_reads_show_what_was_acknowledged_before_them() {
+    let begin = "2 invoke read {\"fresh\":true}\n";
+    let read = |blocks: &str| format!("{begin}2 ok read {blocks}\n");
+    let (old, new, end) = (write(0, 0, 1, 7), write(1, 0, 1, 8), final_read("[8]"));
+    assert_invalid(FILES, &(append(0, 0, 1, 8) + &read("[]") + &end), &[("lost-record", &[0, 1, 2, 3])]);
+    let stale = format!("{old}{new}{}{end}", read("[7]"));
+    assert_invalid(FILES, &stale, &[("lost-write", &[0, 1, 2, 3, 4, 5])]);
+    // A write of unknown outcome may be missing, and so may a concurrent one.
+    assert_valid(FILES, &stale.replace("1 ok write", "1 info write"));
+    assert_valid(FILES, &format!("{old}{begin}{new}2 ok read [7]\n{end}"));
+}
+
+#[test]
 fn garbage_blocks() {
     let written = write(0, 0, 2, 7);
     assert_invalid(FILES, &(written.clone() + &final_read("[7,7,7]")), &[("garbage-block", &[0, 1, 2, 3])]);

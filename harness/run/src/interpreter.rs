@@ -244,7 +244,7 @@ impl<'a> Interpreter<'a> {
                 self.uncounted(Self::shrink_and_grow)?;
             }
             if self.plan.liveness && self.plan.system.comes_to_rest && self.can_go_on(ended) {
-                self.await_rest()?;
+                self.await_rest(&[])?;
             }
             if self.plan.liveness && self.plan.system.always_answers && self.can_go_on(ended) {
                 self.send_bad_requests()?;

@@ -208,11 +208,12 @@ fn with_liveness(mut mixture: PlanFile, system: &SystemInfo) -> PlanFile {
     PlanFile { liveness: Some(true), rate: Some(50), simulation, ..mixture }
 }
 
-/// Every 16th seed has one node or two, if the system can run with so few. Then a quorum is one node alone, or all of them.
+/// Some seeds have one node or two, if the system can run with so few. Then a quorum is one node alone, or all of them.
 fn small_cluster(mixture: &PlanFile, system: &SystemInfo) -> Option<u16> {
-    let nodes = match mixture.seed? % 32 {
-        15 => 1,
-        31 => 2,
+    // The seeds 27 and 59 have a liveness check.
+    let nodes = match mixture.seed? % 64 {
+        15 | 27 | 47 => 1,
+        31 | 59 | 63 => 2,
         _ => return None,
     };
     Roles::assign(system.roles, &NodeId::first(nodes)).ok()?;

@@ -128,7 +128,7 @@ mod tests {
         let sizes = |flags: PlanFile| -> Vec<u16> {
             (0..64).map(|seed| plan_of(seed, &flags).unwrap().nodes).filter(|nodes| *nodes < 3).collect()
         };
-        assert_eq!(sizes(flags.clone()), [1, 2, 1, 2]);
+        assert_eq!(sizes(flags.clone()), [1, 1, 2, 1, 2, 2]);
         assert_eq!(sizes(PlanFile { nodes: Some(1), ..flags.clone() }), [1; 64]);
         assert_eq!(sizes(PlanFile { failover: Some(true), ..flags }), [0; 0]);
 

@@ -145,8 +145,9 @@ impl ChordNode {
             return;
         }
         let end = Position::of(owner);
-        let belongs =
-            |set: &Set| set.position == first || set.position == end || set.position.is_between(first, end);
+        let belongs = |set: &Set| {
+            [first, end].contains(&set.position) || first != end && set.position.is_between(first, end)
+        };
         let pending = self.sets.iter_mut().filter(|(_, set)| set.is_pending() && belongs(set));
         for (key, set) in pending.take(cx.limit(MOST_SETS, 4)) {
             let transfer = Some(*set.transfer.get_or_insert_with(|| {

@@ -149,6 +149,7 @@ impl RingNode {
             key: operation.ask.key().to_owned(),
             is_query: matches!(operation.phase, Phase::Query),
             replicas: replicas.into_iter().collect(),
+            most_replicas: self.config.replicas,
             answers: operation.answers.iter().map(|(node, copy)| (*node, version(copy))).collect(),
         });
         true

@@ -236,9 +236,14 @@ fn transfer_first() -> Invariant<Probe> {
 fn strict_quorums() -> Invariant<Probe> {
     Invariant::new(
         "strict-quorums",
-        "each phase of an operation ends with the answers of a majority of the key's replicas",
+        "each phase of an operation ends with the answers of a majority of the key's N replicas",
         |_, node, probe| {
-            let Probe::Quorum { key, replicas, answers, .. } = probe else { return Ok(()) };
+            let Probe::Quorum { key, replicas, most_replicas, answers, .. } = probe else { return Ok(()) };
+            if replicas.len() > *most_replicas {
+                return Err(format!(
+                    "for {node}, {replicas:?} replicate key {key}, and N is {most_replicas}"
+                ));
+            }
             let answers: BTreeSet<NodeId> = answers.iter().map(|(node, _)| *node).collect();
             if answers.intersection(replicas).count() * 2 > replicas.len() {
                 return Ok(());
@@ -415,7 +420,7 @@ mod tests {
         let version = Version { number, ..Version::default() };
         let answers = answers.iter().map(|node| (NodeId(*node), version)).collect();
         let (op, epoch, replicas) = (OpId(1), Epoch(1), nodes(&[1, 2, 3]));
-        Probe::Quorum { op, epoch, key: "x".into(), is_query, replicas, answers }
+        Probe::Quorum { op, epoch, key: "x".into(), is_query, replicas, most_replicas: 3, answers }
     }
 
     #[test]

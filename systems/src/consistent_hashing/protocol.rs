@@ -113,6 +113,7 @@ pub enum Probe {
         key: String,
         is_query: bool,
         replicas: BTreeSet<NodeId>,
+        most_replicas: usize,
         answers: Vec<(NodeId, Version)>,
     },
     /// A node acknowledges a change of a set, its own with this number.

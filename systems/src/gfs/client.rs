@@ -335,7 +335,11 @@ impl Node<GfsProtocol> for Client {
             Request::AppendRecord { key, length, value } if (1..=chunk_size).contains(&length) => {
                 (key, Task::Append { index: None, data: Data { value, length }, location: None })
             }
-            Request::ReadFile { key, replica } => {
+            Request::ReadFile { key, replica, fresh } => {
+                // This is enough for all attempts, since each retry clears the cache too.
+                if fresh {
+                    self.files.remove(&key);
+                }
                 (key, Task::Read { replica, locations: Vec::new(), blocks: BTreeMap::new() })
             }
             _ => {

@@ -269,6 +269,9 @@ pub enum Request {
         /// Which replica to read; any if there is none.
         #[serde(default)]
         replica: Option<usize>,
+        /// Whether to ask the master for the locations, even if they are in the cache.
+        #[serde(default)]
+        fresh: bool,
     },
 }
 

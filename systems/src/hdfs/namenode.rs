@@ -143,8 +143,13 @@ impl NameNode {
         let blocks = self.files.get(file).map_or(&[][..], |file| &file.blocks);
         match blocks.last().map(|block| &self.blocks[block]) {
             Some(last) if last.length < self.config.block_size => !last.replicas.is_empty(),
-            _ => !self.alive.is_empty() && blocks.len() < MOST_BLOCKS,
+            _ => self.can_grow(file),
         }
+    }
+
+    /// Whether a file can get another block.
+    fn can_grow(&self, file: &str) -> bool {
+        !self.alive.is_empty() && self.files.get(file).is_none_or(|file| file.blocks.len() < MOST_BLOCKS)
     }
 
     /// The client has finished a block with this length.
@@ -165,7 +170,7 @@ impl NameNode {
     ) {
         if let Some(finished) = finished {
             self.complete(finished, cx);
-            if !self.can_be_written(file) {
+            if !self.can_grow(file) {
                 return cx.send(client, Message::Refused { call });
             }
         }

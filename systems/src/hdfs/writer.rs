@@ -275,7 +275,8 @@ impl Writer {
             return;
         }
         self.tries += 1;
-        let is_late = self.tries >= MOST_TRIES;
+        // A packet needs longer through a longer pipeline.
+        let is_late = self.tries >= MOST_TRIES * self.target.replicas.len().div_ceil(3).max(1) as u32;
         match &mut self.phase {
             Phase::Opening if is_late => self.abort(cx),
             Phase::Writing | Phase::Finishing if is_late => {
@@ -312,8 +313,10 @@ impl Writer {
             };
             cx.refuse(ticket, error);
         }
+        // `Complete` may have taken effect although its answer was lost.
+        let code = if matches!(self.phase, Phase::Closing) { ErrorCode::Timeout } else { ErrorCode::Abort };
         for ticket in self.closing.drain(..) {
-            cx.refuse(ticket, RpcError::new(ErrorCode::Abort, "the file is no longer open here"));
+            cx.refuse(ticket, RpcError::new(code, "the file is no longer open here"));
         }
         self.phase = Phase::Over;
         self.wait(cx);

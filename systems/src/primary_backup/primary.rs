@@ -210,8 +210,9 @@ impl Server {
         while let Some(first) = primary.unacknowledged.pop_front_if(|first| first.number <= number) {
             primary.acknowledged = first.number;
         }
-        more |= primary.unacknowledged.back().is_some_and(|last| last.number > primary.sent);
         if primary.acknowledged > before {
+            // Only progress leads to the next message. Otherwise each duplicate would add one more exchange that never ends.
+            more |= primary.unacknowledged.back().is_some_and(|last| last.number > primary.sent);
             self.commit(cx);
         }
         self.answer(cx);

@@ -273,19 +273,20 @@ fn votes_survive() -> Invariant<Probe> {
 
 /// Otherwise late messages could make the participant install the transaction again.
 fn commits_survive() -> Invariant<Probe> {
-    let mut commits: BTreeMap<(TransactionId, NodeId), ()> = BTreeMap::new();
+    let mut commits: BTreeMap<(TransactionId, NodeId), Time> = BTreeMap::new();
     let promise = "a participant that committed and restarts knows that the transaction is over";
-    Invariant::new("commits-survive", promise, move |_, node, probe| {
+    Invariant::new("commits-survive", promise, move |at, node, probe| {
         if let Probe::Decide { transaction, decision: Decision::Commit, participants, .. } = probe
             && participants.is_empty()
         {
-            remember(&mut commits, (*transaction, node), || ());
+            remember(&mut commits, (*transaction, node), || at);
         }
         let Probe::Boot { committed, forgotten, .. } = probe else { return Ok(()) };
-        let lost =
-            commits.keys().find(|(id, other)| *other == node && id > forgotten && !committed.contains(id));
-        lost.map_or(Ok(()), |(id, _)| {
-            Err(format!("transaction {id}: {node} committed, restarted, and does not know that it is over"))
+        let lost = commits
+            .iter()
+            .find(|((id, other), _)| *other == node && id > forgotten && !committed.contains(id));
+        lost.map_or(Ok(()), |((id, _), at)| {
+            Err(format!("transaction {id}: {node} committed at {at}, and has forgotten it after a restart"))
         })
     })
 }

@@ -20,6 +20,8 @@ use crate::nemesis::FaultCommand;
 
 /// How long the final reads may take.
 const FINAL_READS: Duration = Duration::from_secs(10);
+/// With very many keys they go on, as long as one is done after so much time. Those of an external program do not.
+const NEXT_READ: Duration = Duration::from_secs(2);
 /// How long invariants about recovery may be broken, and requests unanswered, after the final reads: several times the longest
 /// timeout of a system.
 pub(super) const RECOVERY: Duration = Duration::from_secs(10);
@@ -130,7 +132,7 @@ impl Interpreter<'_> {
         if self.plan.system.file.is_some() {
             reads.extend_from_within(..);
         }
-        let end = self.calm_from() + FINAL_READS;
+        let mut end = self.calm_from() + FINAL_READS;
         let (mut wanted, mut done) = (0, 0);
         let mut left: BTreeMap<usize, VecDeque<Invocation>> = BTreeMap::new();
         for home in self.nodes.clone().into_iter().filter(|node| !killed.contains(node)) {
@@ -171,6 +173,9 @@ impl Interpreter<'_> {
                 } else {
                     queue.pop_front();
                     done += 1;
+                    if self.plan.system.file.is_none() {
+                        end = end.max(self.world.now() + NEXT_READ);
+                    }
                 }
                 if op.kind == Kind::Ok {
                     failing.remove(&thread);

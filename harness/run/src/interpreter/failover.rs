@@ -110,6 +110,9 @@ impl Interpreter<'_> {
                 self.idle(self.plan.system.settle)?;
                 self.judge_recovery(&killed)?;
             }
+            if self.plan.system.comes_to_rest && self.can_go_on(ended) {
+                self.await_rest(&killed)?;
+            }
             self.heal()?;
         }
         Ok(ended)
@@ -135,6 +138,7 @@ impl Interpreter<'_> {
             }
             self.run_clients(self.plan.system.settle + up_to(LONGEST_GAP, &mut rng))?;
             self.kill(removed.clone())?;
+            self.restart_survivors(&removed, &mut rng)?;
             ended = self.await_service(&after(&removed))?;
             if self.can_go_on(ended) {
                 self.idle(self.plan.system.settle)?;
@@ -148,7 +152,7 @@ impl Interpreter<'_> {
     }
 
     /// Kills one node, and then more while the system reacts. Half of the time the first one returns, and is killed again while
-    /// it catches up. The other nodes have no fault, so the system must be able to continue with them.
+    /// it catches up. The other nodes at most restart, so the system must be able to continue with them.
     ///
     /// Whatever ends the clients early, such as an interruption, also ends the liveness check that follows.
     fn kill_one_by_one(&mut self, rng: &mut Rng) -> Result<Vec<NodeId>, InterpreterError> {
@@ -167,11 +171,15 @@ impl Interpreter<'_> {
                 self.kill(vec![node])?;
             }
             killed.push(node);
-            if rng.random_ratio(1, 4) {
+            if groups.iter().all(|group| group.failures == 0) || rng.random_ratio(1, 4) {
                 break;
             }
             wanted = self.await_unusual_probe(rng)?;
         }
+        if rng.random_bool(0.5) {
+            self.await_unusual_probe(rng)?;
+        }
+        self.restart_survivors(&killed, rng)?;
         self.trigger = None;
         killed.sort_unstable();
         Ok(killed)
@@ -193,6 +201,18 @@ impl Interpreter<'_> {
         let trigger = self.trigger.as_mut()?;
         trigger.wanted = Some(probes);
         trigger.source.take()
+    }
+
+    /// Sometimes restarts half of the other nodes. What they did not have on disk, the killed nodes can no longer send again.
+    ///
+    /// No kill may follow: a restart is one more failure, and may leave new data with fewer replicas for a moment.
+    fn restart_survivors(&mut self, killed: &[NodeId], rng: &mut Rng) -> Result<(), InterpreterError> {
+        let mut nodes = self.nodes.clone();
+        nodes.retain(|node| !killed.contains(node) && rng.random_bool(0.5));
+        if nodes.is_empty() || !self.plan.system.durable || !rng.random_bool(0.5) {
+            return Ok(());
+        }
+        self.restart(nodes)
     }
 
     pub(super) fn restart(&mut self, nodes: Vec<NodeId>) -> Result<(), InterpreterError> {

@@ -32,6 +32,8 @@ const SERVED: Duration = Duration::from_secs(2);
 /// How often faults are repeated, and for how long at most.
 const RECOVERIES: usize = 8;
 const LONGEST_FAULTS: Duration = Duration::from_secs(3);
+/// The time after which recovery is judged once more.
+const SECOND_LOOK: Duration = Duration::from_secs(1);
 /// How long a system without clients must stay at rest: longer than its timeouts.
 const REST: Duration = Duration::from_secs(3);
 /// A system may refuse an operation for what it asks, but not so many of one kind without any success.
@@ -92,7 +94,7 @@ impl Interpreter<'_> {
     /// Lets the system recover without clients, and then repeats the faults for a moment, several times.
     ///
     /// A node that is stuck often gets free with the next request or the next fault. So only the end of the faults shows it,
-    /// and one end in each run is too few.
+    /// and one end in each run is too few. Every fourth time the clients wait during the faults, too.
     pub(super) fn repeat_recovery(&mut self) -> Result<Ended, InterpreterError> {
         self.observer.event(&Event::Phase(Phase::Liveness));
         let mut rng = self.plan.seed.split("recoveries").rng();
@@ -100,12 +102,19 @@ impl Interpreter<'_> {
         for round in 0..=RECOVERIES {
             self.faults.stop();
             self.judge_recovery_until(self.calm_from() + self.plan.system.settle + RECOVERY, &[])?;
+            if self.record.violations.is_empty() {
+                // Some invariants hold by chance at first, for example while there is no leader.
+                self.idle(SECOND_LOOK)?;
+                self.judge_recovery(&[])?;
+            }
             self.await_answers()?;
             let is_last = round == RECOVERIES || !self.can_go_on(ended) || !self.record.violations.is_empty();
             if is_last || !self.faults.resume(self.world.now()) {
                 break;
             }
+            let waiting = if round % 4 == 3 { std::mem::take(&mut self.free) } else { Vec::new() };
             ended = self.run_clients(up_to(LONGEST_FAULTS, &mut rng))?;
+            self.free.extend(waiting);
             self.drain()?;
             self.heal()?;
         }
@@ -162,7 +171,7 @@ impl Interpreter<'_> {
 
     /// Leaves the system alone until there was no election and no write to a disk for a while. Clients would hide a leader
     /// that needs their requests to stay in office.
-    pub(super) fn await_rest(&mut self) -> Result<(), InterpreterError> {
+    pub(super) fn await_rest(&mut self, killed: &[NodeId]) -> Result<(), InterpreterError> {
         let activity = |this: &Self| (this.faults.leader_changes(), this.world.records_written());
         let end = self.calm_from() + RECOVERY;
         let (mut last, mut since) = (activity(self), self.world.now());
@@ -176,7 +185,10 @@ impl Interpreter<'_> {
             if since >= end {
                 let what = if last.0 == before.0 { "a node wrote to its disk" } else { "the leader changed" };
                 let seconds = RECOVERY.as_secs();
-                self.problem(format!("not recovered: {what}, more than {seconds} s after the last request"));
+                let after = after(killed);
+                self.problem(format!(
+                    "not recovered: {what} after {seconds} s without a request, after {after}"
+                ));
                 break;
             }
         }
