@@ -38,10 +38,8 @@ fn has_records(key: &str) -> bool {
 /// The request for a whole file.
 pub(crate) fn read_file(invocation: &Invocation) -> Request {
     let mut request = Request::new("read_file", [("key", json!(invocation.key))]).read_only();
-    for field in ["replica", "fresh"] {
-        if let Some(value) = invocation.value.get(field) {
-            request.body.insert(field.to_owned(), value.clone());
-        }
+    if let Some(replica) = invocation.value.get("replica") {
+        request.body.insert("replica".to_owned(), replica.clone());
     }
     request
 }
@@ -77,10 +75,6 @@ impl Files {
             RequestExample {
                 request: r#"{"type":"append_record","key":"1","length":2,"value":9}"#,
                 reply: r#"{"type":"append_record_ok","offset":12}"#,
-            },
-            RequestExample {
-                request: r#"{"type":"read_file","key":"0"}"#,
-                reply: r#"{"type":"read_file_ok","blocks":[null,null,null,7,7]}"#,
             },
             RequestExample {
                 request: r#"{"type":"read_file","key":"0","fresh":true}"#,
@@ -147,7 +141,11 @@ impl Workload for Files {
                 let (length, value) = (value[0].clone(), value[1].clone());
                 Request::new("append_record", [("key", key), ("length", length), ("value", value)])
             }
-            _ => read_file(invocation),
+            _ => {
+                let mut request = read_file(invocation);
+                request.body.insert("fresh".to_owned(), (invocation.value["fresh"] == true).into());
+                request
+            }
         }
     }
 
