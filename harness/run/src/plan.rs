@@ -188,7 +188,7 @@ fn onto_mixture(mut mixture: PlanFile, asked: PlanFile, system: &SystemInfo, fau
         mixture = with_liveness(mixture, system);
     }
     let has_sizes = asked.nodes.is_some() || asked.time_limit.is_some() || asked.liveness == Some(true);
-    if is_plain && !has_faults && !has_load && !has_sizes {
+    if is_plain && !has_faults && !has_load && !has_sizes && asked.keys.is_none() {
         mixture = crate::sweep::with_extremes(mixture, system);
     }
     if let (Some(Nemesis::Random(random)), Some(nodes)) =
