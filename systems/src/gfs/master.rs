@@ -40,6 +40,8 @@ pub(super) struct Master {
     chunks: Vec<Chunk>,
     /// The chunkservers that send heartbeats.
     alive: BTreeSet<NodeId>,
+    /// Whether it has restarted, and still learns where replicas are. A new version would make the unknown ones stale.
+    awaits_reports: bool,
     journal: Journal,
 }
 
@@ -74,7 +76,9 @@ impl Master {
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Master, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
         let (files, chunks, alive) = (BTreeMap::new(), Vec::new(), BTreeSet::new());
-        let mut master = Master { config, process: 0, raised: 0, files, chunks, alive, journal };
+        let awaits_reports = !records.is_empty();
+        let mut master =
+            Master { config, process: 0, raised: 0, files, chunks, alive, awaits_reports, journal };
         for record in records {
             match record {
                 Record::Start(process) => master.process = process,
@@ -173,7 +177,7 @@ impl Master {
     /// Prepares a lease, unless there is one: the up-to-date replicas get a new version.
     fn raise_version(&mut self, handle: Handle, cx: &mut Cx<'_>) {
         let chunk = &self.chunks[handle.0 as usize];
-        if !matches!(chunk.state, State::Idle) {
+        if !matches!(chunk.state, State::Idle) || self.awaits_reports {
             return;
         }
         let is_new = chunk.version == Version::default() && chunk.replicas.is_empty();
@@ -312,7 +316,7 @@ impl Master {
 
     /// Records the replicas of a chunkserver, and names those that have missed mutations (4.4, 4.5).
     fn on_heartbeat(&mut self, from: NodeId, reported: Vec<(Handle, Version)>, cx: &mut Cx<'_>) {
-        self.alive.insert(from);
+        let mut is_news = self.alive.insert(from);
         cx.set_timer(Timer::Dead(from), self.config.server_timeout);
         let mut garbage = Vec::new();
         for (handle, version) in reported {
@@ -321,8 +325,11 @@ impl Master {
             if version < chunk.version && !cx.has(STALE_REPLICA_COUNTS) {
                 garbage.push((handle, chunk.version));
             } else if matches!(chunk.state, State::Idle | State::Leased { .. }) {
-                chunk.replicas.insert(from);
+                is_news |= chunk.replicas.insert(from);
             }
+        }
+        if is_news && self.awaits_reports {
+            cx.set_timer(Timer::Reports, 2 * self.config.heartbeat);
         }
         if !garbage.is_empty() {
             cx.send(from, Message::Collect { chunks: garbage });
@@ -382,6 +389,7 @@ impl Node<GfsProtocol> for Master {
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
         match timer {
+            Timer::Reports => self.awaits_reports = false,
             Timer::Repair => self.repair(cx),
             Timer::Raise(handle) => self.ask_for_version(handle, cx),
             Timer::Copy(handle) => self.end_copy(handle, None, cx),

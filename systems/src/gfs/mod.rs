@@ -14,7 +14,8 @@
 //! Files consist of *chunks* of the same size, and each chunk has replicas on several *chunkservers*. The *master* knows which
 //! chunks a file has, and where they are. It never touches their contents: *clients* ask it where a chunk is, remember that for
 //! a while, and then talk to chunkservers (2.3, 2.4). The master writes files and chunks to its *operation log*, and replaces a
-//! long log by a checkpoint. The locations are not in the log: chunkservers report them in heartbeats (2.6).
+//! long log by a checkpoint. The locations are not in the log: chunkservers report them in heartbeats (2.6). A restarted
+//! master grants no lease until these bring no more news.
 //!
 //! **To write**, a client first sends its data to all replicas, along a pipeline in which each passes it on (3.2). They only
 //! keep it in memory. Then the client asks the *primary* to write it. The primary gives each mutation a serial number,

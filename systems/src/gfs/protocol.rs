@@ -160,6 +160,8 @@ pub enum Timer {
     Heartbeat,
     /// Master: this chunkserver was silent for too long.
     Dead(NodeId),
+    /// Master: since its restart, heartbeats have stopped naming unknown chunkservers or replicas.
+    Reports,
     /// Master: look for chunks with too few replicas.
     Repair,
     /// Master: some replicas have not confirmed the new version.

@@ -36,7 +36,7 @@ impl Client {
 
     fn append(&mut self, ticket: Ticket, file: &str, value: i64, cx: &mut Cx<'_>) {
         if self.writer(|writer| writer.writes(file)).is_none() {
-            if self.writers.len() == cx.limit(MOST_WRITERS, 3) {
+            if self.writers.len() == cx.limit(MOST_WRITERS, 4) {
                 return cx.refuse(ticket, RpcError::unavailable("too many files are open", None));
             }
             self.writers.push(Writer::open(self.config, file.to_owned(), cx));

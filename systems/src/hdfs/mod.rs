@@ -14,7 +14,8 @@
 //!
 //! Files consist of *blocks*, and each block has replicas on several *DataNodes*. The *NameNode* knows which blocks a file has,
 //! and logs every change to that; a checkpoint of its state replaces a long log. Where the replicas are is not in the log:
-//! DataNodes report it in their heartbeats (II.A, II.B, II.D). `namenode.rs`
+//! DataNodes report it in their heartbeats (II.A, II.B, II.D). So a restarted NameNode is in *safe mode* until these bring no
+//! more news: it gives out no lease or block, and starts no recovery or copy. `namenode.rs`
 //!
 //! **One writer.** To write a file, a client needs its *lease*. It renews the lease while the file is open. If it does not do so
 //! until the *soft limit*, another client can get the lease. At the *hard limit*, the NameNode closes the file by itself. `leases.rs`
@@ -73,7 +74,6 @@
 //! - There is one NameNode, without a backup. While it is down, clients can only write to blocks that are open.
 //! - Directories, permissions, quotas, snapshots, and the deletion of files.
 //! - Checksums, racks, the balancer, and the deletion of replicas that are too many.
-//! - Safe mode: after a restart, the NameNode may copy blocks whose replicas it does not know yet.
 //!
 //! # Departures
 //!

@@ -29,6 +29,8 @@ pub(super) struct NameNode {
     pub(super) blocks: BTreeMap<BlockId, Block>,
     /// The DataNodes that send heartbeats.
     alive: BTreeSet<NodeId>,
+    /// Whether it has restarted, and still learns where replicas are. A pipeline or a recovery would leave some of them out.
+    is_in_safe_mode: bool,
     journal: Journal,
 }
 
@@ -56,7 +58,8 @@ impl NameNode {
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<NameNode, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
         let (files, blocks, alive) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        let mut node = NameNode { config, stamp: Stamp::default(), files, blocks, alive, journal };
+        let (stamp, is_in_safe_mode) = (Stamp::default(), !records.is_empty());
+        let mut node = NameNode { config, stamp, files, blocks, alive, is_in_safe_mode, journal };
         for record in records {
             match record {
                 Record::Stamp(stamp) => node.stamp = stamp,
@@ -199,17 +202,20 @@ impl NameNode {
 
     /// Records the replicas of a DataNode, and names the stale ones.
     fn on_heartbeat(&mut self, from: NodeId, reported: Vec<(BlockId, Stamp)>, cx: &mut Cx<'_>) {
-        self.alive.insert(from);
+        let mut is_news = self.alive.insert(from);
         cx.set_timer(Timer::Dead(from), self.config.server_timeout);
         let mut garbage = Vec::new();
         for (block, stamp) in reported {
             // A block without a file was never written: its client has not come so far.
             let Some(state) = self.blocks.get_mut(&block) else { continue };
             if stamp >= state.stamp || cx.has(STALE_STAMP_ACCEPTED) {
-                state.replicas.insert(from);
+                is_news |= state.replicas.insert(from);
             } else {
                 garbage.push((block, state.stamp));
             }
+        }
+        if is_news && self.is_in_safe_mode {
+            cx.set_timer(Timer::SafeMode, 2 * self.config.heartbeat);
         }
         if !garbage.is_empty() {
             cx.send(from, Message::Delete { replicas: garbage });
@@ -270,6 +276,8 @@ impl Node<HdfsProtocol> for NameNode {
             return cx.send(from, Message::Refused { call: *call });
         }
         match message {
+            // The client asks again.
+            Message::Append { .. } | Message::NewStamp { finished: Some(_), .. } if self.is_in_safe_mode => {}
             Message::Append { call, file } => self.on_append(from, call, &file, cx),
             Message::NewStamp { call, file, finished, .. } => {
                 self.on_new_stamp(from, call, &file, finished, cx);
@@ -314,6 +322,10 @@ impl Node<HdfsProtocol> for NameNode {
             Timer::Dead(server) => {
                 self.alive.remove(&server);
                 self.blocks.values_mut().for_each(|block| block.replicas.retain(|other| *other != server));
+            }
+            Timer::SafeMode => self.is_in_safe_mode = false,
+            Timer::Replicate | Timer::HardLimit(_) | Timer::Recover(_) if self.is_in_safe_mode => {
+                cx.set_timer(timer, self.config.heartbeat);
             }
             Timer::Replicate => self.replicate(cx),
             Timer::SoftLimit(file) => {

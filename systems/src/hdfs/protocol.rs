@@ -154,6 +154,8 @@ pub enum Timer {
     Agree(BlockId),
     /// NameNode: this DataNode was silent for too long.
     Dead(NodeId),
+    /// NameNode: heartbeats no longer name unknown DataNodes or replicas, so safe mode ends.
+    SafeMode,
     /// NameNode: look for blocks with too few replicas.
     Replicate,
     /// NameNode: another client may have the lease of this file.

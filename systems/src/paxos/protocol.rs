@@ -256,11 +256,14 @@ pub enum Probe {
 const BATCH_BYTES: usize = 6 << 10;
 
 impl Value {
-    /// An upper bound of the length of its JSON. A byte of a key takes at most six.
+    /// An upper bound of the length of its JSON. It is tight for long keys, since each part of a promise costs a round trip.
     fn bytes(&self) -> usize {
+        let escaped = |byte: u8| if byte < b' ' || byte == b'"' || byte == b'\\' { 6 } else { 1 };
         match &self.operation {
             Operation::Noop | Operation::Read => 96,
-            Operation::Run(Proposal { command, .. }) => 256 + 6 * command.key().len(),
+            Operation::Run(Proposal { command, .. }) => {
+                256 + command.key().bytes().map(escaped).sum::<usize>()
+            }
         }
     }
 }
@@ -333,7 +336,9 @@ mod tests {
     fn the_json_of_a_value_is_not_longer_than_its_bound() {
         let length = |value: &Value| serde_json::to_string(value).unwrap().len() + 1;
         let full = largest(&"\u{1}".repeat(LONGEST_KEY));
-        for value in [&full, &largest("x"), &Value { operation: Operation::Read, ..full.clone() }] {
+        let mixed = largest(&"é\"\\x".repeat(50));
+        assert!(largest(&"x".repeat(LONGEST_KEY)).bytes() <= 2 * LONGEST_KEY);
+        for value in [&full, &mixed, &largest("x"), &Value { operation: Operation::Read, ..full.clone() }] {
             assert!(length(value) <= value.bytes(), "{} {}", length(value), value.bytes());
             let vote = Vote { slot: Slot(u64::MAX), ballot: value.origin, value: value.clone() };
             assert!(serde_json::to_string(&vote).unwrap().len() < vote.bytes());

@@ -217,3 +217,25 @@ fn a_chunk_survives_the_loss_of_all_replicas_but_one() {
     assert!(transcript.contains("replicas: {n6, n7, n8}"), "{transcript}");
     assert_eq!(transcript.matches(r#""blocks":[7]"#).count(), 2, "{transcript}");
 }
+
+#[test]
+fn a_restarted_master_waits_for_reports_before_it_raises_a_version() {
+    let mut cluster = Scenario::gfs(3, &[]);
+    cluster.append(7, 1);
+    cluster.deliver_all();
+    cluster.restart(1);
+    cluster.fire(CLIENT, Timer::Forget("f".to_owned()));
+    cluster.fire(4, Timer::Heartbeat);
+    cluster.append(8, 1);
+    cluster.deliver_all();
+    for chunkserver in [5, 6] {
+        cluster.fire(chunkserver, Timer::Heartbeat);
+    }
+    cluster.deliver_all();
+    cluster.fire(1, Timer::Reports);
+    cluster.append(9, 1);
+    cluster.deliver_all();
+    let transcript = cluster.transcript(&[]);
+    assert!(!transcript.contains("Collect"), "{transcript}");
+    assert_eq!(transcript.matches("n1 -> n6: Raise").count(), 2, "{transcript}");
+}

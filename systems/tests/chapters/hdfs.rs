@@ -193,3 +193,24 @@ fn a_copy_counts_before_the_next_heartbeat() {
     let transcript = cluster.transcript(&[]);
     assert_eq!(transcript.matches("Transfer").count(), 1, "{transcript}");
 }
+
+#[test]
+fn a_restarted_namenode_waits_for_reports_before_it_places_a_block() {
+    let mut cluster = Scenario::hdfs(&[]);
+    cluster.append_to_file(OTHER, 7);
+    cluster.deliver_all();
+    cluster.restart(1);
+    cluster.fire(4, Timer::Heartbeat);
+    cluster.request(WRITER, r#"{"type":"append_file","key":"g","value":8}"#);
+    cluster.deliver_all();
+    for datanode in [5, 6] {
+        cluster.fire(datanode, Timer::Heartbeat);
+    }
+    cluster.deliver_all();
+    cluster.fire(1, Timer::SafeMode);
+    cluster.fire(WRITER, Timer::Write("g".to_owned()));
+    cluster.deliver_all();
+    let transcript = cluster.transcript(&[]);
+    assert_eq!(transcript.matches("n2 -> n6: Prepare").count(), 1, "{transcript}");
+    assert_eq!(transcript.matches("append_file_ok").count(), 2, "{transcript}");
+}

@@ -138,7 +138,7 @@ impl Interpreter<'_> {
             }
             self.run_clients(self.plan.system.settle + up_to(LONGEST_GAP, &mut rng))?;
             self.kill(removed.clone())?;
-            self.restart_survivors(&removed, &mut rng)?;
+            self.restart_others(&removed, &mut rng)?;
             ended = self.await_service(&after(&removed))?;
             if self.can_go_on(ended) {
                 self.idle(self.plan.system.settle)?;
@@ -175,11 +175,17 @@ impl Interpreter<'_> {
                 break;
             }
             wanted = self.await_unusual_probe(rng)?;
+            // In a group that gets another kill, a restart would be one failure more than it tolerates.
+            let open = groups.iter().filter(|group| group.failures > 0).flat_map(|group| &group.nodes);
+            let spared: Vec<NodeId> = open.chain(&killed).copied().collect();
+            if self.restart_others(&spared, rng)? {
+                wanted = self.await_unusual_probe(rng)?;
+            }
         }
         if rng.random_bool(0.5) {
             self.await_unusual_probe(rng)?;
         }
-        self.restart_survivors(&killed, rng)?;
+        self.restart_others(&killed, rng)?;
         self.trigger = None;
         killed.sort_unstable();
         Ok(killed)
@@ -203,16 +209,15 @@ impl Interpreter<'_> {
         trigger.source.take()
     }
 
-    /// Sometimes restarts half of the other nodes. What they did not have on disk, the killed nodes can no longer send again.
-    ///
-    /// No kill may follow: a restart is one more failure, and may leave new data with fewer replicas for a moment.
-    fn restart_survivors(&mut self, killed: &[NodeId], rng: &mut Rng) -> Result<(), InterpreterError> {
+    /// Sometimes restarts half of the other nodes, and returns whether it did. What they did not have on disk, the killed nodes
+    /// can no longer send again.
+    fn restart_others(&mut self, spared: &[NodeId], rng: &mut Rng) -> Result<bool, InterpreterError> {
         let mut nodes = self.nodes.clone();
-        nodes.retain(|node| !killed.contains(node) && rng.random_bool(0.5));
+        nodes.retain(|node| !spared.contains(node) && rng.random_bool(0.5));
         if nodes.is_empty() || !self.plan.system.durable || !rng.random_bool(0.5) {
-            return Ok(());
+            return Ok(false);
         }
-        self.restart(nodes)
+        self.restart(nodes).map(|()| true)
     }
 
     pub(super) fn restart(&mut self, nodes: Vec<NodeId>) -> Result<(), InterpreterError> {
