@@ -90,7 +90,7 @@ impl Node<HdfsProtocol> for Client {
                     writer.on_prepared(from, cx);
                 }
             }
-            Message::Ack { block, stamp, length, is_last } => {
+            Message::Ack { block, stamp, length, is_last, .. } => {
                 if let Some(writer) = self.writer(|writer| writer.uses(block, stamp)) {
                     writer.on_ack(length, is_last, cx);
                 }

@@ -36,6 +36,10 @@ pub(super) struct Replica {
     visible: Option<u32>,
     /// Where packets come from, and acknowledgements go.
     upstream: Option<NodeId>,
+    /// The number of the last packet that was passed on. None is passed on twice, or duplicates would multiply at each DataNode.
+    last_packet: u64,
+    /// The same for acknowledgements.
+    last_ack: u64,
     /// The stamp of the recovery that has stopped the writer.
     pub(super) stopped: Option<Stamp>,
 }
@@ -145,14 +149,17 @@ impl DataNode {
 
     /// Passes a packet on, and writes it. The last DataNode of the pipeline acknowledges it.
     fn on_packet(&mut self, from: NodeId, packet: Packet, cx: &mut Cx<'_>) {
-        let Packet { block, stamp, offset, is_last, .. } = packet;
+        let Packet { block, stamp, number, offset, is_last, .. } = packet;
         let Some(replica) = self.written(block, stamp, cx) else { return };
         // One before it is missing, or it is late. The client repeats what is not acknowledged.
         if offset > replica.length() || replica.is_final && !is_last {
             return;
         }
         replica.upstream = Some(from);
-        if let [next, rest @ ..] = packet.pipeline.as_slice() {
+        if let [next, rest @ ..] = packet.pipeline.as_slice()
+            && number > replica.last_packet
+        {
+            replica.last_packet = number;
             cx.send(*next, Message::Packet(Packet { pipeline: rest.to_vec(), ..packet.clone() }));
         }
         let known = (replica.length() - offset) as usize;
@@ -161,7 +168,7 @@ impl DataNode {
         let (length, is_final) = (replica.length(), replica.is_final);
         let is_end = packet.pipeline.is_empty() || cx.has(ACK_BEFORE_END);
         if is_end && cx.has(ACK_BEFORE_SYNC) {
-            self.acknowledge(block, stamp, length, is_last, cx);
+            self.acknowledge(block, stamp, number, length, is_last, cx);
         }
         if !values.is_empty() {
             self.log(Record::Values { block, values }, cx);
@@ -174,20 +181,32 @@ impl DataNode {
             self.store(block, Replica { is_final: true, ..replica }, cx);
         }
         if is_end {
-            self.acknowledge(block, stamp, length, is_last, cx);
+            self.acknowledge(block, stamp, number, length, is_last, cx);
         }
     }
 
     /// All DataNodes behind this one have so many values. Then readers may see them, and the one before it can learn it.
-    fn acknowledge(&mut self, block: BlockId, stamp: Stamp, length: u32, is_last: bool, cx: &mut Cx<'_>) {
+    fn acknowledge(
+        &mut self,
+        block: BlockId,
+        stamp: Stamp,
+        number: u64,
+        length: u32,
+        is_last: bool,
+        cx: &mut Cx<'_>,
+    ) {
         let Some(replica) = self.written(block, stamp, cx) else { return };
         let length = length.min(replica.length());
         // After a restart, a late acknowledgement must not hide what later ones had confirmed.
         if replica.visible.is_some() || length == replica.length() {
             replica.visible = replica.visible.max(Some(length));
         }
-        if let Some(upstream) = replica.upstream {
-            cx.send(upstream, Message::Ack { block, stamp, length, is_last: is_last && replica.is_final });
+        if let Some(upstream) = replica.upstream
+            && number > replica.last_ack
+        {
+            replica.last_ack = number;
+            let is_last = is_last && replica.is_final;
+            cx.send(upstream, Message::Ack { block, stamp, number, length, is_last });
         }
     }
 
@@ -246,8 +265,8 @@ impl Node<HdfsProtocol> for DataNode {
                 self.on_prepare(from, block, stamp, length, is_new, cx);
             }
             Message::Packet(packet) => self.on_packet(from, packet, cx),
-            Message::Ack { block, stamp, length, is_last } => {
-                self.acknowledge(block, stamp, length, is_last, cx);
+            Message::Ack { block, stamp, number, length, is_last } => {
+                self.acknowledge(block, stamp, number, length, is_last, cx);
             }
             Message::Read { call, block } => self.on_read(from, call, block, cx),
             Message::Transfer { block, stamp, to } => {

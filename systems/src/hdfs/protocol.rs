@@ -65,6 +65,8 @@ pub struct Packet {
     pub block: BlockId,
     /// The stamp of the pipeline.
     pub stamp: Stamp,
+    /// It rises with each packet that the writer sends or repeats. The acknowledgement has the same.
+    pub number: u64,
     /// The place of the first value in the block.
     pub offset: u32,
     /// The values.
@@ -111,7 +113,7 @@ pub enum Message {
     /// To a DataNode: write these values, and pass them on.
     Packet(Packet),
     /// Back along the pipeline: all DataNodes from the sender to the end have this many values on their disks.
-    Ack { block: BlockId, stamp: Stamp, length: u32, is_last: bool },
+    Ack { block: BlockId, stamp: Stamp, number: u64, length: u32, is_last: bool },
 
     /// Client to NameNode: where are the blocks of the file?
     Locate { call: CallId, file: String },

@@ -35,6 +35,8 @@ pub(super) struct Writer {
     target: Target,
     /// What comes behind these.
     queue: VecDeque<Queued>,
+    /// The number of its last packet.
+    packets: u64,
     is_closing: bool,
     closing: Vec<Ticket>,
     /// How often the message of this phase was repeated.
@@ -83,6 +85,7 @@ impl Writer {
             stamp: Stamp::default(),
             target: Target { block: BlockId(0), offset: 0, length: 0, replicas: Vec::new(), is_new: false },
             queue: VecDeque::new(),
+            packets: 0,
             is_closing: false,
             closing: Vec::new(),
             tries: 0,
@@ -163,8 +166,9 @@ impl Writer {
         if let [first, rest @ ..] = self.target.replicas.as_slice()
             && (is_last || !values.is_empty())
         {
-            let (stamp, pipeline) = (self.stamp, rest.to_vec());
-            let packet = Packet { block, stamp, offset: length, values, is_last, pipeline };
+            self.packets += 1;
+            let (stamp, number, pipeline) = (self.stamp, self.packets, rest.to_vec());
+            let packet = Packet { block, stamp, number, offset: length, values, is_last, pipeline };
             cx.send(*first, Message::Packet(packet));
         }
     }
