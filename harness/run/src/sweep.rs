@@ -273,6 +273,7 @@ mod tests {
             ("chord", 13_954),
             ("dynamo", 196),
             ("dynamo", 204),
+            ("dynamo", 15_404),
             ("hdfs", 18),
             ("hdfs", 947),
             ("hdfs", 10_140),

@@ -63,7 +63,10 @@ impl RingNode {
             let other = replicas[cx.rng().random_range(0..replicas.len())];
             return cx.refuse(ticket, RpcError::unavailable("not a replica of the key", Some(other)));
         }
-        let op = OpId(cx.rng().random());
+        let mut op = OpId(cx.rng().random());
+        while self.operations.contains_key(&op) {
+            op = OpId(cx.rng().random());
+        }
         cx.probe(Probe::Begin { op });
         let (phase, answers) = (Phase::Query, BTreeMap::new());
         let operation = Operation { ticket, ask, phase, asked: replicas, answers, repetitions: 0 };
