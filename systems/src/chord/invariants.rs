@@ -11,6 +11,7 @@ use rashomon_core::{Invariant, NodeId, Time};
 
 use super::protocol::Probe;
 use super::ring::{Pointers, Position, is_between};
+use super::store::MOST_ELEMENTS;
 use crate::chapter::remember;
 
 /// The shortest length of a complete successor list, whatever the options say.
@@ -28,8 +29,10 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         durable_sets(),
         stays_responsible(),
         members_take_sets(),
+        bounded_sets(),
         becomes_ideal(),
         keys_in_place(),
+        lookups_end(),
     ]
 }
 
@@ -378,6 +381,28 @@ pub(super) fn few_hops() -> Invariant<Probe> {
     })
 }
 
+/// A set that outgrows a message can no longer be copied or read.
+fn bounded_sets() -> Invariant<Probe> {
+    Invariant::new("bounded-sets", "an owner adds nothing to a full set", |_, node, probe| match probe {
+        Probe::Added { key, size } if *size > MOST_ELEMENTS => {
+            Err(format!("{node} has let key {key} grow to {size} elements"))
+        }
+        _ => Ok(()),
+    })
+}
+
+/// A client that gets no answer asks again, and so hides a lookup that is stuck.
+fn lookups_end() -> Invariant<Probe> {
+    Invariant::once_recovered(
+        "lookups-end",
+        "once the faults are over, no lookup of a client stays open",
+        |status| {
+            let open = status.iter().find(|(_, probe)| matches!(probe, Probe::Status { waiting: 1.., .. }));
+            open.map_or(Ok(()), |(node, _)| Err(format!("{node} has not answered a client")))
+        },
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -491,6 +516,7 @@ mod tests {
                 length: 2,
                 sizes: BTreeMap::new(),
                 pending: Vec::new(),
+                waiting: 0,
             });
             not_recovered(all(), &status)
         };
@@ -505,6 +531,7 @@ mod tests {
             length: 2,
             sizes: [("x".to_owned(), size)].into(),
             pending: is_pending.then(|| "x".to_owned()).into_iter().collect(),
+            waiting: 0,
         };
         let is_first = Position::of_key("x").is_between(Position::of(NodeId(2)), Position::of(NodeId(1)));
         let judge = |owner: Probe, replica: Probe| {
@@ -556,5 +583,19 @@ mod tests {
         let hops = |hops| violated(vec![few_hops()], &[nodes.clone(), vec![lookup(hops)]].concat());
         assert_eq!(hops(3), [""; 0]);
         assert_eq!(hops(4), ["few-hops"]);
+    }
+
+    #[test]
+    fn a_set_grows_too_large() {
+        let added = |size| violated(all(), &[(1, 1, Probe::Added { key: "x".to_owned(), size })]);
+        assert_eq!(added(MOST_ELEMENTS), [""; 0]);
+        assert_eq!(added(MOST_ELEMENTS + 1), ["bounded-sets"]);
+    }
+
+    #[test]
+    fn a_lookup_stays_open() {
+        let (pointers, sizes) = (Pointers::default(), BTreeMap::new());
+        let status = Probe::Status { pointers, length: 2, sizes, pending: Vec::new(), waiting: 1 };
+        assert_eq!(not_recovered(all(), &[status]), ["lookups-end"]);
     }
 }

@@ -32,6 +32,13 @@ pub(super) struct Lookup {
     hops: u32,
 }
 
+impl Lookup {
+    /// Whether a client waits for it.
+    pub(super) fn is_awaited(&self) -> bool {
+        matches!(self.purpose, Purpose::Client(..))
+    }
+}
+
 /// Why a node looks up a position.
 #[derive(Clone, Debug)]
 pub(super) enum Purpose {
@@ -43,6 +50,8 @@ pub(super) enum Purpose {
     Finger(u32),
     /// The node has a key that may belong to another one.
     Transfer(String),
+    /// The node has a copy, and checks that the node on which it relies is still the owner.
+    Check,
 }
 
 /// What a member knows about a position.
@@ -185,6 +194,8 @@ impl ChordNode {
                 self.transfer_contact = Some(start);
                 self.transfer(&key, successors, cx);
             }
+            Purpose::Check if self.ring.is_some() => self.check_keepers(position, owner),
+            Purpose::Check => {}
         }
         self.end(id, cx);
     }

@@ -31,7 +31,7 @@
 //! successor does not answer, the next one in the list follows. `stabilize.rs`
 //!
 //! **Keys.** Each key has a set that only grows. The owner stores it, and its successors are replicas. When the ring
-//! changes, a node that has elements for another owner transfers them. `store.rs`
+//! changes, a node that has elements for another owner transfers them. So does a replica whose owner has died. `store.rs`
 //!
 //! # What must hold
 //!
@@ -46,8 +46,10 @@
 //! | `durable-sets`          | a node has elements on disk before it confirms them, and never loses them                |
 //! | `stays-responsible`     | a node is responsible for a set until another one confirms a later transfer              |
 //! | `members-take-sets`     | only a member takes elements, as their owner or as a replica                             |
+//! | `bounded-sets`          | an owner adds nothing to a full set                                                      |
 //! | `becomes-ideal`         | once the faults are over, each member has the right predecessor and r successors         |
 //! | `keys-in-place`         | once the faults are over, the owner of a key and its successors have all of it           |
+//! | `lookups-end`           | once the faults are over, no lookup of a client stays open                               |
 //!
 //! The names of the properties in Zave's model stand beside the code, in `invariants.rs`. Her invariant holds in every
 //! state, since there a node always knows whether another one is alive. Here a node that does not answer may be paused, or

@@ -57,6 +57,8 @@ pub(super) struct ChordNode {
     pub(super) last_transfer: String,
     /// The member through which that succeeded. A node that has left asks it again, since most others may have left too.
     pub(super) transfer_contact: Option<NodeId>,
+    /// The position up to which it has checked the owners of its copies.
+    pub(super) last_checked: Position,
     /// The number of records since the last checkpoint.
     logged: usize,
 }
@@ -89,6 +91,7 @@ impl ChordNode {
             sets,
             last_transfer: String::new(),
             transfer_contact: None,
+            last_checked: Position(0),
             logged,
             config,
         }
@@ -185,6 +188,7 @@ impl Node<ChordProtocol> for ChordNode {
             length: self.config.successors,
             sizes: sets.clone().map(|(key, set)| (key.clone(), set.elements.len())).collect(),
             pending: sets.filter(|(_, set)| set.is_pending()).map(|(key, _)| key.clone()).collect(),
+            waiting: self.lookups.values().filter(|lookup| lookup.is_awaited()).count(),
         })
     }
 

@@ -96,6 +96,8 @@ pub enum Probe {
     Lookup { hops: u32 },
     /// New elements of a set are on disk: its size before and after.
     Grown { key: String, before: usize, after: usize },
+    /// The owner has added the element of a client, and the set has this size.
+    Added { key: String, size: usize },
     /// A set has arrived, as a transfer or as a copy for a replica. `is_pending`: the node is responsible for it now.
     Received { key: String, is_transfer: bool, is_pending: bool },
     /// The node begins the transfer with this number.
@@ -103,8 +105,14 @@ pub enum Probe {
     /// Another node has answered with `Stored`. `is_pending`: this node is still responsible for the set.
     Confirmed { by: NodeId, key: String, count: usize, transfer: Option<u32>, is_pending: bool },
     /// The status of a member: its pointers, and r, the length of a complete successor list. Also the size of each of its
-    /// sets, and those that it has not transferred to another node.
-    Status { pointers: Pointers, length: usize, sizes: BTreeMap<String, usize>, pending: Vec<String> },
+    /// sets, and those that it has not transferred to another node. `waiting` counts the open lookups of clients.
+    Status {
+        pointers: Pointers,
+        length: usize,
+        sizes: BTreeMap<String, usize>,
+        pending: Vec<String>,
+        waiting: usize,
+    },
 }
 
 /// A request.

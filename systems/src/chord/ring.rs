@@ -19,8 +19,11 @@ impl Position {
         Position((Hasher::new("chord node").number(node.0.into()).finish().0 >> 32) as u32)
     }
 
-    /// The position of a key.
+    /// The position of a key. A number is hashed like that of a node, so some keys lie exactly at their owners.
     pub fn of_key(key: &str) -> Position {
+        if let Ok(number) = key.parse() {
+            return Position::of(NodeId(number));
+        }
         Position((Hasher::new("chord key").text(key).finish().0 >> 32) as u32)
     }
 

@@ -9,7 +9,9 @@
 //! - the owner of a key keeps its successors up to date;
 //! - a node that is not the owner, or no longer, looks for the owner and transfers the set. The owner is then responsible;
 //! - a replica is not responsible for what it gets from the owner. But such a copy never ends a responsibility: it may be a
-//!   late message of a former owner, which has transferred the set to this node since.
+//!   late message of a former owner, which has transferred the set to this node since;
+//! - an owner may die when only some replicas have its last elements. So each member looks up the owners of its copies, one after
+//!   the other. If it has relied on another node than the owner, it is responsible again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -26,7 +28,7 @@ use super::ring::Position;
 /// The most sets that a node sends at a time.
 const MOST_SETS: usize = 32;
 /// The most elements that an owner lets clients add, since a set travels in one message.
-const MOST_ELEMENTS: usize = 256;
+pub(super) const MOST_ELEMENTS: usize = 256;
 
 /// A node's copy of a set.
 #[derive(Debug)]
@@ -37,6 +39,8 @@ pub(super) struct Set {
     replicas: BTreeMap<NodeId, usize>,
     /// For how many elements another node is responsible.
     transferred: usize,
+    /// That node.
+    keeper: Option<NodeId>,
     /// The random number of its transfer, which a confirmation must repeat. The node forgets it when it becomes responsible
     /// again, by a transfer or a restart. So if two nodes transfer to each other at the same time, neither confirmation counts.
     transfer: Option<u32>,
@@ -50,6 +54,7 @@ impl Set {
             elements: BTreeSet::new(),
             replicas: BTreeMap::new(),
             transferred: 0,
+            keeper: None,
             transfer: None,
         }
     }
@@ -57,6 +62,11 @@ impl Set {
     /// Whether this node must find the owner.
     pub(super) fn is_pending(&self) -> bool {
         self.transferred < self.elements.len()
+    }
+
+    /// Whether it lies between a position and the owner of that position, both included. Then it has the same owner.
+    fn is_in(&self, first: Position, owner: NodeId) -> bool {
+        first.distance_to(self.position) <= first.distance_to(Position::of(owner))
     }
 }
 
@@ -92,7 +102,8 @@ impl ChordNode {
     pub(super) fn execute(&mut self, ask: &Ask, cx: &mut Cx<'_>) -> Option<BTreeSet<i64>> {
         match ask {
             Ask::Add { key, element } => {
-                self.add(key, [*element].into_iter(), cx);
+                let size = self.add(key, [*element].into_iter(), cx).elements.len();
+                cx.probe(Probe::Added { key: key.clone(), size });
                 None
             }
             Ask::ReadSet { key } | Ask::Lookup { key } => {
@@ -124,7 +135,16 @@ impl ChordNode {
             .range::<str, _>(after)
             .chain(&self.sets)
             .find(|(_, set)| set.is_pending() && !is_own(set) && !cx.has(KEYS_NOT_HANDED_OVER));
-        let Some((key, set)) = next else { return self.finish_leaving(cx) };
+        let Some((key, set)) = next else {
+            let copies = self.sets.values().filter(|set| !is_own(set)).map(|set| set.position);
+            let after = Position(self.last_checked.0.wrapping_add(1));
+            if let Some(position) = copies.min_by_key(|position| after.distance_to(*position))
+                && self.ring.is_some()
+            {
+                self.look_up(Purpose::Check, position, self.config.me, cx);
+            }
+            return self.finish_leaving(cx);
+        };
         let (key, position) = (key.clone(), set.position);
         self.last_transfer.clone_from(&key);
         let me = self.config.me;
@@ -144,11 +164,7 @@ impl ChordNode {
         if owner == me {
             return;
         }
-        let end = Position::of(owner);
-        let belongs = |set: &Set| {
-            [first, end].contains(&set.position) || first != end && set.position.is_between(first, end)
-        };
-        let pending = self.sets.iter_mut().filter(|(_, set)| set.is_pending() && belongs(set));
+        let pending = self.sets.iter_mut().filter(|(_, set)| set.is_pending() && set.is_in(first, owner));
         for (key, set) in pending.take(cx.limit(MOST_SETS, 4)) {
             let transfer = Some(*set.transfer.get_or_insert_with(|| {
                 let transfer: u32 = cx.rng().random();
@@ -157,6 +173,14 @@ impl ChordNode {
             }));
             let (key, elements) = (key.clone(), set.elements.clone());
             cx.send(owner, Message::Store { key, elements, transfer });
+        }
+    }
+
+    /// The owner of a position is found. Takes back the responsibility for its sets from any other node.
+    pub(super) fn check_keepers(&mut self, first: Position, owner: NodeId) {
+        self.last_checked = Position::of(owner);
+        for set in self.sets.values_mut().filter(|set| set.is_in(first, owner) && set.keeper != Some(owner)) {
+            set.transferred = 0;
         }
     }
 
@@ -179,7 +203,7 @@ impl ChordNode {
             set.transfer = None;
             set.transferred = 0;
         } else if !is_responsible && set.elements.len() == count {
-            set.transferred = count;
+            (set.transferred, set.keeper) = (count, Some(from));
         }
         let is_pending = set.is_pending();
         cx.probe(Probe::Received { key: key.clone(), is_transfer: transfer.is_some(), is_pending });
@@ -198,7 +222,9 @@ impl ChordNode {
         let Some(set) = self.sets.get_mut(key) else { return };
         match transfer {
             None => drop(set.replicas.insert(from, count)),
-            Some(_) if transfer == set.transfer => set.transferred = set.transferred.max(count),
+            Some(_) if transfer == set.transfer && count >= set.transferred => {
+                (set.transferred, set.keeper) = (count, Some(from));
+            }
             Some(_) => {}
         }
         let is_pending = set.is_pending();

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{Node, Ticket};
+use rashomon_core::{Node, Ticket, Time};
 
 use super::master::located_at_once;
 use super::protocol::{
-    Attempt, Blocks, Data, GfsProtocol, Handle, Location, Message, OpId, Reply, Request, Timer,
+    Attempt, Blocks, Data, GfsProtocol, Handle, Location, Message, OpId, Probe, Reply, Request, Timer,
 };
 use super::system::{Config, Cx};
 
@@ -27,8 +27,8 @@ const MOST_OPEN: usize = 1000;
 #[derive(Debug)]
 pub(super) struct Client {
     config: Config,
-    /// The chunks of files that were read.
-    files: BTreeMap<String, Vec<Location>>,
+    /// The chunks of files that were read, and since when it knows them.
+    files: BTreeMap<String, (Time, Vec<Location>)>,
     /// The chunks that were changed, by file and index. Each has a primary.
     changed: BTreeMap<(String, u32), Location>,
     operations: BTreeMap<OpId, Operation>,
@@ -109,7 +109,14 @@ impl Client {
                 .and_then(|index| self.changed.get(&(file.clone(), index)))
                 .map(|location| vec![location.clone()])
         } else {
-            self.files.get(&file).cloned()
+            self.files.get(&file).map(|(since, locations)| {
+                let (age, limit) = (cx.now().since(*since), self.config.cache);
+                cx.probe(Probe::Cached {
+                    age_ms: age.as_millis() as u64,
+                    limit_ms: limit.as_millis() as u64,
+                });
+                locations.clone()
+            })
         };
         match known {
             Some(locations) => self.contact(attempt, locations, cx),
@@ -139,7 +146,7 @@ impl Client {
                     .send(self.config.master, Message::Locate { attempt, file, index, to_change: false });
             }
             let locations = std::mem::take(known);
-            self.files.insert(file, locations.clone());
+            self.files.insert(file, (cx.now(), locations.clone()));
             self.contact(attempt, locations, cx);
         } else if let (false, [location]) = (operation.has_location(), locations.as_slice()) {
             self.changed.insert((file, location.index), location.clone());

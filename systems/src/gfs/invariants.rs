@@ -20,6 +20,8 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         on_every_replica(),
         versions_durable(),
         only_stale_collected(),
+        repairs_go_first(),
+        caches_expire(),
         leases_end(),
         replicas_restored(),
     ]
@@ -295,6 +297,35 @@ pub(super) fn record_once() -> Invariant<Probe> {
     })
 }
 
+/// A chunk is repaired only between two leases. Under steady writes, extensions would prevent that.
+fn repairs_go_first() -> Invariant<Probe> {
+    Invariant::new(
+        "repairs-go-first",
+        "no lease is extended while its chunk lacks a replica (4.3)",
+        |_, _, probe| match probe {
+            Probe::Extend { chunk, replicas, needed } if replicas < needed => {
+                Err(format!("the lease of chunk {chunk} is extended with {replicas} of {needed} replicas"))
+            }
+            _ => Ok(()),
+        },
+    )
+}
+
+/// Clients are allowed stale reads, so a history does not show a cache that never expires.
+fn caches_expire() -> Invariant<Probe> {
+    Invariant::new(
+        "caches-expire",
+        "a client forgets locations in time, which limits stale reads (2.7.1)",
+        |_, node, probe| match *probe {
+            Probe::Cached { age_ms, limit_ms } if age_ms > 2 * limit_ms => {
+                Err(format!("{node} uses locations after {age_ms} ms, and may keep them for {limit_ms} ms"))
+            }
+            _ => Ok(()),
+        },
+    )
+    .if_nodes_are_timely()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -432,5 +463,19 @@ mod tests {
         let violated = |probes: &[(u64, u16, Probe)]| chapter::violated(vec![record_once()], probes);
         assert_eq!(violated(&[apply(1, 4, 1, 7, 0), apply(2, 5, 1, 7, 0)]), [""; 0]);
         assert_eq!(violated(&[apply(1, 4, 1, 7, 0), apply(2, 4, 2, 7, 1)]), ["record-once"]);
+    }
+
+    #[test]
+    fn a_lease_is_extended_without_a_replica() {
+        let extend = |replicas| violated(&[(1, 1, Probe::Extend { chunk: CHUNK, replicas, needed: 3 })]);
+        assert_eq!(extend(3), [""; 0]);
+        assert_eq!(extend(2), ["repairs-go-first"]);
+    }
+
+    #[test]
+    fn locations_stay_in_a_cache() {
+        let cached = |age_ms| violated(&[(1, 2, Probe::Cached { age_ms, limit_ms: 100 })]);
+        assert_eq!(cached(101), [""; 0]);
+        assert_eq!(cached(201), ["caches-expire"]);
     }
 }

@@ -247,6 +247,10 @@ impl Master {
         chunk.version = raised;
         chunk.replicas = confirmed.keys().copied().collect();
         let (replicas, was_repaired) = (chunk.replicas.clone(), chunk.was_repaired);
+        // One may have timed out since it confirmed, and has to do so again.
+        for server in replicas.difference(&self.alive) {
+            cx.set_timer(Timer::Dead(*server), self.config.server_timeout);
+        }
         if !cx.has(LEASE_BEFORE_LOG) {
             self.log_version(handle, cx);
         }
@@ -298,6 +302,11 @@ impl Master {
         };
         let State::Leased { primary, replicas } = &chunk.state else { return };
         if *primary == from && replicas.is_subset(&chunk.replicas) && !self.lacks_replicas(replicas) {
+            cx.probe(Probe::Extend {
+                chunk: handle,
+                replicas: replicas.intersection(&chunk.replicas).count(),
+                needed: self.config.copies.min(self.alive.union(replicas).count()).max(replicas.len()),
+            });
             self.send_lease(handle, round, cx);
         }
     }

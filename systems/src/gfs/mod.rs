@@ -62,6 +62,8 @@
 //! | `on-every-replica`     | when a client gets its answer, every replica has the mutation                 | 3.1      |
 //! | `versions-durable`     | a version is on the disks before it is used, and no restart goes back         | 2.6, 4.5 |
 //! | `only-stale-collected` | a replica is only deleted if the chunk has a later version                    | 4.4, 4.5 |
+//! | `repairs-go-first`     | no lease is extended while its chunk lacks a replica                          | 4.3      |
+//! | `caches-expire`        | a client forgets locations in time, if clocks are right and it does not pause | 2.7.1    |
 //! | `leases-end`           | after the faults and the last write, every lease and every copy ends          | 3.1, 4.3 |
 //! | `replicas-restored`    | after the faults, every chunk has enough replicas, and none is stale          | 4.3, 4.4 |
 //!

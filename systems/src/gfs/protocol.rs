@@ -211,6 +211,10 @@ pub enum Probe {
     Restore { chunks: Vec<(Handle, (Version, u64))> },
     /// The master or a chunkserver starts, and has reported all parts.
     Start,
+    /// The master extends a lease. It knows of so many of the `replicas` in it. The lease and the chunk need `needed`.
+    Extend { chunk: Handle, replicas: usize, needed: usize },
+    /// A client reads with locations that it has had for `age_ms` milliseconds, and may keep for `limit_ms`.
+    Cached { age_ms: u64, limit_ms: u64 },
     /// A chunkserver becomes the primary of a chunk.
     Primary { chunk: Handle, version: Version },
     /// A replica gets a new version, or is replaced by a copy. Its contents are those of the version `from`.

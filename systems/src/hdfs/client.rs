@@ -85,6 +85,11 @@ impl Node<HdfsProtocol> for Client {
                     reader.attempt(cx);
                 }
             }
+            Message::Full { call } => {
+                if let Some(writer) = self.writer(|writer| writer.asked(call)) {
+                    writer.on_full(cx);
+                }
+            }
             Message::Prepared { block, stamp } => {
                 if let Some(writer) = self.writer(|writer| writer.uses(block, stamp)) {
                     writer.on_prepared(from, cx);

@@ -18,6 +18,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         equal_replicas(),
         on_every_replica(),
         recovery_keeps_flushed(),
+        bounded_files(),
         leases_end(),
         replicas_restored(),
     ]
@@ -255,6 +256,23 @@ pub(super) fn reads_never_shrink() -> Invariant<Probe> {
     )
 }
 
+/// A file whose locations outgrow a message can no longer be read.
+fn bounded_files() -> Invariant<Probe> {
+    Invariant::new(
+        "bounded-files",
+        "a full file gets no new block, and a new block no more replicas than it needs",
+        |_, _, probe| match *probe {
+            Probe::NewBlock { block, blocks, most, .. } if blocks > most => {
+                Err(format!("a file has {blocks} blocks with block {block}"))
+            }
+            Probe::NewBlock { block, replicas, copies, .. } if replicas > copies => {
+                Err(format!("block {block} gets {replicas} replicas, and needs {copies}"))
+            }
+            _ => Ok(()),
+        },
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -364,5 +382,15 @@ mod tests {
         let read = |time, node, length| (time, node, Probe::Read { block: BLOCK, length });
         assert_eq!(violated(&[read(2, 4, 2), read(1, 5, 1), read(3, 5, 2)]), [""; 0]);
         assert_eq!(violated(&[read(1, 4, 2), read(2, 5, 1)]), ["reads-never-shrink"]);
+    }
+
+    #[test]
+    fn a_file_grows_too_large() {
+        let new = |blocks, replicas| {
+            violated(&[(1, 1, Probe::NewBlock { block: BLOCK, blocks, most: 64, replicas, copies: 3 })])
+        };
+        assert_eq!(new(64, 3), [""; 0]);
+        assert_eq!(new(65, 3), ["bounded-files"]);
+        assert_eq!(new(1, 4), ["bounded-files"]);
     }
 }

@@ -42,6 +42,7 @@ impl NameNode {
                 }
                 return cx.send(client, Message::Refused { call });
             }
+            None if self.is_full(file, cx) => return cx.send(client, Message::Full { call }),
             None if !self.can_be_written(file) => return cx.send(client, Message::Refused { call }),
             None => {
                 let stamp = self.next_stamp(cx);
@@ -122,7 +123,7 @@ impl NameNode {
         let Some(recovery) = lease.and_then(|lease| lease.recovery) else { return };
         if stamp == recovery || cx.has(OLD_RECOVERY_ACCEPTED) {
             (state.stamp, state.length, state.is_open) = (stamp, length, false);
-            state.replicas = replicas.iter().copied().collect();
+            self.set_replicas(block, &replicas, cx);
             self.log_block(block, cx);
             cx.probe(Probe::Recovered { block, stamp, length, replicas });
             self.close(&file, cx);

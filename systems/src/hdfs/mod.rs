@@ -56,6 +56,7 @@
 //! | `equal-replicas`         | all finalized replicas of a block with the same stamp are equal                     | Append design |
 //! | `on-every-replica`       | when a client learns that a value is flushed, every DataNode of the pipeline has it | III.A         |
 //! | `recovery-keeps-flushed` | the length on which replicas agree in a recovery includes all flushed values        | Append design |
+//! | `bounded-files`          | a full file gets no new block, and a new block no more replicas than it needs       |               |
 //! | `leases-end`             | after the faults and the last write, every lease ends, and every file is closed     | III.A         |
 //! | `replicas-restored`      | after the faults, every block has enough finalized replicas, and none is stale      | III.C         |
 //!

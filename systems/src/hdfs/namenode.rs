@@ -16,6 +16,8 @@ use crate::chapter::storage::Journal;
 
 /// The most blocks of a file, as a message has to be small. HDFS has such a limit, too.
 const MOST_BLOCKS: usize = 64;
+/// The most replicas of a block that a reader learns about, for the same reason.
+const MOST_LOCATED: usize = 16;
 /// The most blocks that get another replica at a time.
 const COPIED_AT_ONCE: usize = 64;
 
@@ -146,13 +148,24 @@ impl NameNode {
         let blocks = self.files.get(file).map_or(&[][..], |file| &file.blocks);
         match blocks.last().map(|block| &self.blocks[block]) {
             Some(last) if last.length < self.config.block_size => !last.replicas.is_empty(),
-            _ => self.can_grow(file),
+            _ => !self.alive.is_empty(),
         }
     }
 
-    /// Whether a file can get another block.
-    fn can_grow(&self, file: &str) -> bool {
-        !self.alive.is_empty() && self.files.get(file).is_none_or(|file| file.blocks.len() < MOST_BLOCKS)
+    /// Whether a file has no room for another value.
+    pub(super) fn is_full(&self, file: &str, cx: &Cx<'_>) -> bool {
+        self.last_possible(file, cx).is_some_and(|last| last.length >= self.config.block_size)
+    }
+
+    /// The last block of a file, if no other may follow.
+    fn last_possible(&self, file: &str, cx: &Cx<'_>) -> Option<&Block> {
+        self.files.get(file)?.blocks.get(self.most_blocks(file, cx) - 1).map(|block| &self.blocks[block])
+    }
+
+    /// The most blocks of a file. Only the first one gets a small limit, so that clients can still write to others.
+    fn most_blocks(&self, file: &str, cx: &Cx<'_>) -> usize {
+        let is_first = self.files.keys().next().is_some_and(|first| first == file);
+        if is_first { cx.limit(MOST_BLOCKS, 3) } else { MOST_BLOCKS }
     }
 
     /// The client has finished a block with this length.
@@ -173,7 +186,12 @@ impl NameNode {
     ) {
         if let Some(finished) = finished {
             self.complete(finished, cx);
-            if !self.can_grow(file) {
+            let last = self.last_possible(file, cx).map(|last| last.is_open);
+            // The writer gives up, and its lease must not make it wait to learn why.
+            if last == Some(false) {
+                self.close(file, cx);
+            }
+            if last.is_some() || self.alive.is_empty() {
                 return cx.send(client, Message::Refused { call });
             }
         }
@@ -192,11 +210,30 @@ impl NameNode {
         replicas: Vec<NodeId>,
         cx: &mut Cx<'_>,
     ) {
+        self.report_new_block(file, block, replicas.len(), cx);
         let state = self.block(file, block);
         if state.stamp < stamp {
-            (state.stamp, state.replicas) = (stamp, replicas.iter().copied().collect());
+            state.stamp = stamp;
+            self.set_replicas(block, &replicas, cx);
             self.log_block(block, cx);
             cx.probe(Probe::Pipeline { file: file.to_owned(), lease, block, stamp, replicas });
+        }
+    }
+
+    fn report_new_block(&self, file: &str, block: BlockId, replicas: usize, cx: &mut Cx<'_>) {
+        if !self.blocks.contains_key(&block) {
+            let blocks = 1 + self.files.get(file).map_or(0, |file| file.blocks.len());
+            let (most, copies) = (self.most_blocks(file, cx), self.config.copies);
+            cx.probe(Probe::NewBlock { block, blocks, most, replicas, copies });
+        }
+    }
+
+    /// These DataNodes have the new stamp of a block. One may have timed out since, and has to do so again.
+    pub(super) fn set_replicas(&mut self, block: BlockId, replicas: &[NodeId], cx: &mut Cx<'_>) {
+        let Some(state) = self.blocks.get_mut(&block) else { return };
+        state.replicas = replicas.iter().copied().collect();
+        for server in state.replicas.difference(&self.alive) {
+            cx.set_timer(Timer::Dead(*server), self.config.server_timeout);
         }
     }
 
@@ -222,10 +259,10 @@ impl NameNode {
         }
     }
 
-    /// Gives more replicas to complete blocks that have too few.
+    /// Gives more replicas to complete blocks that have too few. Those without any must not take the turn of others.
     fn replicate(&self, cx: &mut Cx<'_>) {
         let lacks_replicas = |(_, block): &(&BlockId, &Block)| {
-            !block.is_open && block.replicas.len() < self.config.copies.min(self.alive.len())
+            !block.is_open && (1..self.config.copies.min(self.alive.len())).contains(&block.replicas.len())
         };
         for (block, state) in self.blocks.iter().filter(lacks_replicas).take(cx.limit(COPIED_AT_ONCE, 8)) {
             let from = state.replicas.iter().choose(cx.rng());
@@ -239,7 +276,9 @@ impl NameNode {
 
     fn on_locate(&self, client: NodeId, call: CallId, file: &str, cx: &mut Cx<'_>) {
         let blocks = self.files.get(file).map_or(&[][..], |file| &file.blocks);
-        let place = |block: &BlockId| (*block, self.blocks[block].replicas.iter().copied().collect());
+        let place = |block: &BlockId| {
+            (*block, self.blocks[block].replicas.iter().copied().take(MOST_LOCATED).collect())
+        };
         let blocks: Vec<(BlockId, Vec<NodeId>)> = blocks.iter().map(place).collect();
         // After a restart, the NameNode does not know yet where blocks are. The client asks again.
         if blocks.iter().all(|(_, replicas)| !replicas.is_empty()) {

@@ -103,6 +103,8 @@ pub enum Message {
     Done { call: CallId },
     /// To a client: no. It does not have the lease, cannot get it now, or asks a replica that cannot be read.
     Refused { call: CallId },
+    /// NameNode to client: the file has no room, and never will.
+    Full { call: CallId },
     /// Client to NameNode: it still uses the leases of these files.
     Renew { leases: Vec<(String, Stamp)> },
 
@@ -202,6 +204,8 @@ pub enum Record {
 pub enum Probe {
     /// The NameNode gives the lease of a file to a client or a recovery, or starts with it.
     Lease { file: String, lease: Stamp },
+    /// A file gets a new block, and then has so many `blocks` of the `most` that it may have. The block needs `copies` replicas.
+    NewBlock { block: BlockId, blocks: usize, most: usize, replicas: usize, copies: usize },
     /// The NameNode has logged the new pipeline of a writer.
     Pipeline { file: String, lease: Stamp, block: BlockId, stamp: Stamp, replicas: Vec<NodeId> },
     /// The NameNode has logged the length on which these replicas of a block have agreed.

@@ -307,6 +307,14 @@ impl Writer {
         }
     }
 
+    /// The file has no room. Unlike other refusals, this one is not worth another attempt.
+    pub(super) fn on_full(&mut self, cx: &mut Cx<'_>) {
+        for queued in self.queue.drain(..) {
+            cx.refuse(queued.ticket, RpcError::new(ErrorCode::PreconditionFailed, "the file is full"));
+        }
+        self.abort(cx);
+    }
+
     /// The file cannot be written, or another client writes it now.
     pub(super) fn abort(&mut self, cx: &mut Cx<'_>) {
         for Queued { ticket, is_sent, .. } in self.queue.drain(..) {

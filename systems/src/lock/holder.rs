@@ -98,6 +98,7 @@ impl Holder {
             return;
         };
         let id = owner.section;
+        cx.probe(Probe::Granted { owner, token });
         section.claim.received.insert((round, token, from));
         if section.stage != Stage::Acquiring && token != section.claim.token {
             // This is another lease; the one that the section started with is over.

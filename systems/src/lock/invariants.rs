@@ -31,6 +31,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         leases_renewed(),
         owner_not_denied(),
         majority_granted(),
+        one_token(),
         sections_apart(),
         locks_free(),
     ]
@@ -377,6 +378,53 @@ pub(super) fn one_believer() -> Invariant<Probe> {
     )
 }
 
+/// Another token means that the lease has expired in between. Its renewals must not keep the section going.
+fn one_token() -> Invariant<Probe> {
+    // The token with which each section works, and whether it has got another one since.
+    let mut sections: BTreeMap<Owner, (Option<Token>, bool)> = BTreeMap::new();
+    Invariant::new(
+        "one-token",
+        "a section stops when it is granted another token than its own",
+        move |_, _, probe| {
+            match *probe {
+                Probe::Granted { owner, token } => {
+                    sections.entry(owner).and_modify(|(own, is_over)| *is_over |= *own != token);
+                }
+                Probe::Act { owner, token, .. } if remember(&mut sections, owner, || (token, false)).1 => {
+                    return Err(format!("{owner} goes on after a grant with another token"));
+                }
+                _ => {}
+            }
+            Ok(())
+        },
+    )
+}
+
+/// Only for Redlock. Its other servers usually keep a second holder out, so one that gives up a lease hardly shows.
+pub(super) fn grants_stay() -> Invariant<Probe> {
+    // The owner of each lock at each server, and its last round.
+    let mut held: BTreeMap<(NodeId, String), (Owner, Round)> = BTreeMap::new();
+    Invariant::new(
+        "grants-stay",
+        "neither another section nor a late release ends a lease",
+        move |_, node, probe| {
+            let (lock, is_taken) = match probe {
+                Probe::Hold { lock, owner, round, is_new } => {
+                    let last = remember(&mut held, (node, lock.clone()), || (*owner, *round));
+                    *last = if *is_new { (*owner, *round) } else { (last.0, last.1.max(*round)) };
+                    (lock, last.0 != *owner)
+                }
+                Probe::Free { lock, by, round } => (
+                    lock,
+                    held.get(&(node, lock.clone())).is_some_and(|(owner, last)| owner != by || last > round),
+                ),
+                _ => return Ok(()),
+            };
+            if is_taken { Err(format!("{node} takes lock {lock} from its owner")) } else { Ok(()) }
+        },
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -526,5 +574,28 @@ mod tests {
         assert_eq!(violated(&[act(3, 4, 2), act(1, 3, 1)]), [""; 0], "in any order");
         assert_eq!(violated(&[act(1, 3, 1), act(3, 4, 2), act(4, 3, 1)]), ["one-believer"]);
         assert_eq!(violated(&[act(1, 3, 1), act(4, 3, 1), act(3, 4, 2)]), ["one-believer"]);
+    }
+
+    #[test]
+    fn a_section_goes_on_with_another_token() {
+        let with = |token| {
+            let granted = (2, 3, Probe::Granted { owner: owner(3), token: Some(Token(token)) });
+            violated(vec![one_token()], &[act(1, 3, 7), granted, act(3, 3, 7)])
+        };
+        assert_eq!(with(7), [""; 0]);
+        assert_eq!(with(8), ["one-token"]);
+    }
+
+    #[test]
+    fn a_server_of_redlock_gives_up_a_lease() {
+        let hold = |node, is_new| Probe::Hold { lock: A.into(), owner: owner(node), round: Round(2), is_new };
+        let free = |node, round| Probe::Free { lock: A.into(), by: owner(node), round: Round(round) };
+        let then = |probe| violated(vec![grants_stay()], &[(1, 1, hold(3, true)), (2, 1, probe)]);
+        for probe in [hold(3, false), hold(4, true), free(3, 2)] {
+            assert_eq!(then(probe), [""; 0]);
+        }
+        for probe in [hold(4, false), free(4, 2), free(3, 1)] {
+            assert_eq!(then(probe), ["grants-stay"]);
+        }
     }
 }

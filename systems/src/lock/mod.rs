@@ -46,8 +46,10 @@
 //! | `leases-renewed`      | a holder lets a lease run out only while it tries to renew it, under the same conditions |
 //! | `owner-not-denied`    | the owner of a lease in force may renew it                                               |
 //! | `majority-granted`    | a holder works only under a lease that a majority granted, and that it has not released  |
+//! | `one-token`           | a section stops when it is granted another token than its own                            |
 //! | `sections-apart`      | the reads and writes of two critical sections do not interleave at the resource          |
 //! | `locks-free`          | once no client works any more, every section ends and every lock is free                |
+//! | `grants-stay`         | in Redlock, neither another section nor a late release ends a lease                      |
 //!
 //! `fence-holds` and `sections-apart` are the purpose of the system. A history shows them too, and the checker `lock` judges it. The first four
 //! are what the lock server promises. When it breaks them, the fence protects the resource, and clients only see that a

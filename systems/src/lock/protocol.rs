@@ -226,6 +226,12 @@ pub enum Probe {
     Release { lock: String, token: Token, owner: Owner, by: Owner },
     /// A lease expires.
     Expire { lock: String, token: Token },
+    /// A server of Redlock grants or renews a lease in this round. `is_new`: the lock was free.
+    Hold { lock: String, owner: Owner, round: Round, is_new: bool },
+    /// A server of Redlock frees a lock, because `by` released it in this round.
+    Free { lock: String, by: Owner, round: Round },
+    /// A grant with this token reaches an open section.
+    Granted { owner: Owner, token: Option<Token> },
     /// A holder accesses the resource; step 0 is the read. Its lease has unreleased `grants` from so many of the `servers`.
     Act { lock: String, token: Option<Token>, owner: Owner, step: u64, grants: usize, servers: usize },
     /// A holder has the value, or has written, and works before the write of this step.

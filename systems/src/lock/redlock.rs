@@ -35,6 +35,7 @@ impl Node<LockProtocol> for RedlockServer {
         let present = self.leases.get(&lock).copied();
         if action == Action::Release {
             if present.is_some_and(|(other, since)| other == owner && since <= round) {
+                cx.probe(Probe::Free { lock: lock.clone(), by: owner, round });
                 self.leases.remove(&lock);
                 cx.cancel_timer(Timer::LeaseExpires(lock));
             }
@@ -42,6 +43,7 @@ impl Node<LockProtocol> for RedlockServer {
         }
         let may_have = present.map_or(action == Action::Acquire, |(other, _)| other == owner);
         let answer = if may_have {
+            cx.probe(Probe::Hold { lock: lock.clone(), owner, round, is_new: present.is_none() });
             // A late request must not let a late release free the lock.
             let latest = present.map_or(round, |(_, since)| since.max(round));
             self.leases.insert(lock.clone(), (owner, latest));

@@ -92,6 +92,11 @@ impl System for Redlock {
     }
 
     fn invariants() -> Vec<Invariant<Probe>> {
-        vec![invariants::majority_granted(), invariants::sections_apart(), invariants::locks_free()]
+        vec![
+            invariants::majority_granted(),
+            invariants::sections_apart(),
+            invariants::grants_stay(),
+            invariants::locks_free(),
+        ]
     }
 }

@@ -82,6 +82,9 @@ impl Broker {
     fn heartbeat(&self, cx: &mut Cx<'_>) {
         cx.send(self.config.controller, Message::Heartbeat(self.config.broker_epoch));
         cx.set_timer(Timer::Heartbeat, self.config.heartbeat);
+        for replica in &self.replicas {
+            replica.report_waiting(cx);
+        }
     }
 
     fn on_metadata(&mut self, partitions: Vec<PartitionState>, cx: &mut Cx<'_>) {
@@ -188,9 +191,11 @@ impl Broker {
         if replica.leadership.is_none() {
             return cx.refuse(ticket, RpcError::unavailable("not the coordinator", replica.state.leader));
         }
+        cx.probe(Probe::Answered { leader: replica.state.leader, unapplied: 0 });
         if !self.coordinator.is_member(id.session, generation) {
             return cx.refuse(ticket, illegal_generation());
         }
+        cx.probe(Probe::Heard { member: id.session, now: cx.now() });
         self.expect_member(id.session, cx);
         let msgs = self.poll(offsets);
         if cx.has(COMMIT_BEFORE_PROCESSING) {
@@ -207,6 +212,7 @@ impl Broker {
 
     /// Coordinator: decides about a request when its record is committed.
     fn coordinate(&mut self, ticket: Ticket, id: RequestId, payload: Payload, cx: &mut Cx<'_>) {
+        cx.probe(Probe::Heard { member: id.session, now: cx.now() });
         self.expect_member(id.session, cx);
         self.produce(ticket, self.config.coordinator, origin_of(id), payload, cx);
     }
@@ -220,6 +226,8 @@ impl Broker {
                 cx.refuse(ticket, RpcError::unavailable("the coordinator is loading", None));
             }
             Some(_) => {
+                let unapplied = replica.inherited.offset.0.saturating_sub(replica.high_watermark.0);
+                cx.probe(Probe::Answered { leader: replica.state.leader, unapplied });
                 let offsets = self.coordinator.committed(keys);
                 cx.reply(ticket, Reply::ListCommittedOffsetsOk { offsets });
             }
@@ -278,6 +286,8 @@ impl Node<QueueProtocol> for Broker {
                 if self.coordinator.members().contains(&member)
                     && self.replica(partition).leadership.is_some()
                 {
+                    let timeout_ms = self.config.member_timeout.as_millis() as u64;
+                    cx.probe(Probe::Expel { member, now: cx.now(), timeout_ms });
                     self.replica(partition).append(None, Payload::Leave(member), cx);
                     self.answer_committed(partition, cx);
                 }

@@ -4,6 +4,7 @@
 //! probe never violates an invariant.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rashomon_core::{Invariant, NodeId, Time};
 
@@ -29,6 +30,9 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         brokers_are_known(),
         versions_rise(),
         leader_in_sync(),
+        laggards_leave(),
+        coordinator_answers(),
+        live_members_stay(),
         fully_replicated(),
         silent_members_leave(),
         same_state(),
@@ -465,6 +469,75 @@ pub(super) fn one_copy() -> Invariant<Probe> {
         }
         Err(format!("partition {partition} has the record {origin:?} at the offsets {first} and {offset}"))
     })
+}
+
+/// A fault that ends lets the replica catch up, and so hides a leader that would have waited for ever.
+fn laggards_leave() -> Invariant<Probe> {
+    // For how many heartbeats each leader has waited for each replica, with nothing changed.
+    let mut waits = BTreeMap::<_, BTreeMap<_, u64>>::new();
+    Invariant::new(
+        "laggards-leave",
+        "a leader asks to drop a replica that makes no progress",
+        move |_, node, probe| {
+            match *probe {
+                Probe::Proposal { partition } => drop(waits.remove(&(node, partition))),
+                Probe::Waiting { partition, replica, matched, basis, patience } => {
+                    let count = remember(
+                        waits.entry((node, partition)).or_default(),
+                        (basis, matched, replica),
+                        || 0,
+                    );
+                    *count += 1;
+                    if *count > patience {
+                        return Err(format!(
+                            "{node} has waited {count} heartbeats for {replica} in partition {partition}"
+                        ));
+                    }
+                }
+                _ => {}
+            }
+            Ok(())
+        },
+    )
+}
+
+fn coordinator_answers() -> Invariant<Probe> {
+    Invariant::new(
+        "coordinator-answers",
+        "only the coordinator answers for the group, and lists offsets once it has loaded them",
+        |_, node, probe| match *probe {
+            Probe::Answered { leader, .. } if leader != Some(node) => {
+                Err(format!("{node} answers for the group, and is not its coordinator"))
+            }
+            Probe::Answered { unapplied: unapplied @ 1.., .. } => {
+                Err(format!("{node} lists offsets, and has not applied {unapplied} records"))
+            }
+            _ => Ok(()),
+        },
+    )
+}
+
+/// A member that is removed subscribes again, so clients hardly notice.
+fn live_members_stay() -> Invariant<Probe> {
+    let mut heard: BTreeMap<(NodeId, u64), Time> = BTreeMap::new();
+    Invariant::new(
+        "live-members-stay",
+        "only a silent consumer is removed from the group",
+        move |_, node, probe| {
+            match *probe {
+                Probe::Heard { member, now } => *remember(&mut heard, (node, member), || now) = now,
+                Probe::Expel { member, now, timeout_ms } => {
+                    let silence = heard.get(&(node, member)).map_or(Duration::MAX, |last| now.since(*last));
+                    if silence < Duration::from_millis(timeout_ms) / 2 {
+                        return Err(format!("{node} removes member {member} after a silence of {silence:?}"));
+                    }
+                }
+                _ => {}
+            }
+            Ok(())
+        },
+    )
+    .if_nodes_are_timely()
 }
 
 #[cfg(test)]

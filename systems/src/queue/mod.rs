@@ -59,6 +59,9 @@
 //! | `brokers-are-known`      | the controller knows a process before that leads, and never forgets it   | KIP-380 |
 //! | `versions-rise`          | every start of a broker and every state of a partition has a higher number | KIP-380 |
 //! | `leader-in-sync`         | the leader of a partition is one of its in-sync replicas                 |         |
+//! | `laggards-leave`         | a leader asks to drop a replica that makes no progress                   |         |
+//! | `coordinator-answers`    | only the coordinator answers for the group, once it has loaded it        |         |
+//! | `live-members-stay`      | only a silent consumer is removed, if clocks are right and nothing pauses |         |
 //! | `fully-replicated`       | once the faults are over, every replica is in sync again                 | KAFKA-2729 |
 //! | `silent-members-leave`   | a consumer that sends nothing leaves the group                           |         |
 //! | `same-state`             | every broker knows the same group, offsets and producers in the end      |         |

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use rashomon_core::rpc::RequestId;
-use rashomon_core::{NodeId, Protocol};
+use rashomon_core::{NodeId, Protocol, Time};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::chapter::{debug_as_display, display_inner};
@@ -308,6 +308,23 @@ pub enum Probe {
         high_watermark: Offset,
         basis: (BrokerEpoch, u64),
     },
+    /// At a heartbeat, the leader waits for a replica that has the records up to `matched`. It may do so for `patience` heartbeats.
+    Waiting {
+        partition: PartitionId,
+        replica: NodeId,
+        matched: Offset,
+        basis: (BrokerEpoch, u64),
+        patience: u64,
+    },
+    /// The leader asks for other in-sync replicas.
+    Proposal { partition: PartitionId },
+    /// A broker answers for the group, and takes `leader` for the coordinator. The answer depends on so many records that it has
+    /// not applied.
+    Answered { leader: Option<NodeId>, unapplied: u64 },
+    /// A request of a member arrives.
+    Heard { member: u64, now: Time },
+    /// The coordinator begins to remove a member, which may be silent for `timeout_ms` milliseconds.
+    Expel { member: u64, now: Time, timeout_ms: u64 },
     /// The controller publishes the states of all partitions. This is also its status.
     Cluster { partitions: Vec<PartitionState> },
     /// The controller learns of a later process of a broker. Until now it took `before` for the latest.

@@ -28,7 +28,7 @@ pub(super) struct Replica {
     /// The latest state that the controller has sent to this process.
     pub(super) state: PartitionState,
     /// The end of the log when this process learned of the present epoch. Only probes use it.
-    inherited: End,
+    pub(super) inherited: End,
     pub(super) leadership: Option<Leadership>,
 }
 
@@ -210,7 +210,21 @@ impl Replica {
         leadership.proposed.extend(&isr);
         let (broker_epoch, version) = (self.config.broker_epoch, self.state.version);
         let proposal = Message::AlterPartition { broker_epoch, partition: self.partition, version, isr };
+        cx.probe(Probe::Proposal { partition: self.partition });
         cx.send(self.config.controller, proposal);
+    }
+
+    /// Leader: reports the replicas that hold up a commit. One more fetch may extend the time of each.
+    pub(super) fn report_waiting(&self, cx: &mut Cx<'_>) {
+        let Some(leadership) = &self.leadership else { return };
+        let patience = 6 + 2 * self.config.replica_lag.div_duration_f64(self.config.heartbeat) as u64;
+        let (partition, basis) = (self.partition, (self.config.broker_epoch, self.state.version));
+        for &replica in self.state.isr.union(&leadership.proposed) {
+            let matched = self.matched(replica);
+            if replica != cx.me() && matched < self.log.end().offset {
+                cx.probe(Probe::Waiting { partition, replica, matched, basis, patience });
+            }
+        }
     }
 
     /// Leader: no longer waits for a replica that does not catch up.

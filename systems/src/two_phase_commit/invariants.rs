@@ -32,6 +32,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         sessions_survive(),
         locks_held_in_doubt(),
         exclusive_locks(),
+        bounded_accounts(),
         termination(),
     ]
 }
@@ -390,6 +391,18 @@ pub(super) fn doubt_is_short() -> Invariant<Probe> {
     )
 }
 
+/// An account that outgrows a message can no longer be read.
+fn bounded_accounts() -> Invariant<Probe> {
+    Invariant::new("bounded-accounts", "no transfer is prepared for a full account", |_, node, probe| {
+        match probe {
+            Probe::Grow { transfers, most } if transfers > most => {
+                Err(format!("{node} prepares transfer {transfers} of an account that has room for {most}"))
+            }
+            _ => Ok(()),
+        }
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -553,5 +566,13 @@ mod tests {
         assert_eq!(violated(&[exclusive, (2, boot(&[], &[], &[])), lock(OTHER, 0, true)]), [""; 0]);
         assert_eq!(violated(&[lock(T, 0, false), lock(OTHER, 0, false)]), [""; 0]);
         assert_eq!(violated(&[lock(T, 0, false), lock(OTHER, 0, true)]), ["exclusive-locks"]);
+    }
+
+    #[test]
+    fn an_account_grows_too_large() {
+        let grow =
+            |transfers| crate::chapter::violated(all(), &[(1, 2, Probe::Grow { transfers, most: 24 })]);
+        assert_eq!(grow(24), [""; 0]);
+        assert_eq!(grow(25), ["bounded-accounts"]);
     }
 }

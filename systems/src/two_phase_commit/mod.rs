@@ -92,6 +92,7 @@
 //! | `sessions-survive`    | after a crash, the coordinator knows which requests committed                            |
 //! | `locks-held-in-doubt` | a participant that voted yes keeps its locks until it knows the decision                 |
 //! | `exclusive-locks`     | an account that a transaction may change is locked by no other                           |
+//! | `bounded-accounts`    | no transfer is prepared for a full account                                               |
 //!
 //! Clients see a violation of AC5 in the final reads, which need every lock.
 //!

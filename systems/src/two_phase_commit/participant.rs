@@ -18,6 +18,11 @@ use super::protocol::{
 };
 use super::termination::{Outcome, Outcomes, REMEMBERED};
 
+/// The most transfers that an account takes part in.
+fn most_transfers(cx: &Cx<'_>) -> usize {
+    cx.limit(MOST_TRANSFERS, 24)
+}
+
 /// A participant. What it votes for is on disk before it votes.
 #[derive(Debug)]
 pub(super) struct Participant {
@@ -132,7 +137,7 @@ impl Participant {
             }
             Operation::Transfer { transfer, .. } => {
                 let writes: Result<_, _> =
-                    accounts.map(|(id, account)| account.write(id, transfer)).collect();
+                    accounts.map(|(id, account)| account.write(id, transfer, most_transfers(cx))).collect();
                 Ok(Executed { accounts: Vec::new(), writes: writes? })
             }
         }
@@ -182,6 +187,7 @@ impl Participant {
             self.vote(id, Vote::ReadOnly, cx);
             return self.unlock(id, cx);
         }
+        self.report_sizes(&executed.writes, cx);
         self.doubts
             .insert(id, Doubt { writes: executed.writes.clone(), writers: writers.clone(), inquiries: 0 });
         let record = ParticipantRecord::Prepared { transaction: id, writes: executed.writes, writers };
@@ -195,6 +201,12 @@ impl Participant {
         if cx.has(EARLY_LOCK_RELEASE) {
             self.unlock(id, cx);
         }
+    }
+
+    fn report_sizes(&self, writes: &[Write], cx: &mut Cx<'_>) {
+        let accounts = writes.iter().filter_map(|write| self.accounts.get(&write.account));
+        let transfers = 1 + accounts.map(|account| account.transfers.len()).max().unwrap_or(0);
+        cx.probe(Probe::Grow { transfers, most: most_transfers(cx) });
     }
 
     fn vote(&self, id: TransactionId, vote: Vote, cx: &mut Cx<'_>) {
@@ -255,13 +267,13 @@ impl Participant {
 
 impl Account {
     /// The effect of a transfer on this account.
-    fn write(&self, account: AccountId, transfer: &Transfer) -> Result<Write, Refusal> {
+    fn write(&self, account: AccountId, transfer: &Transfer, most: usize) -> Result<Write, Refusal> {
         let change = if account.1 == transfer.from { -transfer.amount } else { transfer.amount };
         let balance = self.balance + change;
         if balance < 0 {
             return Err(Refusal::Insufficient);
         }
-        if self.transfers.len() >= MOST_TRANSFERS {
+        if self.transfers.len() >= most {
             return Err(Refusal::Full);
         }
         Ok(Write { account, balance, transfer: transfer.id })

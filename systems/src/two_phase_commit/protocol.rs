@@ -201,6 +201,8 @@ pub enum Probe {
     Lock { transaction: TransactionId, accounts: Vec<AccountId>, exclusive: bool },
     /// A participant releases all locks of a transaction.
     Unlock { transaction: TransactionId },
+    /// A participant prepares a transfer, after which an account has up to so many `transfers`.
+    Grow { transfers: usize, most: usize },
     /// A participant votes.
     Vote { transaction: TransactionId, vote: Vote },
     /// A node decides or learns the decision. The coordinator adds all participants, and those that voted for it.

@@ -133,6 +133,23 @@ fn keys_not_handed_over_are_lost() {
     assert_snapshot!(owner_returns(&["keys-not-handed-over"]).transcript(&[]));
 }
 
+/// The owner dies when only its second successor has the key. The first one becomes the owner, and must get it.
+#[test]
+fn a_replica_takes_over_from_a_dead_owner() {
+    let [other, owner, first, second] = circle(4)[..] else { panic!("four nodes") };
+    let key = key_of(owner, 4);
+    let mut ring = Scenario::ring(4, &[]);
+    ring.request(owner, &format!(r#"{{"type":"add","key":"{key}","element":7}}"#));
+    ring.deliver_all();
+    ring.rounds(1, &[owner], |_, to, _| to != first);
+    ring.crash(owner);
+    ring.rounds(16, &[other, first, second], |_, _, _| true);
+    ring.request(first, &format!(r#"{{"type":"read_set","key":"{key}"}}"#));
+    ring.deliver_all();
+    let transcript = ring.transcript(&[]);
+    assert!(transcript.contains(r#""value":[7]"#), "{transcript}");
+}
+
 /// A replica has become the owner. A late copy from the former owner must not end its responsibility for the key.
 #[test]
 fn a_late_copy_does_not_stop_a_transfer() {
@@ -168,7 +185,7 @@ fn hops(nodes: u16, rounds: usize) -> (f64, u32) {
     ring.rounds(rounds, &all, |_, _, _| true);
     for node in &all {
         for key in 0..32 {
-            ring.request(*node, &format!(r#"{{"type":"lookup","key":"{key}"}}"#));
+            ring.request(*node, &format!(r#"{{"type":"lookup","key":"k{key}"}}"#));
             ring.deliver_all();
         }
     }

@@ -239,3 +239,16 @@ fn a_restarted_master_waits_for_reports_before_it_raises_a_version() {
     assert!(!transcript.contains("Collect"), "{transcript}");
     assert_eq!(transcript.matches("n1 -> n6: Raise").count(), 2, "{transcript}");
 }
+
+/// Otherwise it would count as a replica for as long as it is down, and the chunk would not be repaired.
+#[test]
+fn a_chunkserver_that_dies_while_others_confirm_a_version_times_out_again() {
+    let mut cluster = Scenario::gfs(3, &[]);
+    cluster.append(7, 1);
+    cluster.deliver(|from, _, message| !(from == 6 && matches!(message, Message::Raised { .. })));
+    cluster.crash(4);
+    cluster.declare_dead(4);
+    let before = cluster.times_set(1, &Timer::Dead(NodeId(4)));
+    cluster.deliver_all();
+    assert_eq!(cluster.times_set(1, &Timer::Dead(NodeId(4))), before + 1);
+}

@@ -214,3 +214,30 @@ fn a_restarted_namenode_waits_for_reports_before_it_places_a_block() {
     assert_eq!(transcript.matches("n2 -> n6: Prepare").count(), 1, "{transcript}");
     assert_eq!(transcript.matches("append_file_ok").count(), 2, "{transcript}");
 }
+
+/// Otherwise it would count as a replica for as long as it is down, and the block would not be copied.
+#[test]
+fn a_datanode_that_dies_at_the_end_of_a_recovery_times_out_again() {
+    let mut cluster = Scenario::hdfs(&[]);
+    cluster.append_to_file(WRITER, 7);
+    cluster.deliver_all();
+    cluster.fire(1, Timer::HardLimit("f".to_owned()));
+    cluster.deliver(|_, to, _| to != 1);
+    cluster.fire(1, Timer::Dead(NodeId(4)));
+    let before = cluster.times_set(1, &Timer::Dead(NodeId(4)));
+    cluster.deliver_all();
+    assert_eq!(cluster.times_set(1, &Timer::Dead(NodeId(4))), before + 1);
+}
+
+/// A refusal that invites another attempt would keep the client busy until its time is up.
+#[test]
+fn a_full_file_refuses_for_good() {
+    let mut cluster = Scenario::hdfs(&[]);
+    for value in 0..64 * 3 + 2 {
+        cluster.append_to_file(WRITER, value);
+        cluster.deliver_all();
+    }
+    let transcript = cluster.transcript(&[]);
+    assert_eq!(transcript.matches("append_file_ok").count(), 64 * 3);
+    assert_eq!(transcript.matches("the file is full").count(), 1);
+}

@@ -2,9 +2,14 @@
 
 use insta::assert_snapshot;
 use rashomon_core::System;
-use rashomon_systems::lock::{Lock, LockProtocol, Redlock, Round, SectionId, SectionTimer, Timer};
+use rashomon_systems::lock::{Lock, LockProtocol, Probe, Redlock, Round, SectionId, SectionTimer, Timer};
 
 use crate::scenario::Scenario;
+
+/// Some probes only repeat a message, for an invariant.
+fn is_shown(probe: &Probe) -> bool {
+    !matches!(probe, Probe::Granted { .. } | Probe::Hold { .. } | Probe::Free { .. })
+}
 
 impl<S: System<Protocol = LockProtocol>> Scenario<S> {
     fn work(&mut self, holder: u16, name: u64) {
@@ -31,7 +36,7 @@ impl<S: System<Protocol = LockProtocol>> Scenario<S> {
 
 /// Gray and Cheriton, section 2: a server that crashed honours the leases that it granted.
 fn server_restart(bugs: &[&str]) -> Scenario<Lock> {
-    let mut cluster = Scenario::<Lock>::new(4, bugs, &[]);
+    let mut cluster = Scenario::<Lock>::new(4, bugs, &[]).with_probes(is_shown);
     cluster.work(3, 1);
     cluster.deliver_all();
     cluster.comment("While n3 works, the lock server restarts, and n4 asks for the lock");
@@ -61,7 +66,7 @@ fn restart_amnesia_grants_a_lock_twice() {
 
 /// n3 pauses until n4 has the lock, and then releases it.
 fn late_release(bugs: &[&str]) -> Scenario<Lock> {
-    let mut cluster = Scenario::<Lock>::new(5, bugs, &[]);
+    let mut cluster = Scenario::<Lock>::new(5, bugs, &[]).with_probes(is_shown);
     cluster.work(3, 1);
     cluster.deliver_all();
     cluster.comment("n3 pauses, its lease expires, and n4 gets the lock");
@@ -90,7 +95,7 @@ fn release_by_non_owner_frees_the_lock_of_another() {
 
 /// n3 has the lock and has read the value. Then it pauses, its lease expires, and n4 gets the lock.
 fn paused_holder(bugs: &[&str]) -> Scenario<Lock> {
-    let mut cluster = Scenario::<Lock>::new(4, bugs, &[]);
+    let mut cluster = Scenario::<Lock>::new(4, bugs, &[]).with_probes(is_shown);
     cluster.comment("n3 gets the lock and reads the value");
     cluster.work(3, 1);
     cluster.deliver_all();
@@ -135,7 +140,7 @@ fn fence_on_writes_only_loses_an_update() {
 
 #[test]
 fn token_reused_gives_two_sections_one_token() {
-    let mut cluster = Scenario::<Lock>::new(4, &["token-reused"], &[]);
+    let mut cluster = Scenario::<Lock>::new(4, &["token-reused"], &[]).with_probes(is_shown);
     cluster.work(3, 1);
     cluster.deliver_all();
     cluster.finish(3);
@@ -148,7 +153,7 @@ fn token_reused_gives_two_sections_one_token() {
 
 #[test]
 fn redlock_lets_a_paused_holder_overwrite_the_work_of_another() {
-    let mut cluster = Scenario::<Redlock>::new(8, &[], &[]);
+    let mut cluster = Scenario::<Redlock>::new(8, &[], &[]).with_probes(is_shown);
     cluster.comment("n7 gets the lock from all five servers and reads the value");
     cluster.work(7, 1);
     cluster.deliver_all();
@@ -164,7 +169,7 @@ fn redlock_lets_a_paused_holder_overwrite_the_work_of_another() {
 
 #[test]
 fn a_redlock_server_that_restarts_makes_a_second_majority() {
-    let mut cluster = Scenario::<Redlock>::new(8, &[], &[]);
+    let mut cluster = Scenario::<Redlock>::new(8, &[], &[]).with_probes(is_shown);
     cluster.comment("n7 gets the lock from three servers, a majority, and reads the value");
     cluster.work(7, 1);
     cluster.deliver(|from, to, _| (from <= 3 || from >= 6) && (to <= 3 || to >= 6));

@@ -86,7 +86,7 @@ const FILTERS: [&str; 15] = [
 ];
 
 /// Functions that describe a system or its state to people and invariants.
-const DESCRIPTIONS: [&str; 13] = [
+const DESCRIPTIONS: [&str; 16] = [
     "info",
     "invariants",
     "fmt",
@@ -100,6 +100,9 @@ const DESCRIPTIONS: [&str; 13] = [
     "end_at",
     "is_awaited",
     "report_inherited",
+    "report_new_block",
+    "report_sizes",
+    "report_waiting",
 ];
 
 /// All mistakes that can be planted in a file.

@@ -205,3 +205,41 @@ fn a_late_proposal_is_accepted() {
     assert_eq!(accept(1, 3), ["proposals-expire"]);
     assert_eq!(accept(2, 2), ["proposals-expire"]);
 }
+
+#[test]
+fn a_leader_waits_for_a_replica_without_acting() {
+    let (partition, basis) = (PartitionId(0), (BrokerEpoch(1), 1));
+    let waiting = |matched| Probe::Waiting {
+        partition,
+        replica: NodeId(3),
+        matched: Offset(matched),
+        basis,
+        patience: 2,
+    };
+    let judge = |between| {
+        crate::chapter::violated(all(), &[waiting(4), between, waiting(4)].map(|probe| (1, 2, probe)))
+    };
+    assert_eq!(judge(waiting(5)), [""; 0]);
+    assert_eq!(judge(Probe::Proposal { partition }), [""; 0]);
+    assert_eq!(judge(waiting(4)), ["laggards-leave"]);
+}
+
+#[test]
+fn a_follower_or_a_loading_coordinator_answers() {
+    let answer = |node, unapplied| {
+        crate::chapter::violated(all(), &[(1, node, Probe::Answered { leader: Some(NodeId(2)), unapplied })])
+    };
+    assert_eq!(answer(2, 0), [""; 0]);
+    assert_eq!(answer(3, 0), ["coordinator-answers"]);
+    assert_eq!(answer(2, 1), ["coordinator-answers"]);
+}
+
+#[test]
+fn a_member_is_removed_soon_after_its_request() {
+    let removed_after = |ms: u64| {
+        let expel = Probe::Expel { member: 7, now: Time(ms * 1_000_000), timeout_ms: 100 };
+        crate::chapter::violated(all(), &[(1, 2, Probe::Heard { member: 7, now: Time(0) }), (2, 2, expel)])
+    };
+    assert_eq!(removed_after(100), [""; 0]);
+    assert_eq!(removed_after(20), ["live-members-stay"]);
+}
