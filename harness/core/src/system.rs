@@ -158,8 +158,14 @@ pub struct SystemInfo {
     /// The failures that it tolerates once it has recovered from earlier ones. A run with a failover tests this.
     #[serde(skip)]
     pub tolerates: Option<Tolerates>,
+    /// Whether it also tolerates these failures if the nodes go on sending, but receive nothing. A failover under load tests this.
+    pub tolerates_deaf_nodes: bool,
     /// Whether it accepts a [`MembershipChange`](crate::MembershipChange). Otherwise its nodes are fixed.
     pub membership: bool,
+    /// Whether it can remove a node that is down, other than the first. A failover under load tests this.
+    pub removes_dead_nodes: bool,
+    /// Whether it then refuses to add that node again while it is down.
+    pub refuses_dead_nodes: bool,
     /// How long an eventually consistent system needs to converge once all faults are healed. The final reads wait for it.
     #[serde(with = "humantime_serde")]
     pub settle: Duration,
@@ -193,7 +199,10 @@ impl SystemInfo {
         durable: true,
         leads: None,
         tolerates: None,
+        tolerates_deaf_nodes: false,
         membership: false,
+        removes_dead_nodes: false,
+        refuses_dead_nodes: false,
         settle: Duration::ZERO,
         promised: None,
         options: &[],
@@ -216,10 +225,18 @@ impl SystemInfo {
 
     /// The tolerated delay with these options. A shorter timeout leaves less time for messages, and so may a longer interval.
     /// So the delay shrinks by the factor by which each time differs from its default.
-    pub fn tolerated_delay_with(&self, options: &Map<String, Value>) -> Duration {
+    ///
+    /// A count above its range can make a request pass more nodes, as more copies do in a pipeline. The delay shrinks by that
+    /// factor too, but no request passes more than all `nodes`.
+    pub fn tolerated_delay_with(&self, options: &Map<String, Value>, nodes: u16) -> Duration {
         let factor =
             |(value, default): (u64, u64)| value.min(default) as f64 / value.max(default).max(1) as f64;
-        self.times(options).map(factor).fold(self.tolerated_delay, Duration::mul_f64)
+        let counts = self.options.iter().filter(|option| option.unit == Unit::Count);
+        let larger = counts.filter_map(|option| {
+            let value = options.get(option.name)?.as_u64()?.min(nodes.into());
+            (value > option.range.1).then_some((value, option.range.1))
+        });
+        self.times(options).chain(larger).map(factor).fold(self.tolerated_delay, Duration::mul_f64)
     }
 
     /// The value and the default of each option that is a time.
@@ -386,10 +403,22 @@ mod tests {
     fn the_tolerated_delay_shrinks_with_other_times() {
         let town = SystemInfo { tolerated_delay: Duration::from_millis(40), ..TOWN };
         let delay =
-            |options: &[(&str, Value)]| town.tolerated_delay_with(&setup(&[], options).unwrap().options);
+            |options: &[(&str, Value)]| town.tolerated_delay_with(&setup(&[], options).unwrap().options, 5);
         assert_eq!(delay(&[]), town.tolerated_delay);
         assert_eq!(delay(&[("dead", 150.into())]), town.tolerated_delay / 2);
         assert_eq!(delay(&[("dead", 150.into()), ("ping", 100.into())]), town.tolerated_delay / 4);
+    }
+
+    #[test]
+    fn the_tolerated_delay_shrinks_with_counts_above_their_range() {
+        const COPIES: OptionInfo =
+            OptionInfo { name: "copies", summary: "", unit: Unit::Count, default: 2, range: (2, 3) };
+        let town = SystemInfo { tolerated_delay: Duration::from_millis(40), options: &[COPIES], ..TOWN };
+        let delay = |copies: u64| {
+            let options = [("copies".to_owned(), copies.into())].into_iter().collect();
+            town.tolerated_delay_with(&options, 12).as_millis()
+        };
+        assert_eq!([3, 6, 12, 1000].map(delay), [40, 20, 10, 10]);
     }
 
     #[test]

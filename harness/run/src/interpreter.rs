@@ -83,6 +83,8 @@ pub struct Interpreter<'a> {
     controls: Vec<(&'static str, Invariant<AnyProbe>)>,
     /// The nodes that have crashed. They stay down.
     crashed: BTreeSet<NodeId>,
+    /// The nodes that clients do not ask, because they would only wait there.
+    avoided: Vec<NodeId>,
     /// The liveness check, while it runs.
     liveness: Option<Liveness>,
     /// What the next kill of a failover waits for.
@@ -156,6 +158,7 @@ impl<'a> Interpreter<'a> {
             free: (0..plan.concurrency).collect(),
             next_process: plan.concurrency as u64,
             crashed: BTreeSet::new(),
+            avoided: Vec::new(),
             liveness: None,
             trigger: None,
             last_requests: BTreeMap::new(),
@@ -219,8 +222,15 @@ impl<'a> Interpreter<'a> {
         {
             ended = self.repeat_recovery()?;
         }
-        if self.plan.liveness && self.plan.failover && self.can_go_on(ended) {
+        let under_load = self.plan.liveness && self.plan.failover;
+        if under_load && self.can_go_on(ended) {
             ended = self.uncounted(Self::failovers_under_load)?;
+        }
+        if under_load && self.plan.system.tolerates_deaf_nodes && self.can_go_on(ended) {
+            ended = self.uncounted(Self::deafen)?;
+        }
+        if under_load && self.plan.system.removes_dead_nodes && self.can_go_on(ended) {
+            ended = self.uncounted(Self::remove_dead_node)?;
         }
         if self.plan.liveness && self.can_go_on(ended) {
             ended = self.check_liveness()?;
@@ -389,10 +399,14 @@ impl<'a> Interpreter<'a> {
         NodeId::starting_at(first, nodes)
     }
 
-    /// The nodes that serve a request, or else all.
+    /// The nodes that serve a request, or else all. Avoided nodes are left out, unless there are no others.
     fn serving(&self, body: &Body) -> Vec<NodeId> {
         let serving = self.roles.serving(body.get("type").and_then(Value::as_str).unwrap_or_default());
-        if serving.is_empty() { self.nodes.clone() } else { serving }
+        let mut nodes = if serving.is_empty() { self.nodes.clone() } else { serving };
+        if !nodes.iter().all(|node| self.avoided.contains(node)) {
+            nodes.retain(|node| !self.avoided.contains(node));
+        }
+        nodes
     }
 
     fn op(

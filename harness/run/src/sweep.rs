@@ -333,6 +333,28 @@ mod tests {
         assert!(is_outage(&problems[0]), "{problems:?}");
     }
 
+    /// The first problem of a run with failovers under load, if the system promises more.
+    fn broken_promise(system: &str, promise: fn(&mut SystemInfo)) -> String {
+        let mut plan = Plan { failover: true, ..with_liveness(system, Vec::new(), 1) };
+        assert_eq!(judge(&plan).problems, [""; 0]);
+        promise(&mut plan.system);
+        judge(&plan).problems.into_iter().next().unwrap_or_default()
+    }
+
+    #[test]
+    fn a_failover_under_load_shows_a_system_that_relies_on_deaf_nodes() {
+        let problem = broken_promise("queue", |system| system.tolerates_deaf_nodes = true);
+        assert!(problem.contains("stopped receiving messages"), "{problem}");
+    }
+
+    #[test]
+    fn a_failover_under_load_shows_a_change_of_members_that_waits_for_a_dead_node() {
+        let problem = broken_promise("chord", |system| system.removes_dead_nodes = true);
+        assert!(problem.contains("not reduced by the dead n"), "{problem}");
+        let problem = broken_promise("consistent_hashing", |system| system.refuses_dead_nodes = true);
+        assert!(problem.contains("never answered a request"), "{problem}");
+    }
+
     #[test]
     fn gfs_repairs_hundreds_of_chunks_in_time() {
         let options = [("chunk-size".to_owned(), 4.into())].into_iter().collect();

@@ -84,6 +84,7 @@ impl System for Paxos {
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, WINDOW],
             bugs: BUGS,
+            tolerates_deaf_nodes: true,
             always_answers: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(60),

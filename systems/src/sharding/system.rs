@@ -42,6 +42,7 @@ impl System for Sharding {
             }),
             options: OPTIONS,
             bugs: BUGS,
+            tolerates_deaf_nodes: true,
             always_answers: true,
             ..SystemInfo::DEFAULT
         }

@@ -29,6 +29,7 @@ impl System for Synod {
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             options: OPTIONS,
             bugs: BUGS,
+            tolerates_deaf_nodes: true,
             always_answers: true,
             every_node_serves: true,
             comes_to_rest: true,

@@ -85,6 +85,7 @@ impl System for Zab {
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SESSION_TIMEOUT, OBSERVERS],
             bugs: BUGS,
             controls: CONTROLS,
+            tolerates_deaf_nodes: true,
             always_answers: true,
             every_node_serves: true,
             comes_to_rest: true,

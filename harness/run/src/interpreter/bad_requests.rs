@@ -3,6 +3,9 @@
 //! Workloads send only requests that make sense. So at the end of a run, their last requests are sent again, each with an extreme
 //! value in one field. The system may accept or refuse them. Their effect is unknown, so neither checkers nor invariants see them.
 
+use std::time::Duration;
+
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use rashomon_core::Value;
 use rashomon_core::rpc::Body;
@@ -10,9 +13,11 @@ use rashomon_core::rpc::Body;
 use super::{Interpreter, InterpreterError};
 
 /// The number of bad requests in one run.
-const REQUESTS: usize = 12;
+const REQUESTS: usize = 40;
 /// More bytes or elements than fit into a message.
 const TOO_MANY: usize = 10_000;
+/// A request that is just allowed can be much work, as a write of a thousand chunks is.
+const LONGEST_WORK: Duration = Duration::from_mins(1);
 
 impl Interpreter<'_> {
     /// Sends bad requests, one after the other.
@@ -23,7 +28,8 @@ impl Interpreter<'_> {
         let mut requests: Vec<Body> = self.last_requests.values().flat_map(variants).collect();
         requests.shuffle(&mut rng);
         for body in requests.into_iter().take(REQUESTS) {
-            let mut nodes = self.serving(&body);
+            // Some go to nodes of any role.
+            let mut nodes = if rng.random_ratio(1, 5) { self.nodes.clone() } else { self.serving(&body) };
             nodes.shuffle(&mut rng);
             self.request(nodes, body.clone())?;
             if !self.crashed.is_empty() {
@@ -32,7 +38,7 @@ impl Interpreter<'_> {
                 break;
             }
         }
-        Ok(())
+        self.await_answers_until(self.world.now() + LONGEST_WORK)
     }
 }
 
@@ -50,14 +56,16 @@ fn variants(request: &Body) -> Vec<Body> {
 /// Extreme values of the same type.
 fn extremes(value: &Value) -> Vec<Value> {
     match value {
-        Value::Number(_) => {
+        Value::Number(number) => {
             let small = [0, -1, i64::MIN].map(Value::from);
             let large = [u64::from(u32::MAX), i64::MAX.cast_unsigned(), u64::MAX].map(Value::from);
             // These are often just allowed.
             let moderate = [100, 1000, 4000].map(Value::from);
-            [small, moderate, large].concat()
+            // One of these is often the first that is not allowed.
+            let next = [1, 2, 3].map(|more| number.as_i64().unwrap_or(0).saturating_add(more).into());
+            [small, next, moderate, large].concat()
         }
-        Value::String(_) => vec!["".into(), "x".repeat(TOO_MANY).into()],
+        Value::String(_) => [0, 256, 4000, TOO_MANY].map(|length| "x".repeat(length).into()).to_vec(),
         Value::Array(elements) => {
             let firsts = elements.first().into_iter().flat_map(extremes).map(|first| vec![first]);
             let many = elements.iter().cycle().take(TOO_MANY).cloned().collect();
@@ -78,7 +86,7 @@ mod tests {
     fn each_variant_changes_one_field_and_keeps_the_type() {
         let request = json!({"type": "send", "key": "a", "offsets": {"b": 7}, "values": [3]});
         let variants = extremes(&request);
-        assert_eq!(variants.len(), 2 + 9 + 11);
+        assert_eq!(variants.len(), 4 + 12 + 14);
         for (field, value) in [("key", json!("")), ("offsets", json!({"b": -1})), ("values", json!([0]))] {
             let mut expected = request.clone();
             expected[field] = value;

@@ -213,7 +213,10 @@ impl Interpreter<'_> {
     /// Waits until the nodes have answered every request that they got, if they promise that. A client that gives up or retries
     /// hides a lost request.
     pub(super) fn await_answers(&mut self) -> Result<(), InterpreterError> {
-        let end = self.calm_from() + RECOVERY;
+        self.await_answers_until(self.calm_from() + RECOVERY)
+    }
+
+    pub(super) fn await_answers_until(&mut self, end: Time) -> Result<(), InterpreterError> {
         while self.plan.system.always_answers
             && let Some((at, node, request)) = self.world.oldest_unanswered()
             && self.record.problems.is_empty()

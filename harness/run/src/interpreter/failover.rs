@@ -8,7 +8,11 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rashomon_core::{AnyProbe, Disruption, Fault, FaultId, NodeId, Rng, Target, Tolerance};
+use rashomon_core::switch::LinkRule;
+use rashomon_core::{
+    AnyProbe, Direction, Disruption, Fault, FaultId, Link, MembershipChange, NodeId, Outcome, Rng, Target,
+    Tolerance,
+};
 use rashomon_results::Ended;
 
 use super::ending::Clients;
@@ -61,8 +65,11 @@ pub(super) fn after(killed: &[NodeId]) -> String {
     if killed.is_empty() {
         return "all faults were healed".to_owned();
     }
-    let killed: Vec<String> = killed.iter().map(NodeId::to_string).collect();
-    format!("the failover killed {}", killed.join(" "))
+    format!("the failover killed {}", names(killed))
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
 }
 
 impl Interpreter<'_> {
@@ -115,6 +122,64 @@ impl Interpreter<'_> {
             }
             self.heal()?;
         }
+        Ok(ended)
+    }
+
+    /// Cuts all links to as many nodes as the system tolerates, one node after the other. The others must serve the clients,
+    /// although the deaf nodes go on sending, and suspect them.
+    pub(super) fn deafen(&mut self) -> Result<Ended, InterpreterError> {
+        self.observer.event(&Event::Phase(Phase::Failover));
+        let mut rng = self.plan.seed.split("deaf nodes").rng();
+        self.idle(BEFORE_FAILOVER)?;
+        let mut groups = self.plan.tolerances();
+        let mut wanted = self.faults.leader(&self.nodes).filter(|_| rng.random_bool(0.5));
+        while let Some(node) = next_victim(&mut groups, wanted, &mut rng) {
+            let (id, target) = (self.faults.unused_id(), Target::Nodes(vec![node]));
+            let fault = Fault::Isolate { target, direction: Direction::Incoming };
+            let links = Link::all(&self.nodes).filter(|link| link.to == node).collect();
+            let rule = LinkRule { cut: true, ..LinkRule::default() };
+            let disruption = Disruption::Links { kind: fault.kind(), links, rule };
+            self.carry_out(FaultCommand::Inject { id, fault, disruption })?;
+            self.avoided.push(node);
+            self.run_clients(up_to(LONGEST_GAP, &mut rng))?;
+            // The others must also elect a leader while a node is deaf.
+            wanted = self.faults.leader(&self.nodes);
+        }
+        let deaf = self.avoided.clone();
+        self.restart_others(&deaf, &mut rng)?;
+        let ended = self.await_service(&format!("{} stopped receiving messages", names(&deaf)))?;
+        self.avoided.clear();
+        self.heal()?;
+        Ok(ended)
+    }
+
+    /// Kills a node, and removes it while clients continue. Then it returns without knowing this, and must not disturb the
+    /// others.
+    pub(super) fn remove_dead_node(&mut self) -> Result<Ended, InterpreterError> {
+        self.observer.event(&Event::Phase(Phase::Failover));
+        let mut rng = self.plan.seed.split("dead node").rng();
+        self.idle(BEFORE_FAILOVER)?;
+        let node = self.nodes[rng.random_range(1..self.nodes.len())];
+        let killed = self.kill(vec![node])?;
+        self.run_clients(up_to(LONGEST_GAP, &mut rng))?;
+        let members: Vec<NodeId> = self.nodes.iter().copied().filter(|other| *other != node).collect();
+        self.shrink(vec![self.nodes.clone(), members.clone()])?;
+        self.await_membership(&format!("reduced by the dead {node}"), Clients::Continue)?;
+        self.drain()?;
+        if self.plan.system.refuses_dead_nodes && self.faults.membership_is_settled() {
+            let change = MembershipChange::Add(node);
+            if matches!(self.request(members, change.body())?, Outcome::Ok(..)) {
+                self.problem(format!("while {node} was down, the system agreed to {change}"));
+            }
+            self.await_answers()?;
+        }
+        self.carry_out(FaultCommand::Heal { id: killed })?;
+        let mut ended = self.run_clients(LONGEST_GAP)?;
+        if self.can_go_on(ended) {
+            ended = self.await_service(&format!("the removed {node} returned"))?;
+        }
+        self.drain()?;
+        self.heal()?;
         Ok(ended)
     }
 

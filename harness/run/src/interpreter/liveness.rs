@@ -138,7 +138,7 @@ impl Interpreter<'_> {
     /// Delays every message between nodes, and lets one client continue until it is served. A system that gives up a round
     /// before the answers can arrive never finishes one.
     pub(super) fn check_slow_network(&mut self) -> Result<Ended, InterpreterError> {
-        let by = self.plan.system.tolerated_delay_with(&self.plan.options);
+        let by = self.plan.system.tolerated_delay_with(&self.plan.options, self.plan.nodes);
         let (id, fault) = (self.faults.unused_id(), Fault::Delay { target: Target::All, by });
         let (links, rule) = (Link::all(&self.nodes).collect(), LinkRule { delay: by, ..LinkRule::default() });
         let disruption = Disruption::Links { kind: fault.kind(), links, rule };

@@ -60,6 +60,8 @@ pub(super) struct RandomFaults {
     kinds: Bag<FaultKind>,
     /// The faults that begin with the first one, and last until the time limit.
     constant: Vec<Fault>,
+    /// Whether every clock has its own rate for as long.
+    drifts: bool,
     /// Whether they have begun.
     has_begun: bool,
     /// Whose messages a fault changes: those between nodes, or those of clients. Empty if it is always the former.
@@ -123,6 +125,7 @@ impl RandomFaults {
                 FaultKind::Reorder if plan.stragglers => {
                     constant.push(Fault::Reorder { target: Target::All, percent: 3, up_to });
                 }
+                FaultKind::Clock if plan.stragglers => {}
                 _ => kinds.push(*kind),
             }
         }
@@ -130,6 +133,7 @@ impl RandomFaults {
             interval: timetable.interval,
             kinds: Bag::new(kinds),
             constant,
+            drifts: plan.stragglers && plan.kinds.contains(&FaultKind::Clock),
             has_begun: false,
             messages: Bag::new(if plan.clients { vec![Target::All, Target::Clients] } else { Vec::new() }),
             shapes: Bag::new(Shape::NAMED.iter().map(|(shape, _)| shape.clone()).collect()),
@@ -246,7 +250,7 @@ impl RandomFaults {
         }
         if self.next_start.is_some_and(|start| start <= now) {
             let has_begun = std::mem::replace(&mut self.has_begun, true);
-            for fault in if has_begun { Vec::new() } else { self.constant.clone() } {
+            for fault in if has_begun { Vec::new() } else { self.constant_faults(cluster, rng) } {
                 let id = self.fresh_id();
                 commands.push(match fault.resolve(cluster, rng) {
                     Some(disruption) => FaultCommand::Inject { id, fault, disruption },
@@ -267,6 +271,18 @@ impl RandomFaults {
             }
         }
         commands
+    }
+
+    /// The faults that last until the time limit.
+    fn constant_faults(&self, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Fault> {
+        let drifts = cluster.nodes.iter().filter(|_| self.drifts).map(|node| {
+            let skew = if rng.random_bool(0.5) { Skew::Fast } else { Skew::Slow };
+            Fault::Clock {
+                target: Target::Nodes(vec![*node]),
+                skew: skew(rng.random_range(1..=Skew::MAX_DRIFT)),
+            }
+        });
+        self.constant.iter().cloned().chain(drifts).collect()
     }
 
     /// Begins a fault that targets these nodes and links.

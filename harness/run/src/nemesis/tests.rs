@@ -110,6 +110,22 @@ fn stragglers_last_while_other_faults_come_and_go() {
 }
 
 #[test]
+fn with_stragglers_each_clock_keeps_its_own_rate() {
+    let plan = Random { kinds: vec![FaultKind::Clock], stragglers: true, ..Random::default() };
+    let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
+    let (mut targets, mut skews) = (Vec::new(), Vec::new());
+    for (_, command) in commands(&mut scheduler, RUN) {
+        let FaultCommand::Inject { disruption: Disruption::Clock { nodes, skew }, .. } = command else {
+            panic!("{command:?}")
+        };
+        targets.extend(nodes);
+        skews.push(skew);
+    }
+    assert_eq!(targets, NODES);
+    assert!(skews.iter().any(|skew| matches!(skew, Skew::Fast(21..) | Skew::Slow(21..))), "{skews:?}");
+}
+
+#[test]
 fn aimed_faults_follow_probes_and_meet_their_nodes() {
     let aimed = |aimed| {
         let plan = Random {

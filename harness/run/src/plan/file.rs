@@ -138,7 +138,8 @@ pub struct Random {
     pub aimed: bool,
     /// The most faults in force at a time; by default 2.
     pub at_once: Option<u8>,
-    /// Whether `duplicate` and `reorder` make a few messages late all the time, instead of many for a while.
+    /// Whether `duplicate` and `reorder` make a few messages late all the time, instead of many for a while. With
+    /// `clock`, each node then has its own clock rate all the time.
     pub stragglers: bool,
 }
 

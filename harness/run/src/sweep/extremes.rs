@@ -20,21 +20,23 @@ const KEY_LENGTH: u16 = 200;
 
 /// Makes the mixture extreme, if its seed is one of those.
 pub(crate) fn with_extremes(mut mixture: PlanFile, system: &SystemInfo) -> PlanFile {
-    let Some(seed) = mixture.seed.filter(|seed| seed % 8 == 4) else { return mixture };
+    // Some seeds with a liveness check get a large cluster, too.
+    let is_extreme = |seed: &u64| seed % 8 == 4 || matches!(seed % 64, 11 | 26);
+    let Some(seed) = mixture.seed.filter(is_extreme) else { return mixture };
     let mut rng = Seed(seed).split("extremes").rng();
     let mut keys = KeySizes { ops: None, length: rng.random_bool(0.5).then_some(KEY_LENGTH) };
-    let is_long = seed / 8 % 4 == 0;
-    match seed / 8 % 4 {
+    let is_long = seed % 32 == 4;
+    match seed % 32 {
         // Faults last for minutes, and timers expire between two operations.
-        0 => {
+        4 => {
             let interval = *[4, 15, 60, 240].choose(&mut rng).expect("there are intervals");
             mixture.rate = Some(2);
             set_times(&mut mixture, Duration::from_mins(5), Some(Duration::from_secs(interval)));
         }
         // Single objects grow large.
-        1 => (keys.ops, mixture.rate, mixture.concurrency) = (NonZeroU64::new(5000), Some(500), Some(10)),
+        12 => (keys.ops, mixture.rate, mixture.concurrency) = (NonZeroU64::new(5000), Some(500), Some(10)),
         // Queues fill up, and there are many keys. No checker could order the operations of so many clients on one.
-        2 => {
+        20 => {
             (keys.ops, mixture.rate, mixture.concurrency) = (NonZeroU64::new(15), Some(2000), Some(100));
             set_times(&mut mixture, Duration::from_secs(3), None);
         }
@@ -107,6 +109,14 @@ mod tests {
         assert_eq!(large.keys.unwrap().ops, NonZeroU64::new(5000));
         assert_eq!((crowd.concurrency, crowd.simulation.through_json), (100, true));
         assert!(cluster.nodes > 6);
+    }
+
+    #[test]
+    fn some_large_clusters_have_a_liveness_check() {
+        for seed in [11, 26] {
+            let plan = plan_of(seed, &flags("raft")).unwrap();
+            assert!(plan.liveness && plan.nodes > 6);
+        }
     }
 
     #[test]

@@ -90,6 +90,8 @@ fn kinds_with_stragglers(seed: u64) -> Vec<FaultKind> {
         groups.iter().filter_map(|group| group.choose(&mut rng)).copied().collect();
     kinds.extend([Duplicate, Reorder]);
     kinds.extend(rng.random_bool(0.5).then_some(Membership));
+    // Timers of different nodes then expire in orders that their lengths rule out otherwise.
+    kinds.extend(matches!(seed % 32, 5 | 9 | 10 | 21 | 25).then_some(FaultKind::Clock));
     kinds
 }
 
