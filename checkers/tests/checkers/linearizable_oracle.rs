@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use rashomon_checkers::linearizable::Linearizable;
-use rashomon_checkers::models::{GrowOnlySet, Kv, Mutex, Register};
+use rashomon_checkers::models::{Counter, GrowOnlySet, Kv, Mutex, Register};
 use rashomon_checkers::{Budget, Checker, Model};
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Validity, Value};
@@ -141,6 +141,19 @@ proptest! {
             json!(state)
         });
         assert_agreement(&GrowOnlySet::default(), &history)?;
+    }
+
+    #[test]
+    fn nearly_valid_counters_with_equal_adds(choices in choices(10)) {
+        let counters = |f: u8, one: u8, _| match f % 3 {
+            0 => ("read", Value::Null, json!(one % 8)),
+            _ => ("add", json!(one % 2 + 1), Value::Null),
+        };
+        let history = observe(5, 10, &choices, 0, counters, |count, _, amount| {
+            *count += amount.as_i64().unwrap_or(0);
+            json!(*count)
+        });
+        assert_agreement(&Counter::default(), &history)?;
     }
 
     #[test]

@@ -511,7 +511,8 @@ impl<'a> Interpreter<'a> {
         let op = self.write(op)?;
         self.clients.update(open.thread, &op);
         if let Some(liveness) = &mut self.liveness {
-            liveness.observe(open.invoked, open.first, &op);
+            let is_read = self.clients.inner().request(&open.invocation).read_only;
+            liveness.observe(open.invoked, open.first, is_read, &op);
         }
         let totals = &mut self.record.totals;
         totals.duration = op.time;

@@ -65,7 +65,8 @@
 //! Every answer is linearizable as long as disks keep what was synced. *Availability* is not guaranteed. No server answers
 //! while the view service and a member of the view are down, or while the only complete server is down. Nor does one while
 //! the primary and the backup cannot reach each other and the view service reaches both. All this ends with the fault. If a
-//! disk is lost for good, a view with a complete backup survives it, and any other does not.
+//! disk is lost for good, a view with a complete backup survives it, and any other does not. That server must then stay down until
+//! the view has changed: a backup that returns with an empty disk would still count as complete.
 //!
 //! # What is left out
 //!

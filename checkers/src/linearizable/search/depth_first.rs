@@ -149,6 +149,9 @@ impl Search {
         }
         self.frames[depth].cursor = node.next;
         self.frames[depth].return_before_cursor = top.return_before_cursor.min(node.ret);
+        if self.has_earlier_equal(node, top.first_return) {
+            return false;
+        }
         let op = node.op as usize;
         let Some(next) = history.step(top.state, op) else { return false };
         if top.absorbs_pending(history, op, next)

@@ -19,9 +19,11 @@
 //!   to it.
 //! - *Dead writes.* A write whose value no unplaced operation requires is placed directly before another write.
 //! - *Lookahead.* Where states only grow, the search gives up a state from which a state required soon is unreachable.
+//! - *Equal operations.* Of equal operations that could come next, such as two adds of 3, the search tries only the one that
+//!   returns first. In any order that begins with another one, the two can change places.
 //!
 //! Abandonment and dead writes need to know every effect, so they are off where one is
-//! [`Effect::Unknown`](crate::Effect::Unknown). Lookahead is on only there.
+//! [`Effect::Unknown`](crate::Effect::Unknown). The last two rules are on only there.
 //!
 //! Queues and stacks have searches of their own, `queue` and `stack`, whose configurations do not contain the values.
 

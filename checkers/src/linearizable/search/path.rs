@@ -47,6 +47,8 @@ pub(super) struct Node {
     previous: u32,
     pub(super) op: u32,
     pub(super) effect: Effect<u32>,
+    /// The number that it shares with equal operations of unknown effect, or [`NONE`] if there are none.
+    pub(super) class: u32,
 }
 
 /// A placed operation.
@@ -213,14 +215,17 @@ impl Search {
             let node = self.nodes.len() as u32;
             let SearchOp { op, call, ret } = *search_op;
             let previous = node.saturating_sub(1);
-            self.nodes.push(Node { call, ret, next: node + 1, previous, op, effect });
+            self.nodes.push(Node { call, ret, next: node + 1, previous, op, effect, class: NONE });
         }
         self.sentinel = self.nodes.len() as u32;
         let previous = self.sentinel.saturating_sub(1);
         let effect = Effect::ReadOnly;
-        self.nodes.push(Node { call: NEVER, ret: NEVER, next: 0, previous, op: NONE, effect });
+        self.nodes.push(Node { call: NEVER, ret: NEVER, next: 0, previous, op: NONE, effect, class: NONE });
         self.nodes[0].previous = self.sentinel;
         self.group_pending(history);
+        if !self.knows_all_effects() {
+            self.find_equal_nodes(history);
+        }
         self.count_states(history.object.state_count());
         self.visited.clear();
         self.visited.shrink_to(SMALL_SET);
@@ -247,6 +252,21 @@ impl Search {
             self.pending.drop_useless(&mut self.open_states, &mut self.seen_states, effect);
         }
         self.pending.group(effect);
+    }
+
+    /// Sets the class of each node.
+    fn find_equal_nodes(&mut self, history: &KeyHistory) {
+        let is_unknown = |node: &Node| node.effect == Effect::Unknown;
+        let ops: Vec<u32> = self.nodes.iter().filter(|node| is_unknown(node)).map(|node| node.op).collect();
+        let classes = history.object.number_equal(&ops);
+        let mut sizes = vec![0_u32; ops.len()];
+        for class in classes.values() {
+            sizes[*class as usize] += 1;
+        }
+        for node in self.nodes.iter_mut().filter(|node| is_unknown(node)) {
+            let class = classes[&node.op];
+            node.class = if sizes[class as usize] > 1 { class } else { NONE };
+        }
     }
 
     fn count_states(&mut self, states: usize) {

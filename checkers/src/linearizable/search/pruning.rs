@@ -1,6 +1,6 @@
 //! What keeps the search small: which configurations are dead ends, and which pending operations are worth a try.
 
-use super::path::{FarthestConfiguration, Frame, Pruning, Search};
+use super::path::{FarthestConfiguration, Frame, NONE, Node, Pruning, Search};
 use crate::Effect;
 use crate::linearizable::key_history::{KeyHistory, NEVER};
 
@@ -71,6 +71,15 @@ impl Search {
                 && !before().any(|other| other.effect.resulting_state().is_some_and(can_lead))
                 && !self.pending.resulting_states(node.ret).any(can_lead)
         })
+    }
+
+    /// Whether an operation that equals this one can come next too, and returns earlier.
+    pub(super) fn has_earlier_equal(&self, node: Node, first_return: u32) -> bool {
+        let next = |node: &Node| Some(self.nodes[node.next as usize]);
+        // The sentinel is never called, so it ends the candidates.
+        let unplaced = std::iter::successors(next(&self.nodes[self.sentinel as usize]), next);
+        let mut candidates = unplaced.take_while(|other| other.call < first_return);
+        node.class != NONE && candidates.any(|other| other.class == node.class && other.ret < node.ret)
     }
 
     /// Places all writes that can come next, except `except`, whose values no operation requires. Returns the exclusive

@@ -21,6 +21,7 @@ struct Entry {
     parent: i32,
     /// `R`, `S`, `D`, `T`, `Z`, ...
     state: char,
+    has_stopped_child: bool,
 }
 
 impl Entry {
@@ -28,7 +29,8 @@ impl Entry {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         // The name before the state may contain brackets and blanks.
         let mut words = stat.rsplit_once(") ")?.1.split(' ');
-        Some(Entry { state: words.next()?.chars().next()?, parent: words.next()?.parse().ok()? })
+        let (state, parent) = (words.next()?.chars().next()?, words.next()?.parse().ok()?);
+        Some(Entry { parent, state, has_stopped_child: false })
     }
 
     /// Whether it has ended and only its parent has not noticed.
@@ -36,8 +38,10 @@ impl Entry {
         matches!(self.state, 'Z' | 'X')
     }
 
+    /// After `vfork`, a parent waits in the kernel until its child has started a program. It cannot stop while that child is
+    /// stopped, and does not run either.
     fn is_stopped(self) -> bool {
-        matches!(self.state, 'T' | 't') || self.has_ended()
+        matches!(self.state, 'T' | 't') || self.has_ended() || self.state == 'D' && self.has_stopped_child
     }
 }
 
@@ -58,7 +62,9 @@ fn below(root: i32) -> io::Result<Vec<(i32, Entry)>> {
     }
     let (mut found, mut parents) = (Vec::new(), VecDeque::from([root]));
     while let Some(parent) = parents.pop_front() {
-        for (pid, entry) in children.remove(&parent).unwrap_or_default() {
+        for (pid, mut entry) in children.remove(&parent).unwrap_or_default() {
+            entry.has_stopped_child =
+                children.get(&pid).into_iter().flatten().any(|(_, child)| child.state == 'T');
             parents.push_back(pid);
             if !entry.has_ended() {
                 found.push((pid, entry));

@@ -3,7 +3,7 @@
 //! Under faults any operation may fail. So nothing else accuses a system that serves reads and no writes, loses some requests,
 //! or keeps electing leaders. The same goes for changes of the membership.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -51,22 +51,32 @@ pub(super) struct Liveness {
     refused: BTreeMap<String, Option<u32>>,
     /// For each node that must serve: how often it was asked first and another node served, or `None` after it did.
     bypassed: BTreeMap<NodeId, Option<u32>>,
+    /// The nodes that were asked first for a read that succeeded.
+    asked_to_read: BTreeSet<NodeId>,
 }
 
 impl Liveness {
     fn new(since: Time, patience: Duration, must_serve: &[NodeId]) -> Liveness {
         let bypassed = must_serve.iter().map(|node| (*node, Some(0))).collect();
-        Liveness { since, patience, unanswered: None, refused: BTreeMap::new(), bypassed }
+        Liveness {
+            since,
+            patience,
+            unanswered: None,
+            refused: BTreeMap::new(),
+            bypassed,
+            asked_to_read: BTreeSet::new(),
+        }
     }
 
     /// Counts the completion of an operation, for which the node `first` was asked first.
-    pub(super) fn observe(&mut self, invoked: Time, first: NodeId, op: &Op) {
+    pub(super) fn observe(&mut self, invoked: Time, first: NodeId, is_read: bool, op: &Op) {
         if invoked < self.since {
             return;
         }
         if let Some(count) = self.bypassed.get_mut(&first).filter(|_| op.kind == Kind::Ok) {
             *count = count.filter(|_| op.node != Some(first.to_string())).map(|count| count + 1);
         }
+        self.asked_to_read.extend((is_read && op.kind == Kind::Ok).then_some(first));
         let refused = self.refused.entry(op.f.clone()).or_insert(Some(0));
         match op.kind {
             Kind::Ok => *refused = None,
@@ -82,7 +92,10 @@ impl Liveness {
     fn problem(self) -> Option<String> {
         let always_refused = self.refused.iter().find(|(_, count)| **count > Some(MOST_REFUSED));
         let no_success = !self.refused.is_empty() && self.refused.values().all(Option::is_some);
-        let bypassed = self.bypassed.iter().find(|(_, count)| **count > Some(MOST_BYPASSED));
+        // A node may leave the changes of a key to its replicas, and by chance get no read.
+        let had_chance = |node| self.asked_to_read.is_empty() || self.asked_to_read.contains(node);
+        let bypassed =
+            self.bypassed.iter().find(|(node, count)| **count > Some(MOST_BYPASSED) && had_chance(*node));
         self.unanswered
             .or_else(|| always_refused.map(|(f, _)| format!("every `{f}` was refused")))
             .or_else(|| bypassed.map(|(node, _)| format!("{node} served no request")))
@@ -289,10 +302,10 @@ mod tests {
 
     /// Judges writes, each with the milliseconds at which it began and ended. The check begins at 1000. Node 1 answers.
     fn problem(writes: impl IntoIterator<Item = (u64, u64, Kind)>) -> Option<String> {
-        problem_through(NodeId(1), writes)
+        observed(NodeId(1), writes).problem()
     }
 
-    fn problem_through(first: NodeId, writes: impl IntoIterator<Item = (u64, u64, Kind)>) -> Option<String> {
+    fn observed(first: NodeId, writes: impl IntoIterator<Item = (u64, u64, Kind)>) -> Liveness {
         let at = |millis| Time::ZERO + Duration::from_millis(millis);
         let mut liveness = Liveness::new(at(1000), Duration::from_millis(500), &[first]);
         for (began, ended, kind) in writes {
@@ -308,9 +321,9 @@ mod tests {
                 error,
                 node: Some("n1".to_owned()),
             };
-            liveness.observe(at(began), first, &op);
+            liveness.observe(at(began), first, false, &op);
         }
-        liveness.problem()
+        liveness
     }
 
     #[test]
@@ -327,8 +340,13 @@ mod tests {
     #[test]
     fn a_node_that_must_serve_cannot_leave_all_requests_to_others() {
         let writes = [(1000, 1010, Kind::Ok); 16];
-        assert_eq!(problem_through(NodeId(1), writes), None);
-        assert_eq!(problem_through(NodeId(2), writes).unwrap(), "n2 served no request");
+        assert_eq!(problem(writes), None);
+        let with_reads = |at: &[NodeId]| {
+            Liveness { asked_to_read: at.iter().copied().collect(), ..observed(NodeId(2), writes) }.problem()
+        };
+        assert_eq!(with_reads(&[]).unwrap(), "n2 served no request");
+        assert_eq!(with_reads(&[NodeId(1), NodeId(2)]).unwrap(), "n2 served no request");
+        assert_eq!(with_reads(&[NodeId(1)]), None);
     }
 
     #[test]
