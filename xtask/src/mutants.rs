@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 20)]
     sample: usize,
     /// Draws the mistakes. Take a new one after the search was improved with the results of this one.
-    #[arg(long, default_value_t = 14)]
+    #[arg(long, default_value_t = 15)]
     seed: u64,
     /// The seeds of each sweep.
     #[arg(long, default_value_t = 300)]

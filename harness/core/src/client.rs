@@ -42,6 +42,14 @@ impl Default for Policy {
     }
 }
 
+impl Policy {
+    /// The policy of a client that waits so many times as long.
+    #[must_use]
+    pub fn times(self, patience: u32) -> Policy {
+        Policy { deadline: self.deadline * patience, attempt: self.attempt * patience, ..self }
+    }
+}
+
 /// The outcome of an op.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {

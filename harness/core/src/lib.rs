@@ -72,4 +72,4 @@ pub use time::{DurationRange, Time};
 pub use timers::Timers;
 pub use trace::{Trace, TraceEvent};
 pub use verdict::{Anomaly, Validity, Verdict};
-pub use world::{Call, Event, World, WorldError};
+pub use world::{Call, Event, SyncBegins, World, WorldError};

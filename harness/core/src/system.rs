@@ -142,6 +142,9 @@ pub struct SystemInfo {
     /// Whether a node answers every request sooner or later, even a bad one, unless its process ends first. A simulation
     /// checks this.
     pub always_answers: bool,
+    /// Whether it answers them also while up to a majority of the nodes are down, if only with an error. A liveness check
+    /// tests this.
+    pub answers_in_outages: bool,
     /// Whether every node that clients ask serves them, and not only a leader. A liveness check tests this.
     pub every_node_serves: bool,
     /// Whether it comes to rest without faults and clients: no election, and no write to a disk. A liveness check tests this.
@@ -150,6 +153,9 @@ pub struct SystemInfo {
     /// liveness check tests this.
     #[serde(with = "humantime_serde")]
     pub tolerated_delay: Duration,
+    /// Likewise the time of every sync. The client then waits five times as long as usual.
+    #[serde(with = "humantime_serde")]
+    pub tolerated_sync: Duration,
     /// Whether its nodes keep their state on disk. Without it, a kill loses everything by design.
     pub durable: bool,
     /// The term that a node leads from now on, if this probe reports that. `None` for a system without leaders.
@@ -193,9 +199,11 @@ impl SystemInfo {
         workloads: &[],
         sessions: false,
         always_answers: false,
+        answers_in_outages: false,
         every_node_serves: false,
         comes_to_rest: false,
         tolerated_delay: Duration::ZERO,
+        tolerated_sync: Duration::ZERO,
         durable: true,
         leads: None,
         tolerates: None,
@@ -223,12 +231,12 @@ impl SystemInfo {
         self.times(options).map(|(value, _)| value).max().map(Duration::from_millis)
     }
 
-    /// The tolerated delay with these options. A shorter timeout leaves less time for messages, and so may a longer interval.
-    /// So the delay shrinks by the factor by which each time differs from its default.
+    /// What is left of a tolerated `delay` with these options. A shorter timeout leaves less time for messages, and so may a
+    /// longer interval. So the delay shrinks by the factor by which each time differs from its default.
     ///
     /// A count above its range can make a request pass more nodes, as more copies do in a pipeline. The delay shrinks by that
     /// factor too, but no request passes more than all `nodes`.
-    pub fn tolerated_delay_with(&self, options: &Map<String, Value>, nodes: u16) -> Duration {
+    pub fn delay_with(&self, delay: Duration, options: &Map<String, Value>, nodes: u16) -> Duration {
         let factor =
             |(value, default): (u64, u64)| value.min(default) as f64 / value.max(default).max(1) as f64;
         let counts = self.options.iter().filter(|option| option.unit == Unit::Count);
@@ -236,7 +244,7 @@ impl SystemInfo {
             let value = options.get(option.name)?.as_u64()?.min(nodes.into());
             (value > option.range.1).then_some((value, option.range.1))
         });
-        self.times(options).chain(larger).map(factor).fold(self.tolerated_delay, Duration::mul_f64)
+        self.times(options).chain(larger).map(factor).fold(delay, Duration::mul_f64)
     }
 
     /// The value and the default of each option that is a time.
@@ -402,8 +410,9 @@ mod tests {
     #[test]
     fn the_tolerated_delay_shrinks_with_other_times() {
         let town = SystemInfo { tolerated_delay: Duration::from_millis(40), ..TOWN };
-        let delay =
-            |options: &[(&str, Value)]| town.tolerated_delay_with(&setup(&[], options).unwrap().options, 5);
+        let delay = |options: &[(&str, Value)]| {
+            town.delay_with(town.tolerated_delay, &setup(&[], options).unwrap().options, 5)
+        };
         assert_eq!(delay(&[]), town.tolerated_delay);
         assert_eq!(delay(&[("dead", 150.into())]), town.tolerated_delay / 2);
         assert_eq!(delay(&[("dead", 150.into()), ("ping", 100.into())]), town.tolerated_delay / 4);
@@ -416,7 +425,7 @@ mod tests {
         let town = SystemInfo { tolerated_delay: Duration::from_millis(40), options: &[COPIES], ..TOWN };
         let delay = |copies: u64| {
             let options = [("copies".to_owned(), copies.into())].into_iter().collect();
-            town.tolerated_delay_with(&options, 12).as_millis()
+            town.delay_with(town.tolerated_delay, &options, 12).as_millis()
         };
         assert_eq!([3, 6, 12, 1000].map(delay), [40, 20, 10, 10]);
     }

@@ -24,6 +24,17 @@ pub struct Call {
     pub body: Body,
 }
 
+/// A sync that begins.
+#[derive(Clone, Copy, Debug)]
+pub struct SyncBegins {
+    /// The kinds of records: a bit for each.
+    pub records: u64,
+    /// Whether the step that wrote them sent a message or a reply first, which has not waited for them.
+    pub has_sent: bool,
+    /// How long the sync takes.
+    pub takes: Duration,
+}
+
 /// Something that happened in the world.
 #[derive(Clone, Debug)]
 pub enum Event {
@@ -47,10 +58,8 @@ pub enum Event {
     Sync {
         /// The node.
         node: NodeId,
-        /// The kinds of records: a bit for each.
-        records: u64,
-        /// How long the sync takes.
-        takes: Duration,
+        /// What it syncs.
+        sync: SyncBegins,
     },
     /// A node ended although no fault killed it.
     Crash {
@@ -107,6 +116,9 @@ pub trait World {
     fn call_limit(&self) -> Duration {
         Policy::default().deadline
     }
+
+    /// Lets later calls take so many times as long as usual. Only the nodes of a system in Rust are tested that way.
+    fn set_patience(&mut self, _times: u32) {}
 
     /// Puts a disruption in force until it is healed.
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError>;

@@ -232,11 +232,17 @@ impl<'a> Interpreter<'a> {
         if under_load && self.plan.system.removes_dead_nodes && self.can_go_on(ended) {
             ended = self.uncounted(Self::remove_dead_node)?;
         }
+        if self.plan.liveness && self.plan.system.answers_in_outages && self.can_go_on(ended) {
+            ended = self.uncounted(Self::check_outage)?;
+        }
         if self.plan.liveness && self.can_go_on(ended) {
             ended = self.check_liveness()?;
         }
         if self.plan.liveness && !self.plan.system.tolerated_delay.is_zero() && self.can_go_on(ended) {
             ended = self.uncounted(Self::check_slow_network)?;
+        }
+        if self.plan.liveness && !self.plan.system.tolerated_sync.is_zero() && self.can_go_on(ended) {
+            ended = self.uncounted(Self::check_slow_disks)?;
         }
         let can_shrink = self.plan.liveness && self.plan.system.membership;
         if can_shrink && self.plan.failover && self.can_go_on(ended) {
@@ -467,9 +473,7 @@ impl<'a> Interpreter<'a> {
                     }
                 }
             }
-            WorldEvent::Sync { node, records, takes } => {
-                self.faults.observe_sync(self.world.now(), node, records, takes);
-            }
+            WorldEvent::Sync { node, sync } => self.faults.observe_sync(self.world.now(), node, sync),
             WorldEvent::Crash { node, report } => {
                 self.crashed.insert(node);
                 self.problem(format!("{node} crashed: {report}"));

@@ -10,7 +10,7 @@ mod script;
 
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Cluster, Disruption, Fault, FaultId, NodeId, Rng, Time};
+use rashomon_core::{AnyProbe, Cluster, Disruption, Fault, FaultId, NodeId, Rng, SyncBegins, Time};
 
 use crate::plan::Nemesis;
 use random::RandomFaults;
@@ -115,11 +115,11 @@ impl FaultScheduler {
         matches!(&self.kind, Kind::Random(random) if random.aims_at_syncs())
     }
 
-    /// Handles the beginning of a sync. `records` has a bit for each kind of record in it.
-    pub fn observe_sync(&mut self, now: Time, node: NodeId, records: u64, takes: Duration) {
+    /// Handles the beginning of a sync.
+    pub fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins) {
         let now = self.elapsed(now);
         if let Kind::Random(random) = &mut self.kind {
-            random.observe_sync(now, node, records, takes, &mut self.rng);
+            random.observe_sync(now, node, sync, &mut self.rng);
         }
     }
 

@@ -113,7 +113,9 @@ mod tests {
     use rashomon_core::{FaultKind, SystemInfo};
 
     use super::*;
+    use crate::progress::NoObserver;
     use crate::registry;
+    use crate::run::{Source, simulate};
 
     #[test]
     fn a_bug_keeps_the_workload_that_it_needs() {
@@ -210,7 +212,8 @@ mod tests {
         let system = plan.system;
         for (system, expected) in [
             (SystemInfo { comes_to_rest: true, ..system }, "a node wrote to its disk"),
-            (SystemInfo { tolerated_delay: Duration::from_secs(1), ..system }, "were delayed by 1s"),
+            (SystemInfo { tolerated_delay: Duration::from_secs(1), ..system }, "messages were delayed by 1s"),
+            (SystemInfo { tolerated_sync: Duration::from_secs(1), ..system }, "syncs were delayed by 1s"),
         ] {
             let problems = judge(&Plan { system, ..plan.clone() }).problems;
             assert!(problems[0].contains(expected), "{problems:?}");
@@ -218,6 +221,16 @@ mod tests {
         let mut plan = with_liveness("raft", Vec::new(), 1);
         plan.system.every_node_serves = true;
         assert!(judge(&plan).problems[0].contains("served no request"));
+    }
+
+    #[test]
+    fn a_liveness_check_shows_requests_that_wait_for_dead_nodes() {
+        let waits = |seed| {
+            let mut plan = with_liveness("synod", Vec::new(), seed);
+            plan.system.answers_in_outages = true;
+            judge(&plan).problems.iter().any(|problem| problem.contains("never answered a request"))
+        };
+        assert!((0..8).any(waits));
     }
 
     #[test]
@@ -280,6 +293,7 @@ mod tests {
             ("hdfs", 947),
             ("hdfs", 4674),
             ("hdfs", 10_140),
+            ("paxos", 602),
             ("paxos", 10_516),
             ("paxos", 16_550),
             ("paxos", 17_582),
@@ -336,6 +350,19 @@ mod tests {
         assert!(is_outage(&problems[0]), "{problems:?}");
     }
 
+    #[test]
+    fn a_failover_under_load_cuts_links_while_nodes_are_down() {
+        let plan = Plan { failover: true, ..with_liveness("queue", Vec::new(), 1) };
+        let run =
+            simulate(Source::Plan(&plan), Limits::default(), None, &mut NoObserver, &AtomicBool::new(false));
+        let (mut kills, mut cuts) = (0, 0);
+        for op in run.unwrap().history.ops() {
+            kills += i32::from(op.f == "start-kill") - i32::from(op.f == "stop-kill");
+            cuts += u32::from(kills > 0 && op.f == "start-partition");
+        }
+        assert!(cuts > 0);
+    }
+
     /// The first problem of a run with failovers under load, if the system promises more.
     fn broken_promise(system: &str, promise: fn(&mut SystemInfo)) -> String {
         let mut plan = Plan { failover: true, ..with_liveness(system, Vec::new(), 1) };
@@ -363,6 +390,16 @@ mod tests {
         let options = [("chunk-size".to_owned(), 4.into())].into_iter().collect();
         let verdict = judge(&Plan { liveness: true, rate: 600, options, ..with_failover("gfs", 7).unwrap() });
         assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
+    }
+
+    #[test]
+    fn hdfs_recovers_leases_with_slow_disks() {
+        let text = r#"{"version": 1, "system": "hdfs", "time-limit": "5s", "rate": 20, "concurrency": 2,
+            "nemesis": {"script": [{"at": "4s", "do": {"fault": "kill", "target": {"role": "client"}}}]},
+            "simulation": {"timing": {"sync": {"at-least": "150ms", "at-most": "150ms"}}}}"#;
+        let file = crate::plan::parse("plan", text).unwrap();
+        let verdict = judge(&Plan::assemble(file, None, None, Faults::default(), 1).unwrap());
+        assert_ne!(verdict.valid, Validity::Invalid, "{}", verdict.summary);
     }
 
     #[test]

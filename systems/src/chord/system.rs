@@ -60,10 +60,13 @@ impl System for Chord {
             options: &[SUCCESSORS, STABILIZE, TIMEOUT],
             bugs: BUGS,
             controls: CONTROLS,
+            tolerates_deaf_nodes: true,
             always_answers: true,
+            answers_in_outages: true,
             every_node_serves: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(30),
+            tolerated_sync: Duration::from_millis(300),
             ..SystemInfo::DEFAULT
         }
     }

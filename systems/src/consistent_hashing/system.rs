@@ -32,9 +32,11 @@ impl System for ConsistentHashing {
             bugs: BUGS,
             tolerates_deaf_nodes: true,
             always_answers: true,
+            answers_in_outages: true,
             every_node_serves: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(55),
+            tolerated_sync: Duration::from_millis(400),
             ..SystemInfo::DEFAULT
         }
     }

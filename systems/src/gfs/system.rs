@@ -107,8 +107,10 @@ impl System for Gfs {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            answers_in_outages: true,
             every_node_serves: true,
             comes_to_rest: true,
+            tolerated_sync: Duration::from_millis(70),
             ..SystemInfo::DEFAULT
         }
     }

@@ -9,6 +9,8 @@ use super::system::Cx;
 
 /// A recovery that takes more than so many tries of a message begins again.
 const PATIENCE: u32 = 8;
+/// That time doubles with each attempt, up to so many times. Otherwise a recovery with slow disks would always be too late.
+const MOST_DOUBLINGS: u32 = 2;
 
 /// The right to write a file.
 #[derive(Debug)]
@@ -21,11 +23,13 @@ pub(super) struct Lease {
     pub(super) is_old: bool,
     /// The stamp of the recovery, once the client has lost it.
     recovery: Option<Stamp>,
+    /// How many recoveries have begun.
+    attempts: u32,
 }
 
 impl Lease {
     pub(super) fn new(stamp: Stamp, call: Option<CallId>) -> Lease {
-        Lease { stamp, call, is_old: false, recovery: None }
+        Lease { stamp, call, is_old: false, recovery: None, attempts: 0 }
     }
 }
 
@@ -94,9 +98,9 @@ impl NameNode {
             return self.close(file, cx);
         };
         let stamp = self.next_stamp(cx);
-        if let Some(lease) = self.files.get_mut(file).and_then(|file| file.lease.as_mut()) {
-            (lease.stamp, lease.recovery) = (stamp, Some(stamp));
-        }
+        let Some(lease) = self.files.get_mut(file).and_then(|file| file.lease.as_mut()) else { return };
+        let patience = PATIENCE << lease.attempts.min(MOST_DOUBLINGS);
+        (lease.stamp, lease.recovery, lease.attempts) = (stamp, Some(stamp), lease.attempts + 1);
         // A restart must not return the lease to the client. It could then log a pipeline with an earlier stamp than this one,
         // and a recovered replica outside that pipeline would count as up to date.
         self.log(Record::Lease { file: file.to_owned(), lease: Some(stamp) }, cx);
@@ -105,7 +109,7 @@ impl NameNode {
         if let Some(primary) = replicas.first() {
             cx.send(*primary, Message::Recover { block, stamp, replicas: replicas.clone() });
         }
-        cx.set_timer(Timer::Recover(file.to_owned()), self.config.retry * PATIENCE);
+        cx.set_timer(Timer::Recover(file.to_owned()), self.config.retry * patience);
     }
 
     /// The replicas of a block are equal, and the file can be closed. An earlier recovery than the last one no longer counts.

@@ -312,7 +312,11 @@ impl Node<HdfsProtocol> for NameNode {
             && self.lease(file, *lease).is_none()
             && !cx.has(LEASE_NOT_CHECKED)
         {
-            return cx.send(from, Message::Refused { call: *call });
+            // A repeated `Complete` finds the lease gone. A refusal could overtake the first answer.
+            let is_done = matches!(message, Message::Complete { last: (block, length), .. }
+                if self.blocks.get(&block).is_some_and(|block| !block.is_open && block.length == length));
+            let call = *call;
+            return cx.send(from, if is_done { Message::Done { call } } else { Message::Refused { call } });
         }
         match message {
             // The client asks again.

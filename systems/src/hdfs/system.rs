@@ -118,9 +118,11 @@ impl System for Hdfs {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            answers_in_outages: true,
             every_node_serves: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(12),
+            tolerated_sync: Duration::from_millis(60),
             ..SystemInfo::DEFAULT
         }
     }

@@ -34,6 +34,7 @@ impl System for Lock {
             every_node_serves: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(25),
+            tolerated_sync: Duration::from_millis(35),
             ..SystemInfo::DEFAULT
         }
     }

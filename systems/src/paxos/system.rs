@@ -86,8 +86,10 @@ impl System for Paxos {
             bugs: BUGS,
             tolerates_deaf_nodes: true,
             always_answers: true,
+            answers_in_outages: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(60),
+            tolerated_sync: Duration::from_millis(100),
             ..SystemInfo::DEFAULT
         }
     }

@@ -38,6 +38,7 @@ impl System for PrimaryBackup {
             always_answers: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(60),
+            tolerated_sync: Duration::from_millis(120),
             ..SystemInfo::DEFAULT
         }
     }

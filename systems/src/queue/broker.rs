@@ -186,12 +186,9 @@ impl Broker {
         offsets: BTreeMap<String, u64>,
         cx: &mut Cx<'_>,
     ) {
-        let coordinator = self.config.coordinator;
-        let replica = self.replica(coordinator);
-        if replica.leadership.is_none() {
-            return cx.refuse(ticket, RpcError::unavailable("not the coordinator", replica.state.leader));
+        if let Err(error) = self.may_answer(cx) {
+            return cx.refuse(ticket, error);
         }
-        cx.probe(Probe::Answered { leader: replica.state.leader, unapplied: 0 });
         if !self.coordinator.is_member(id.session, generation) {
             return cx.refuse(ticket, illegal_generation());
         }
@@ -205,7 +202,7 @@ impl Broker {
                 generation: Some(generation),
                 offsets: msgs.iter().filter_map(last).collect(),
             };
-            self.replica(coordinator).append(Some(origin_of(id)), commit, cx);
+            self.replica(self.config.coordinator).append(Some(origin_of(id)), commit, cx);
         }
         cx.reply(ticket, Reply::PollOk { msgs });
     }
@@ -217,21 +214,27 @@ impl Broker {
         self.produce(ticket, self.config.coordinator, origin_of(id), payload, cx);
     }
 
-    /// Coordinator: returns offsets, once it knows everything that earlier coordinators have accepted.
+    /// Coordinator: returns offsets.
     fn list_committed(&mut self, ticket: Ticket, keys: Vec<String>, cx: &mut Cx<'_>) {
-        let replica = self.replica(self.config.coordinator);
-        match &replica.leadership {
-            None => cx.refuse(ticket, RpcError::unavailable("not the coordinator", replica.state.leader)),
-            Some(leadership) if leadership.start > replica.high_watermark => {
-                cx.refuse(ticket, RpcError::unavailable("the coordinator is loading", None));
-            }
-            Some(_) => {
-                let unapplied = replica.inherited.offset.0.saturating_sub(replica.high_watermark.0);
-                cx.probe(Probe::Answered { leader: replica.state.leader, unapplied });
-                let offsets = self.coordinator.committed(keys);
-                cx.reply(ticket, Reply::ListCommittedOffsetsOk { offsets });
-            }
+        if let Err(error) = self.may_answer(cx) {
+            return cx.refuse(ticket, error);
         }
+        cx.reply(ticket, Reply::ListCommittedOffsetsOk { offsets: self.coordinator.committed(keys) });
+    }
+
+    /// A broker answers for the group from its state once it knows everything that earlier coordinators have accepted.
+    fn may_answer(&self, cx: &mut Cx<'_>) -> Result<(), RpcError> {
+        let replica = &self.replicas[usize::from(self.config.coordinator.0)];
+        let Some(leadership) = &replica.leadership else {
+            return Err(RpcError::unavailable("not the coordinator", replica.state.leader));
+        };
+        if leadership.start > replica.high_watermark {
+            return Err(RpcError::unavailable("the coordinator is loading", None));
+        }
+        let needed = replica.inherited.offset.max(replica.high_watermark);
+        let unapplied = needed.0.saturating_sub(self.coordinator.applied.0);
+        cx.probe(Probe::Answered { leader: replica.state.leader, unapplied });
+        Ok(())
     }
 
     /// Coordinator: the member has to send its next request in time.

@@ -23,7 +23,7 @@ pub(super) struct Coordinator {
     /// How many partitions the group shares.
     partitions: u16,
     /// The next record to apply.
-    applied: Offset,
+    pub(super) applied: Offset,
     generation: Generation,
     /// The client processes in the group, in the order in which they joined.
     members: Vec<u64>,

@@ -504,13 +504,13 @@ fn laggards_leave() -> Invariant<Probe> {
 fn coordinator_answers() -> Invariant<Probe> {
     Invariant::new(
         "coordinator-answers",
-        "only the coordinator answers for the group, and lists offsets once it has loaded them",
+        "only the coordinator answers for the group, once it has applied all committed records",
         |_, node, probe| match *probe {
             Probe::Answered { leader, .. } if leader != Some(node) => {
                 Err(format!("{node} answers for the group, and is not its coordinator"))
             }
             Probe::Answered { unapplied: unapplied @ 1.., .. } => {
-                Err(format!("{node} lists offsets, and has not applied {unapplied} records"))
+                Err(format!("{node} answers for the group, and has not applied {unapplied} records"))
             }
             _ => Ok(()),
         },

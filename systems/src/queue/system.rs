@@ -154,6 +154,7 @@ impl System for Queue {
             always_answers: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(40),
+            tolerated_sync: Duration::from_millis(150),
             ..SystemInfo::DEFAULT
         }
     }

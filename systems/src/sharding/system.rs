@@ -1,5 +1,7 @@
 //! The system `sharding`, and how its nodes boot.
 
+use std::time::Duration;
+
 use rashomon_core::{BootError, Invariant, Node, Setup, StateView, System, SystemInfo, Tolerance};
 
 use super::bugs::BUGS;
@@ -44,6 +46,8 @@ impl System for Sharding {
             bugs: BUGS,
             tolerates_deaf_nodes: true,
             always_answers: true,
+            answers_in_outages: true,
+            tolerated_sync: Duration::from_millis(40),
             ..SystemInfo::DEFAULT
         }
     }

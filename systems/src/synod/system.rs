@@ -34,6 +34,7 @@ impl System for Synod {
             every_node_serves: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(60),
+            tolerated_sync: Duration::from_millis(200),
             ..SystemInfo::DEFAULT
         }
     }

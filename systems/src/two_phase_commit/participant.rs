@@ -316,7 +316,7 @@ impl Node<TwoPhaseCommitProtocol> for Participant {
         let doubts: Vec<_> = self.doubts.iter().map(|(id, doubt)| (*id, accounts(doubt))).collect();
         for (id, accounts) in doubts {
             let locked = self.lock(id, accounts, true, cx);
-            debug_assert!(
+            assert!(
                 locked.is_ok() || cx.has(EARLY_LOCK_RELEASE),
                 "{id} was prepared while it had its locks, so they are free"
             );

@@ -36,8 +36,10 @@ impl System for TwoPhaseCommit {
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
+            answers_in_outages: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(40),
+            tolerated_sync: Duration::from_millis(300),
             ..SystemInfo::DEFAULT
         }
     }

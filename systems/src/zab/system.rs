@@ -87,9 +87,11 @@ impl System for Zab {
             controls: CONTROLS,
             tolerates_deaf_nodes: true,
             always_answers: true,
+            answers_in_outages: true,
             every_node_serves: true,
             comes_to_rest: true,
             tolerated_delay: Duration::from_millis(40),
+            tolerated_sync: Duration::from_millis(100),
             ..SystemInfo::DEFAULT
         }
     }

@@ -61,6 +61,20 @@ fn a_write_through_the_pipeline() {
 }
 
 #[test]
+fn a_file_is_closed_although_the_answer_is_lost() {
+    let mut cluster = Scenario::hdfs(&[]);
+    cluster.append_to_file(WRITER, 7);
+    cluster.deliver_all();
+    cluster.request(WRITER, r#"{"type":"close_file","key":"f"}"#);
+    cluster.deliver(|from, _, _| from != 1);
+    cluster.drop_messages(|from, _, _| from == 1);
+    cluster.quietly_fire(WRITER, Timer::Write("f".to_owned()));
+    cluster.deliver_all();
+    let transcript = cluster.transcript(&[]);
+    assert!(transcript.contains("close_file_ok"), "{transcript}");
+}
+
+#[test]
 fn a_datanode_dies_in_the_middle() {
     let mut cluster = Scenario::hdfs(&[]);
     cluster.append_to_file(WRITER, 7);

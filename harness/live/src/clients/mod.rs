@@ -149,13 +149,14 @@ impl AnyServer {
 #[derive(Debug)]
 pub(crate) struct Clients {
     runtime: Handle,
+    /// The policy of the next calls.
+    pub(crate) policy: Policy,
     shared: Arc<Shared>,
 }
 
 /// What every call needs.
 #[derive(Debug)]
 struct Shared {
-    policy: Policy,
     clock: Clock,
     /// The instant at which the run's clock was zero.
     start: Instant,
@@ -179,8 +180,8 @@ impl Clients {
     ) -> Clients {
         let start = Instant::now() - clock.now().since(Time::ZERO);
         let requests = AtomicU64::new(0);
-        let shared = Shared { policy, clock, start, servers, connector, presence, requests, notices };
-        Clients { runtime: runtime.clone(), shared: Arc::new(shared) }
+        let shared = Shared { clock, start, servers, connector, presence, requests, notices };
+        Clients { runtime: runtime.clone(), policy, shared: Arc::new(shared) }
     }
 
     /// Begins a call and sends its first request.
@@ -188,7 +189,7 @@ impl Clients {
         let Call { process, sequence, nodes, read_only, mut body } = call;
         body.insert("session".to_owned(), process.into());
         body.insert("sequence".to_owned(), sequence.into());
-        let attempts = Attempts::new(self.shared.policy, nodes, read_only, self.shared.clock.now());
+        let attempts = Attempts::new(self.policy, nodes, read_only, self.shared.clock.now());
         let mut task = Box::pin(Arc::clone(&self.shared).run(process, attempts, body));
         let _context = self.runtime.enter();
         if task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {

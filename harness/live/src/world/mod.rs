@@ -288,7 +288,11 @@ impl World for LiveWorld {
     }
 
     fn call_limit(&self) -> Duration {
-        self.config.policy.deadline
+        self.clients.policy.deadline
+    }
+
+    fn set_patience(&mut self, times: u32) {
+        self.clients.policy = self.config.policy.times(times);
     }
 
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {

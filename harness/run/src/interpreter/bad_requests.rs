@@ -65,13 +65,23 @@ fn extremes(value: &Value) -> Vec<Value> {
             let next = [1, 2, 3].map(|more| number.as_i64().unwrap_or(0).saturating_add(more).into());
             [small, next, moderate, large].concat()
         }
-        Value::String(_) => [0, 256, 4000, TOO_MANY].map(|length| "x".repeat(length).into()).to_vec(),
+        Value::String(_) => {
+            let plain = [0, 256, 4000, TOO_MANY].map(|length| "x".repeat(length).into());
+            // In JSON, these take twice and six times as many bytes.
+            let escaped = ["\"", "\u{1}"].map(|character| character.repeat(256).into());
+            plain.into_iter().chain(escaped).collect()
+        }
         Value::Array(elements) => {
             let firsts = elements.first().into_iter().flat_map(extremes).map(|first| vec![first]);
             let many = elements.iter().cycle().take(TOO_MANY).cloned().collect();
             firsts.chain([Vec::new(), many]).map(Value::Array).collect()
         }
-        Value::Object(fields) => variants(fields).into_iter().map(Value::Object).collect(),
+        Value::Object(fields) => {
+            let many = |count: usize| {
+                (0..count).map(|key| key.to_string()).zip(fields.values().cycle().cloned()).collect()
+            };
+            variants(fields).into_iter().chain([many(1000), many(TOO_MANY)]).map(Value::Object).collect()
+        }
         Value::Null | Value::Bool(_) => Vec::new(),
     }
 }
@@ -85,8 +95,9 @@ mod tests {
     #[test]
     fn each_variant_changes_one_field_and_keeps_the_type() {
         let request = json!({"type": "send", "key": "a", "offsets": {"b": 7}, "values": [3]});
-        let variants = extremes(&request);
-        assert_eq!(variants.len(), 4 + 12 + 14);
+        let variants: Vec<Value> =
+            variants(request.as_object().unwrap()).into_iter().map(Value::Object).collect();
+        assert_eq!(variants.len(), 6 + 14 + 14);
         for (field, value) in [("key", json!("")), ("offsets", json!({"b": -1})), ("values", json!([0]))] {
             let mut expected = request.clone();
             expected[field] = value;

@@ -10,14 +10,16 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
-    AnyProbe, Direction, Disruption, Fault, FaultId, Link, MembershipChange, NodeId, Outcome, Rng, Target,
-    Tolerance,
+    AnyProbe, Direction, Disruption, Fault, FaultId, FaultKind, Link, MembershipChange, NodeId, Outcome, Rng,
+    Seed, Target, Tolerance,
 };
 use rashomon_results::Ended;
 
-use super::ending::Clients;
+use super::ending::{Clients, RECOVERY};
+use super::liveness::LONGEST_FAULTS;
 use super::{Interpreter, InterpreterError};
-use crate::nemesis::{FaultCommand, REACTION, up_to};
+use crate::nemesis::{FaultCommand, FaultScheduler, REACTION, up_to};
+use crate::plan::{Nemesis, Random};
 use crate::progress::{Event, Phase};
 
 /// The time that a system gets to restore its replicas before a failover.
@@ -113,6 +115,9 @@ impl Interpreter<'_> {
             let mut rng = self.plan.seed.split("failover").split_number(round).rng();
             let killed = self.kill_one_by_one(&mut rng)?;
             ended = self.await_service(&after(&killed))?;
+            if round % 2 == 1 && self.can_go_on(ended) {
+                ended = self.disturb(&killed, &mut rng)?;
+            }
             if ended == Ended::TimeLimit {
                 self.idle(self.plan.system.settle)?;
                 self.judge_recovery(&killed)?;
@@ -123,6 +128,29 @@ impl Interpreter<'_> {
             self.heal()?;
         }
         Ok(ended)
+    }
+
+    /// Injects faults of the network while the killed nodes stay down, and heals only these. No process restarts, since
+    /// that would set its timers again.
+    fn disturb(&mut self, killed: &[NodeId], rng: &mut Rng) -> Result<Ended, InterpreterError> {
+        use FaultKind::{Isolate, Loss, Partition};
+        let kinds = vec![Partition, Isolate, Loss];
+        let interval = Some(Duration::from_millis(rng.random_range(200..=1200)));
+        let nemesis = Nemesis::Random(Random { kinds, interval, aimed: true, ..Random::default() });
+        let kills = self.faults.in_force();
+        let scheduler = FaultScheduler::new(&nemesis, LONGEST_FAULTS, Seed(rng.random()).rng());
+        self.faults.replace(scheduler, self.world.now());
+        let ended = self.run_clients(LONGEST_FAULTS)?;
+        self.faults.stop();
+        for id in self.faults.in_force().into_iter().filter(|id| !kills.contains(id)) {
+            self.carry_out(FaultCommand::Heal { id })?;
+        }
+        if ended != Ended::TimeLimit {
+            return Ok(ended);
+        }
+        self.drain()?;
+        self.judge_recovery_until(self.calm_from() + self.plan.system.settle + RECOVERY, killed)?;
+        self.await_service(&format!("{}, and later faults were healed", after(killed)))
     }
 
     /// Cuts all links to as many nodes as the system tolerates, one node after the other. The others must serve the clients,
@@ -290,7 +318,7 @@ impl Interpreter<'_> {
         self.carry_out(FaultCommand::Heal { id })
     }
 
-    fn kill(&mut self, nodes: Vec<NodeId>) -> Result<FaultId, InterpreterError> {
+    pub(super) fn kill(&mut self, nodes: Vec<NodeId>) -> Result<FaultId, InterpreterError> {
         let (id, fault) = (self.faults.unused_id(), Fault::Kill { target: Target::Nodes(nodes.clone()) });
         self.carry_out(FaultCommand::Inject { id, fault, disruption: Disruption::Kill { nodes } })?;
         Ok(id)

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Cluster, Disruption, FaultId, Kind, Link, NodeId, Op, Outcome, Process, Roles, SystemInfo,
-    Time, Value, World,
+    AnyProbe, Cluster, Disruption, FaultId, Kind, Link, NodeId, Op, Outcome, Process, Roles, SyncBegins,
+    SystemInfo, Time, Value, World,
 };
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, disruption};
 
@@ -82,6 +82,12 @@ impl Faults {
         !self.stopped
     }
 
+    /// Follows another nemesis from now on.
+    pub(super) fn replace(&mut self, scheduler: FaultScheduler, now: Time) {
+        self.scheduler = scheduler.starting_at(now);
+        self.resume(now);
+    }
+
     pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
         if let Some(term) = self.leads.and_then(|leads| leads(probe)) {
             self.leaders.insert(node, term);
@@ -95,8 +101,8 @@ impl Faults {
         self.scheduler.aims_at_syncs()
     }
 
-    pub(super) fn observe_sync(&mut self, now: Time, node: NodeId, records: u64, takes: Duration) {
-        self.scheduler.observe_sync(now, node, records, takes);
+    pub(super) fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins) {
+        self.scheduler.observe_sync(now, node, sync);
     }
 
     /// The number of leader changes; `None` for a system without leaders.

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rand::RngExt;
-use rand::seq::SliceRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rashomon_core::rpc::Body;
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
@@ -29,9 +29,13 @@ const GRACE: Duration = Duration::from_secs(6);
 const CHECKED: Duration = Duration::from_secs(5);
 /// How long the nodes that a failover has left must serve them.
 const SERVED: Duration = Duration::from_secs(2);
+/// The time to recover from a restart with slow links or disks. A new leader may need a round trip for each part of a long log.
+const SLOW_RECOVERY: Duration = Duration::from_mins(1);
+/// How many times as long as usual a client waits for slow disks.
+const PATIENCE: u32 = 5;
 /// How often faults are repeated, and for how long at most.
 const RECOVERIES: usize = 8;
-const LONGEST_FAULTS: Duration = Duration::from_secs(3);
+pub(super) const LONGEST_FAULTS: Duration = Duration::from_secs(3);
 /// The time after which recovery is judged once more.
 const SECOND_LOOK: Duration = Duration::from_secs(1);
 /// How long a system without clients must stay at rest: longer than its timeouts.
@@ -144,23 +148,66 @@ impl Interpreter<'_> {
         }
         let must_serve = if self.plan.system.every_node_serves { self.nodes.clone() } else { Vec::new() };
         let (ended, problem) = self.observe_service(CHECKED, &must_serve)?;
-        self.report_outage(problem, &after(&[]));
+        self.report_outage(problem, self.grace(), &after(&[]));
         Ok(ended)
     }
 
-    /// Delays every message between nodes, and lets one client continue until it is served. A system that gives up a round
-    /// before the answers can arrive never finishes one.
+    /// Kills up to a majority of the nodes, while clients continue for a moment. The others must answer every request that they got.
+    pub(super) fn check_outage(&mut self) -> Result<Ended, InterpreterError> {
+        self.faults.stop();
+        let mut rng = self.plan.seed.split("outage").rng();
+        let count = rng.random_range(1..=self.nodes.len() / 2 + 1);
+        self.kill(self.nodes.sample(&mut rng, count).copied().collect())?;
+        let ended = self.run_clients(SERVED)?;
+        self.drain()?;
+        self.await_answers()?;
+        self.heal()?;
+        Ok(ended)
+    }
+
+    /// Delays every message between nodes. A system that gives up a round before the answers can arrive never finishes one.
     pub(super) fn check_slow_network(&mut self) -> Result<Ended, InterpreterError> {
-        let by = self.plan.system.tolerated_delay_with(&self.plan.options, self.plan.nodes);
-        let (id, fault) = (self.faults.unused_id(), Fault::Delay { target: Target::All, by });
+        let by = self.with_options(self.plan.system.tolerated_delay);
+        let fault = Fault::Delay { target: Target::All, by };
         let (links, rule) = (Link::all(&self.nodes).collect(), LinkRule { delay: by, ..LinkRule::default() });
         let disruption = Disruption::Links { kind: fault.kind(), links, rule };
-        self.carry_out(FaultCommand::Inject { id, fault, disruption })?;
-        // Clients that compete would need longer than their time limit.
-        let position = self.plan.seed.split("slow network").rng().random_range(0..self.free.len());
-        let one = vec![self.free[position]];
+        self.serve_one_client(fault, disruption, 1, &format!("all messages were delayed by {by:?}"))
+    }
+
+    /// Likewise with slow disks. A step can then outlast a lease or a timeout, while heartbeats go on.
+    pub(super) fn check_slow_disks(&mut self) -> Result<Ended, InterpreterError> {
+        let by = self.with_options(self.plan.system.tolerated_sync);
+        let disruption = Disruption::SlowDisk { nodes: self.nodes.clone(), at_least: by, at_most: by };
+        let fault = Fault::SlowDisk { target: Target::All };
+        self.serve_one_client(fault, disruption, PATIENCE, &format!("all syncs were delayed by {by:?}"))
+    }
+
+    fn with_options(&self, delay: Duration) -> Duration {
+        self.plan.system.delay_with(delay, &self.plan.options, self.plan.nodes)
+    }
+
+    /// Lets one client continue under a fault until it is served. Clients that compete would need longer than their time limit.
+    ///
+    /// Half of the time all nodes restart first, so that they must also elect a leader and recover under the fault.
+    fn serve_one_client(
+        &mut self,
+        fault: Fault,
+        disruption: Disruption,
+        patience: u32,
+        after: &str,
+    ) -> Result<Ended, InterpreterError> {
+        let mut rng = self.plan.seed.split(fault.kind().name()).rng();
+        self.carry_out(FaultCommand::Inject { id: self.faults.unused_id(), fault, disruption })?;
+        let mut grace = self.grace();
+        if self.plan.system.durable && rng.random_bool(0.5) {
+            self.restart(self.nodes.clone())?;
+            grace = SLOW_RECOVERY;
+        }
+        let one = vec![self.free[rng.random_range(0..self.free.len())]];
         let all = std::mem::replace(&mut self.free, one);
-        let ended = self.await_service(&format!("all messages were delayed by {by:?}"))?;
+        self.world.set_patience(patience);
+        let ended = self.await_service_for(SERVED * patience, grace, after)?;
+        self.world.set_patience(1);
         self.free = all;
         self.heal()?;
         Ok(ended)
@@ -168,15 +215,24 @@ impl Interpreter<'_> {
 
     /// Lets the clients continue until they were served for a while. `after` says what has happened.
     pub(super) fn await_service(&mut self, after: &str) -> Result<Ended, InterpreterError> {
-        let recovered = self.calm_from() + self.grace();
+        self.await_service_for(SERVED, self.grace(), after)
+    }
+
+    fn await_service_for(
+        &mut self,
+        duration: Duration,
+        grace: Duration,
+        after: &str,
+    ) -> Result<Ended, InterpreterError> {
+        let recovered = self.calm_from() + grace;
         loop {
             let is_last = self.world.now() >= recovered;
-            let (ended, problem) = self.observe_service(SERVED, &[])?;
+            let (ended, problem) = self.observe_service(duration, &[])?;
             if problem.is_none() || ended != Ended::TimeLimit {
                 return Ok(ended);
             }
             if is_last {
-                self.report_outage(problem, after);
+                self.report_outage(problem, grace, after);
                 return Ok(ended);
             }
         }
@@ -231,9 +287,9 @@ impl Interpreter<'_> {
         Ok((ended, liveness.problem().or(election)))
     }
 
-    fn report_outage(&mut self, problem: Option<String>, after: &str) {
+    fn report_outage(&mut self, problem: Option<String>, grace: Duration, after: &str) {
         if let Some(problem) = problem {
-            let seconds = self.grace().as_secs();
+            let seconds = grace.as_secs();
             self.problem(format!("not recovered: {problem}, more than {seconds} s after {after}"));
         }
     }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, IteratorRandom};
 use rashomon_core::{
     AnyProbe, Cluster, Direction, Disruption, Fault, FaultId, FaultKind, NodeId, Reconfiguration, Rng, Shape,
-    Skew, Target, Time,
+    Skew, SyncBegins, Target, Time,
 };
 
 use super::FaultCommand;
@@ -81,13 +81,16 @@ pub(super) struct RandomFaults {
     /// How late a message may arrive.
     late: Option<Duration>,
     aimed: bool,
-    /// One probe of each name that was emitted so far.
-    probes: Vec<AnyProbe>,
-    /// The kinds of records that were synced so far: a bit for each.
-    records: u64,
+    /// One probe of each name that was emitted so far, and how often that was.
+    probes: Vec<(AnyProbe, u32)>,
+    /// How often each kind of record was synced so far.
+    records: BTreeMap<SyncKind, u32>,
     /// The nodes that the last fault of nodes targeted.
     last: Vec<NodeId>,
 }
+
+/// The bit of a kind of record, and whether the step that wrote it had sent something before.
+type SyncKind = (u64, bool);
 
 /// A fault that begins later.
 #[derive(Debug)]
@@ -109,7 +112,7 @@ enum Aim {
     /// A node emits such a probe.
     Probe(AnyProbe),
     /// One of the nodes that lose power syncs a record of this kind.
-    Sync(u64),
+    Sync(SyncKind),
 }
 
 impl RandomFaults {
@@ -163,7 +166,7 @@ impl RandomFaults {
             late: plan.late,
             aimed: plan.aimed,
             probes: Vec::new(),
-            records: 0,
+            records: BTreeMap::new(),
             last: Vec::new(),
         }
     }
@@ -187,16 +190,37 @@ impl RandomFaults {
         if !self.aimed {
             return;
         }
-        if !self.probes.iter().any(|known| known.is_like(probe)) {
-            self.probes.push(probe.clone());
-        }
+        let reaction =
+            |rng: &mut Rng| if rng.random_bool(0.5) { Duration::ZERO } else { up_to(REACTION, rng) };
         for planned in self.planned.values_mut() {
             let is_like = |aim: &mut Aim| matches!(aim, Aim::Probe(aim) if aim.is_like(probe));
             if planned.aim.take_if(is_like).is_some() {
-                let after = if rng.random_bool(0.5) { Duration::ZERO } else { up_to(REACTION, rng) };
-                (planned.at, planned.source) = (now + after, Some(node));
+                (planned.at, planned.source) = (now + reaction(rng), Some(node));
             }
         }
+        let position = self.probes.iter().position(|(known, _)| known.is_like(probe)).unwrap_or_else(|| {
+            self.probes.push((probe.clone(), 0));
+            self.probes.len() - 1
+        });
+        let count = &mut self.probes[position].1;
+        *count = count.saturating_add(1);
+        if is_hit(*count, 2, rng)
+            && self.has_room()
+            && let Some(kind) = self.kinds.draw(rng)
+        {
+            self.strike(kind, node, now + reaction(rng), rng);
+        }
+    }
+
+    /// Whether a rare event may cause a fault. It often follows from the faults in force, so it may add one to the most.
+    fn has_room(&self) -> bool {
+        self.heals.len() + self.planned.len() <= self.most_active
+    }
+
+    /// Plans a fault because of a rare event at a node.
+    fn strike(&mut self, kind: FaultKind, node: NodeId, at: Time, rng: &mut Rng) {
+        let (fault, id) = (self.fault(kind, rng), self.fresh_id());
+        self.planned.insert(id, Planned { at, fault, power_off: None, aim: None, source: Some(node) });
     }
 
     /// Whether a power failure may wait for a sync.
@@ -205,20 +229,23 @@ impl RandomFaults {
     }
 
     /// Handles the beginning of a sync. A power failure that waits for it begins before its end.
-    pub(super) fn observe_sync(
-        &mut self,
-        now: Time,
-        node: NodeId,
-        records: u64,
-        takes: Duration,
-        rng: &mut Rng,
-    ) {
-        self.records |= records;
+    pub(super) fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins, rng: &mut Rng) {
+        let SyncBegins { records, has_sent, takes } = sync;
+        let bits = || (0..=records.checked_ilog2().unwrap_or(0)).map(|kind| 1 << kind);
+        let kinds = || bits().filter(|bit| records & bit != 0).map(|bit| (bit, has_sent));
         for planned in self.planned.values_mut() {
             let targets = planned.power_off.as_ref().map_or(&[][..], |(disruption, _)| disruption.nodes());
-            let is_in = |aim: &mut Aim| matches!(aim, Aim::Sync(kind) if records & *kind != 0);
+            let is_in = |aim: &mut Aim| matches!(aim, Aim::Sync(kind) if kinds().any(|other| other == *kind));
             if targets.contains(&node) && planned.aim.take_if(is_in).is_some() {
                 (planned.at, planned.source) = (now + up_to(takes, rng), Some(node));
+            }
+        }
+        for kind in kinds() {
+            let count = self.records.entry(kind).or_default();
+            *count = count.saturating_add(1);
+            // If the node has sent something, others may know what it is about to forget.
+            if is_hit(*count, if has_sent { 1 } else { 2 }, rng) && self.has_room() {
+                self.strike(FaultKind::PowerOff, node, now + up_to(takes, rng), rng);
             }
         }
     }
@@ -350,12 +377,11 @@ impl RandomFaults {
     /// What a fault of this kind waits for, if it is aimed. Half of the power failures wait for a sync. Rare records are
     /// chosen as often as others.
     fn aim(&self, kind: FaultKind, rng: &mut Rng) -> Option<Aim> {
-        if kind == FaultKind::PowerOff && self.records != 0 && rng.random_bool(0.5) {
-            let kinds = (0..64).map(|bit| 1 << bit).filter(|kind| self.records & kind != 0);
-            return kinds.collect::<Vec<u64>>().choose(rng).copied().map(Aim::Sync);
+        if kind == FaultKind::PowerOff && !self.records.is_empty() && rng.random_bool(0.5) {
+            return self.records.keys().choose(rng).copied().map(Aim::Sync);
         }
         let is_aimed = self.aimed && rng.random_bool(0.5);
-        if is_aimed { self.probes.choose(rng).cloned().map(Aim::Probe) } else { None }
+        if is_aimed { self.probes.choose(rng).map(|(probe, _)| Aim::Probe(probe.clone())) } else { None }
     }
 
     /// A fault of this kind. Targets and shapes come from shuffled bags.
@@ -425,6 +451,12 @@ impl RandomFaults {
     }
 }
 
+/// Whether an event that happens for the `count`th time causes a fault. The faults of a kind of event grow only with the
+/// logarithm of its count, so rare kinds get almost as many as common ones. A higher `rarity` gives fewer.
+fn is_hit(count: u32, rarity: u32, rng: &mut Rng) -> bool {
+    rng.random_ratio(1, count.saturating_add(1).saturating_mul(rarity))
+}
+
 /// A random duration up to this.
 pub(crate) fn up_to(longest: Duration, rng: &mut Rng) -> Duration {
     Duration::from_nanos(rng.random_range(0..=longest.as_nanos() as u64))
@@ -438,6 +470,7 @@ fn at_source(fault: Fault) -> Fault {
         Fault::Kill { .. } => Fault::Kill { target },
         Fault::Pause { .. } => Fault::Pause { target },
         Fault::Restart { .. } => Fault::Restart { target },
+        Fault::PowerOff { .. } => Fault::PowerOff { target },
         other => other,
     }
 }

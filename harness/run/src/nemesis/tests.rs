@@ -176,7 +176,8 @@ fn aimed_power_failures_begin_while_a_node_syncs() {
             let is_rare = number.is_multiple_of(10);
             if phase == 0 && aimed {
                 let node = NodeId((number / 10 % 5 + 1) as u16);
-                scheduler.observe_sync(now, node, if is_rare { 1 } else { 2 }, Duration::from_millis(4));
+                let (records, takes) = (if is_rare { 1 } else { 2 }, Duration::from_millis(4));
+                scheduler.observe_sync(now, node, SyncBegins { records, has_sent: false, takes });
             }
             for command in scheduler.due(now, &cluster()) {
                 let is_power_off =
@@ -191,6 +192,35 @@ fn aimed_power_failures_begin_while_a_node_syncs() {
     assert!(rare > 2 && rare * 10 > all, "{rare} of {all}");
     let (rare, all) = in_rare_syncs(false);
     assert!(all > 5 && rare * 10 <= all, "{rare} of {all}");
+}
+
+/// In how many of 200 runs an event causes a fault at once, after `before` such events.
+fn struck(before: u32, event: impl Fn(&mut FaultScheduler, Time)) -> usize {
+    let is_struck = |seed: &u64| {
+        let plan = Random { kinds: vec![FaultKind::PowerOff], aimed: true, ..Random::default() };
+        let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(*seed).rng());
+        (0..before).for_each(|_| event(&mut scheduler, Time::ZERO));
+        scheduler.resume(secs(0), FaultId(0));
+        event(&mut scheduler, Time::ZERO);
+        let commands = scheduler.due(Time::ZERO + REACTION, &cluster());
+        commands
+            .iter()
+            .any(|command| matches!(command, FaultCommand::Inject { fault: Fault::PowerOff { .. }, .. }))
+    };
+    (0..200).filter(is_struck).count()
+}
+
+#[test]
+fn rare_events_cause_aimed_faults() {
+    let probe = |scheduler: &mut FaultScheduler, now| {
+        scheduler.observe(now, NODES[0], &AnyProbe::new(Report::Leader))
+    };
+    assert!((30..70).contains(&struck(0, probe)) && struck(100, probe) < 6);
+    for (has_sent, expected) in [(false, 30..70), (true, 80..120)] {
+        let sync = SyncBegins { records: 1, has_sent, takes: Duration::from_millis(1) };
+        let sync = |scheduler: &mut FaultScheduler, now| scheduler.observe_sync(now, NODES[0], sync);
+        assert!(expected.contains(&struck(0, sync)) && struck(100, sync) < 6);
+    }
 }
 
 fn script(steps: &str) -> FaultScheduler {

@@ -135,6 +135,7 @@ pub struct Random {
     /// How late a message may arrive because of a fault. The default is three times the longest timeout of the system.
     pub late: Option<Duration>,
     /// Whether faults are aimed: at the moment after a probe, at the node that emitted it, and again at the same node.
+    /// Rare probes and syncs then cause further faults.
     pub aimed: bool,
     /// The most faults in force at a time; by default 2.
     pub at_once: Option<u8>,

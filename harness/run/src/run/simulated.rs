@@ -186,7 +186,7 @@ mod tests {
         let bugs = bugs.iter().map(|bug| (*bug).to_owned()).collect();
         let (system, workload) = (Some("raft".to_owned()), Some("register".to_owned()));
         let flags = PlanFile { version: 1, system, workload, bugs, ..PlanFile::default() };
-        let plan = crate::sweep::plan_of(0, &flags).unwrap();
+        let plan = crate::sweep::plan_of(1, &flags).unwrap();
         let out = tempfile::tempdir().unwrap();
         let settings = Settings {
             out: out.path().to_owned(),

@@ -44,7 +44,7 @@ struct CurrentAttempt {
 
 /// All open calls, by client process.
 pub(super) struct Clients<R> {
-    policy: Policy,
+    pub(super) policy: Policy,
     open: BTreeMap<u64, OpenCall<R>>,
     /// The client process of each attempt that was neither answered nor given up.
     tickets: BTreeMap<u64, u64>,

@@ -9,6 +9,7 @@ mod steps;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::mem::Discriminant;
+use std::time::Duration;
 
 use rashomon_core::client::Attempt;
 use rashomon_core::switch::{LinkCounts, Switch};
@@ -198,6 +199,14 @@ impl<S: System> World for SimWorld<S> {
 
     fn call(&mut self, call: Call) {
         self.begin_call(call);
+    }
+
+    fn call_limit(&self) -> Duration {
+        self.clients.policy.deadline
+    }
+
+    fn set_patience(&mut self, times: u32) {
+        self.clients.policy = self.config.policy.times(times);
     }
 
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {

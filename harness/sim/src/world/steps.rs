@@ -4,7 +4,9 @@ use std::mem::discriminant;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Context, Effect, Event, Node, NodeId, System, TraceEvent, VisibleEffect};
+use rashomon_core::{
+    AnyProbe, Context, Effect, Event, Node, NodeId, SyncBegins, System, TraceEvent, VisibleEffect,
+};
 
 use super::{Scheduled, SimWorld};
 use crate::disk::Write;
@@ -35,6 +37,11 @@ impl<S: System> SimWorld<S> {
             .with_small_limits(self.config.small_limits);
         // A node that panics is a process that crashed. Its state machine is never called again.
         let end = catch_unwind(AssertUnwindSafe(|| input(state.as_mut(), &mut cx)));
+        let sends = |effect: &Effect<S::Protocol>| matches!(effect, Effect::Send(..) | Effect::Reply(..));
+        let writes =
+            |effect: &Effect<S::Protocol>| matches!(effect, Effect::Persist(_) | Effect::Checkpoint(_));
+        let has_sent =
+            self.record_kinds.is_some() && effects.iter().take_while(|effect| !writes(effect)).any(sends);
         let outcome = match end {
             Ok(()) => effects.drain(..).try_for_each(|effect| self.carry_out(node, effect)),
             Err(panic) => Err(panic_message(panic.as_ref())),
@@ -42,7 +49,7 @@ impl<S: System> SimWorld<S> {
         effects.clear();
         self.effects = effects;
         match outcome {
-            Ok(()) => self.begin_sync(node),
+            Ok(()) => self.begin_sync(node, has_sent),
             Err(reason) => self.crash(node, reason),
         }
     }
@@ -106,8 +113,8 @@ impl<S: System> SimWorld<S> {
         }
     }
 
-    /// Begins to sync everything that waits for it, unless a sync is in progress.
-    fn begin_sync(&mut self, node: NodeId) {
+    /// Begins to sync everything that waits for it, unless a sync is in progress. See [`SyncBegins::has_sent`].
+    fn begin_sync(&mut self, node: NodeId, has_sent: bool) {
         let (seed, sync) = (self.seeds.sync.split_number(node.0.into()), self.config.timing.sync);
         let host = self.host_mut(node);
         if host.disk.begin_sync() == 0 {
@@ -123,11 +130,11 @@ impl<S: System> SimWorld<S> {
         }
         let incarnation = host.incarnation;
         self.queue.push(self.now + duration, Scheduled::Synced(node, incarnation));
-        self.report_sync(node, duration);
+        self.report_sync(node, duration, has_sent);
     }
 
     /// Reports a sync that begins, if someone wants to know.
-    fn report_sync(&mut self, node: NodeId, takes: Duration) {
+    fn report_sync(&mut self, node: NodeId, takes: Duration, has_sent: bool) {
         let Some(known) = &mut self.record_kinds else { return };
         let mut records = 0;
         for write in self.hosts[usize::from(node.0) - 1].disk.syncing() {
@@ -143,7 +150,7 @@ impl<S: System> SimWorld<S> {
             };
             records |= 1 << kind.min(63);
         }
-        self.events.push_back(Event::Sync { node, records, takes });
+        self.events.push_back(Event::Sync { node, sync: SyncBegins { records, has_sent, takes } });
     }
 
     /// Releases the effects that waited for a sync, and begins the next sync.
@@ -155,7 +162,7 @@ impl<S: System> SimWorld<S> {
                 return self.crash(node, reason);
             }
         }
-        self.begin_sync(node);
+        self.begin_sync(node, false);
     }
 
     /// Fires the timers that are due, and schedules a wake-up for the next.

@@ -118,26 +118,27 @@ fn a_power_failure_loses_only_what_was_not_synced() {
 
 #[test]
 fn syncs_are_reported_when_they_begin_if_someone_asks() {
-    let syncs = |asked: bool| {
+    let syncs = |asked: bool, request: &str| {
         let mut cluster = cluster(1);
         if asked {
             cluster.world.report_syncs();
         }
         cluster.world.inject(FAULT, &slow()).unwrap();
-        cluster.begin(1, json!({"type": "write", "value": 1}));
+        cluster.begin(1, json!({"type": request, "value": 1}));
         cluster.pass(2 * MILLISECOND);
         let sync = |event: &Event| match event {
-            Event::Sync { node, records, takes } => Some((*node, *records, *takes)),
+            Event::Sync { node, sync } => Some((*node, *sync)),
             _ => None,
         };
         cluster.events.iter().filter_map(sync).collect::<Vec<_>>()
     };
-    assert_eq!(syncs(false), []);
-    let reported = syncs(true);
+    assert!(syncs(false, "write").is_empty());
+    let reported = syncs(true, "write");
     assert_eq!(reported.len(), 1, "before it ends: the disk is slow");
-    let (node, records, takes) = reported[0];
-    assert_eq!((node, records.count_ones()), (NodeId(1), 1));
-    assert!(takes >= 5 * MILLISECOND, "{takes:?}");
+    let (node, sync) = reported[0];
+    assert_eq!((node, sync.records.count_ones(), sync.has_sent), (NodeId(1), 1, false));
+    assert!(sync.takes >= 5 * MILLISECOND, "{sync:?}");
+    assert!(syncs(true, "reply-then-write")[0].1.has_sent);
 }
 
 #[test]
