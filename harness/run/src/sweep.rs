@@ -297,6 +297,7 @@ mod tests {
             ("paxos", 10_516),
             ("paxos", 16_550),
             ("paxos", 17_582),
+            ("primary_backup", 996),
             ("sharding", 13_429),
             ("synod", 16_670),
             ("zab", 2385),

@@ -67,9 +67,10 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// An upper bound of the length of its JSON: a byte of a key takes at most six.
+    /// An upper bound of the length of its JSON. It is tight for long keys, since each message costs a round trip.
     pub(super) fn bytes(&self) -> usize {
-        224 + 6 * self.proposal.command.key().len()
+        let escaped = |byte: u8| if byte < b' ' || byte == b'"' || byte == b'\\' { 6 } else { 1 };
+        224 + self.proposal.command.key().bytes().map(escaped).sum::<usize>()
     }
 }
 

@@ -213,7 +213,7 @@ fn struck(before: u32, event: impl Fn(&mut FaultScheduler, Time)) -> usize {
 #[test]
 fn rare_events_cause_aimed_faults() {
     let probe = |scheduler: &mut FaultScheduler, now| {
-        scheduler.observe(now, NODES[0], &AnyProbe::new(Report::Leader))
+        scheduler.observe(now, NODES[0], &AnyProbe::new(Report::Leader));
     };
     assert!((30..70).contains(&struck(0, probe)) && struck(100, probe) < 6);
     for (has_sent, expected) in [(false, 30..70), (true, 80..120)] {
