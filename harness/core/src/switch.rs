@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use arrayvec::ArrayVec;
 use rand::RngExt;
+use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::is_default;
@@ -154,12 +155,12 @@ pub struct LinkCounts {
 #[derive(Debug)]
 pub struct Switch {
     seed: Seed,
-    rules: BTreeMap<FaultId, BTreeMap<Link, LinkRule>>,
+    rules: BTreeMap<FaultId, FxHashMap<Link, LinkRule>>,
     /// How many messages each rule changed.
     affected: BTreeMap<FaultId, u64>,
     /// When each link whose bandwidth a rule limits has carried every message so far.
     idle_at: BTreeMap<(FaultId, Link), Time>,
-    counts: BTreeMap<Link, LinkCounts>,
+    counts: FxHashMap<Link, LinkCounts>,
 }
 
 impl Switch {
@@ -170,7 +171,7 @@ impl Switch {
             rules: BTreeMap::new(),
             affected: BTreeMap::new(),
             idle_at: BTreeMap::new(),
-            counts: BTreeMap::new(),
+            counts: FxHashMap::default(),
         }
     }
 
@@ -193,8 +194,8 @@ impl Switch {
     }
 
     /// The messages so far, for each link.
-    pub fn counts(&self) -> &BTreeMap<Link, LinkCounts> {
-        &self.counts
+    pub fn counts(&self) -> BTreeMap<Link, LinkCounts> {
+        self.counts.iter().map(|(link, counts)| (*link, *counts)).collect()
     }
 
     /// Counts a message as dropped by the kernel instead of delivered.

@@ -285,7 +285,7 @@ impl Fabric {
     /// What the network did so far.
     pub(crate) fn traffic(&mut self) -> io::Result<Traffic> {
         self.read_drops()?;
-        let mut links = self.shared.switch().counts().clone();
+        let mut links = self.shared.switch().counts();
         for link in &self.links {
             let counts = links.entry(*link).or_default();
             let mut at_receiver = self.drops.at_receiver(*link);

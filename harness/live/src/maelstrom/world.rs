@@ -508,7 +508,7 @@ impl MaelstromWorld {
         self.end_processes();
         let counters = |node: &NodeId| (*node, NodeCounters::default());
         let network = Network {
-            links: self.network.switch.counts().clone(),
+            links: self.network.switch.counts(),
             nodes: self.config.nodes.iter().map(counters).collect(),
             starts: self.hosts.iter().map(|(node, host)| (*node, host.starts)).collect(),
             machines: BTreeMap::new(),

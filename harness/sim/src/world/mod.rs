@@ -147,7 +147,7 @@ impl<S: System> SimWorld<S> {
     /// What the network did so far.
     pub fn network(&self) -> Network {
         Network {
-            links: self.switch.counts().clone(),
+            links: self.switch.counts(),
             nodes: self.hosts.iter().map(|host| (host.node, host.counters)).collect(),
         }
     }
