@@ -282,8 +282,10 @@ mod tests {
             ("gfs", 123),
             ("gfs", 371),
             ("gfs", 2571),
+            ("gfs", 4058),
             ("gfs", 7219),
             ("gfs", 11_436),
+            ("chord", 10_906),
             ("chord", 13_954),
             ("dynamo", 196),
             ("dynamo", 204),
@@ -298,6 +300,7 @@ mod tests {
             ("paxos", 16_550),
             ("paxos", 17_582),
             ("primary_backup", 996),
+            ("sharding", 6866),
             ("sharding", 13_429),
             ("synod", 16_670),
             ("zab", 2385),
@@ -393,13 +396,38 @@ mod tests {
         assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
     }
 
+    /// The verdict on seed 1 of a plan.
+    fn judge_text(text: &str) -> RunVerdict {
+        let file = crate::plan::parse("plan", text).unwrap();
+        judge(&Plan::assemble(file, None, None, Faults::default(), 1).unwrap())
+    }
+
+    #[test]
+    fn gfs_repairs_chunks_that_lack_many_replicas_in_time() {
+        let text = r#"{"version": 1, "system": "gfs", "nodes": 14, "time-limit": "8s", "rate": 600,
+            "options": {"chunk-size": 4, "copies": 11},
+            "nemesis": {"script": [{"at": "0s", "do": {"fault": "kill",
+                "target": {"nodes": ["n6", "n7", "n8", "n9", "n10", "n11", "n12", "n13", "n14"]}}}]},
+            "simulation": {"timing": {"message": {"at-least": "100us", "at-most": "500us"}}}}"#;
+        let verdict = judge_text(text);
+        assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
+    }
+
+    #[test]
+    fn chord_answers_although_syncs_outlast_its_timeout() {
+        let text = r#"{"version": 1, "system": "chord", "nodes": 11, "time-limit": "20s", "rate": 2, "concurrency": 11,
+            "nemesis": {"kinds": []}, "simulation": {"timing": {"sync": {"at-least": "200ms", "at-most": "200ms"}}}}"#;
+        // Of about 30 adds, those time out that wait for two syncs.
+        let timed_out = judge_text(text).totals.info;
+        assert!(timed_out < 15, "{timed_out}");
+    }
+
     #[test]
     fn hdfs_recovers_leases_with_slow_disks() {
         let text = r#"{"version": 1, "system": "hdfs", "time-limit": "5s", "rate": 20, "concurrency": 2,
             "nemesis": {"script": [{"at": "4s", "do": {"fault": "kill", "target": {"role": "client"}}}]},
             "simulation": {"timing": {"sync": {"at-least": "150ms", "at-most": "150ms"}}}}"#;
-        let file = crate::plan::parse("plan", text).unwrap();
-        let verdict = judge(&Plan::assemble(file, None, None, Faults::default(), 1).unwrap());
+        let verdict = judge_text(text);
         assert_ne!(verdict.valid, Validity::Invalid, "{}", verdict.summary);
     }
 

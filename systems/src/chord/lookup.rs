@@ -181,7 +181,7 @@ impl ChordNode {
                 }
                 if owner == me {
                     let elements = self.execute(&ask, cx);
-                    return self.on_executed(me, id, elements, cx);
+                    return self.on_executed(id, elements, cx);
                 }
                 cx.send(owner, Message::Execute { lookup: id, ask });
                 return cx.set_timer(Timer::Lookup(id), self.config.timeout);
@@ -221,15 +221,9 @@ impl ChordNode {
         self.end(id, cx);
     }
 
-    /// The owner has carried out the request.
-    pub(super) fn on_executed(
-        &mut self,
-        from: NodeId,
-        id: LookupId,
-        elements: Option<BTreeSet<i64>>,
-        cx: &mut Cx<'_>,
-    ) {
-        let Some(lookup) = self.expected(from, id) else { return };
+    /// An owner has carried out the request. A late answer counts too: if disks are slow, the next owner would be as late.
+    pub(super) fn on_executed(&mut self, id: LookupId, elements: Option<BTreeSet<i64>>, cx: &mut Cx<'_>) {
+        let Some(lookup) = self.lookups.get(&id) else { return };
         if let Purpose::Client(ticket, _) = lookup.purpose {
             cx.reply(ticket, elements.map_or(Reply::AddOk, |value| Reply::ReadSetOk { value }));
         }

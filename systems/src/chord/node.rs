@@ -153,7 +153,7 @@ impl Node<ChordProtocol> for ChordNode {
             Message::Found { lookup, successors } => self.on_found(from, lookup, &successors, cx),
             Message::Closer { lookup, node } => self.on_closer(from, lookup, node, cx),
             Message::Execute { lookup, ask } => self.on_execute(from, lookup, &ask, cx),
-            Message::Executed { lookup, elements } => self.on_executed(from, lookup, elements, cx),
+            Message::Executed { lookup, elements } => self.on_executed(lookup, elements, cx),
             Message::Full { lookup } => self.on_full(from, lookup, cx),
             Message::GetPointers => {
                 let not_member = Message::NotMember { lookup: None };

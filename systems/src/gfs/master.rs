@@ -52,7 +52,7 @@ struct Chunk {
     /// The chunkservers with an up-to-date replica.
     replicas: BTreeSet<NodeId>,
     state: State,
-    /// Whether a replica was copied, or could not be, since the last lease.
+    /// Whether replicas were copied, or could not be, since the last lease.
     was_repaired: bool,
     /// The clients that want to change the chunk and wait for a lease, with its index in the file.
     waiting: Vec<(NodeId, Attempt, u32)>,
@@ -65,8 +65,8 @@ enum State {
     Idle,
     /// All up-to-date replicas get a new version, so that those that are away can be recognised later (4.5).
     Raising { version: Version, asked: u32, waiting: BTreeSet<NodeId>, confirmed: BTreeMap<NodeId, Round> },
-    /// There are too few replicas, and this chunkserver gets another one.
-    Copying { to: NodeId },
+    /// There are too few replicas, and these chunkservers get one each.
+    Copying { to: BTreeSet<NodeId> },
     /// The primary may order mutations, which all these replicas apply.
     Leased { primary: NodeId, replicas: BTreeSet<NodeId> },
 }
@@ -255,12 +255,13 @@ impl Master {
             self.log_version(handle, cx);
         }
         if !was_repaired && self.lacks_replicas(&replicas) {
-            for (to, from) in self.emptiest(&replicas).into_iter().zip(replicas).take(1) {
-                cx.send(to, Message::Copy { chunk: handle, version: raised, from });
-                if !cx.has(WRITES_DURING_COPY) {
-                    self.chunk(handle).state = State::Copying { to };
-                    return cx.set_timer(Timer::Copy(handle), self.config.retry * ASKED_FOR_VERSION);
-                }
+            let to = self.emptiest(&replicas);
+            for (to, from) in to.iter().zip(replicas.iter().cycle()) {
+                cx.send(*to, Message::Copy { chunk: handle, version: raised, from: *from });
+            }
+            if !cx.has(WRITES_DURING_COPY) {
+                self.chunk(handle).state = State::Copying { to };
+                return cx.set_timer(Timer::Copy(handle), self.config.retry * ASKED_FOR_VERSION);
             }
         }
         self.grant_lease(handle, &confirmed, cx);
@@ -311,12 +312,21 @@ impl Master {
         }
     }
 
-    /// The copy has ended, well or not. A new version distinguishes complete replicas from others.
-    fn end_copy(&mut self, handle: Handle, copied: Option<(NodeId, Version)>, cx: &mut Cx<'_>) {
+    fn on_copied(&mut self, from: NodeId, handle: Handle, version: Version, cx: &mut Cx<'_>) {
         let Some(chunk) = self.chunks.get_mut(handle.0 as usize) else { return };
-        let State::Copying { to } = chunk.state else { return };
-        if copied.is_none_or(|copied| copied == (to, chunk.version)) {
-            chunk.replicas.extend(copied.map(|(server, _)| server));
+        let State::Copying { to } = &mut chunk.state else { return };
+        if version == chunk.version && to.remove(&from) {
+            chunk.replicas.insert(from);
+            if to.is_empty() {
+                self.end_copies(handle, cx);
+            }
+        }
+    }
+
+    /// The copies have ended, well or not. A new version distinguishes complete replicas from others.
+    fn end_copies(&mut self, handle: Handle, cx: &mut Cx<'_>) {
+        let chunk = self.chunk(handle);
+        if matches!(chunk.state, State::Copying { .. }) {
             chunk.was_repaired = true;
             chunk.state = State::Idle;
             self.raise_version(handle, cx);
@@ -383,7 +393,7 @@ impl Node<GfsProtocol> for Master {
             Message::Heartbeat { chunks } => self.on_heartbeat(from, chunks, cx),
             Message::Raised { chunk, version, round } => self.on_raised(from, chunk, version, round, cx),
             Message::Extend { chunk, version, round } => self.on_extend(from, chunk, version, round, cx),
-            Message::Copied { chunk, version } => self.end_copy(chunk, Some((from, version)), cx),
+            Message::Copied { chunk, version } => self.on_copied(from, chunk, version, cx),
             _ => {}
         }
     }
@@ -401,7 +411,7 @@ impl Node<GfsProtocol> for Master {
             Timer::Reports => self.awaits_reports = false,
             Timer::Repair => self.repair(cx),
             Timer::Raise(handle) => self.ask_for_version(handle, cx),
-            Timer::Copy(handle) => self.end_copy(handle, None, cx),
+            Timer::Copy(handle) => self.end_copies(handle, cx),
             Timer::Lease(handle) => self.chunk(handle).state = State::Idle,
             Timer::Dead(server) => {
                 self.alive.remove(&server);

@@ -32,7 +32,7 @@
 //!
 //! **Versions** identify stale replicas. Before it grants a lease, the master gives the chunk a new *version*. All replicas that
 //! it can reach write that to their disks. A replica that was away reports an old version, and is deleted (4.4, 4.5).
-//! If a chunk has too few replicas, another chunkserver copies it before the next lease (4.3). `master.rs`
+//! If a chunk has too few replicas, other chunkservers copy it before the next lease (4.3). `master.rs`
 //!
 //! # What clients can rely on
 //!

@@ -21,7 +21,7 @@ use crate::raft;
 pub(super) struct Controller {
     config: Config,
     replica: Replica<Machine>,
-    /// The epoch that each group has reached, as far as this node knows.
+    /// The last epoch whose moves each group has finished, as far as this node knows.
     reached: BTreeMap<Group, Epoch>,
 }
 
@@ -49,7 +49,7 @@ impl Controller {
         }
     }
 
-    /// The next configuration, if every group is in the latest one. So no group can fall far behind.
+    /// The next configuration, if every group has finished the moves of the latest one. So no group can fall far behind.
     fn next(&self, cx: &mut Cx<'_>) -> Option<Configuration> {
         let reached = self.config.groups().map(|group| self.reached.get(&group)).min()??;
         if self.configuration(reached.next()).is_some() {

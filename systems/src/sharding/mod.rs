@@ -34,8 +34,8 @@
 //! The former owner sends all parts again and again. The new owner confirms the shard when a part arrives after it has all.
 //!
 //! A group enters an epoch only when all its moves of the one before are finished. So it never has to hand over a shard that
-//! it does not have. The controllers make a configuration only when every group is in the latest one, so no group falls far
-//! behind.
+//! it does not have. The controllers make a configuration only when every group has finished the latest one. So no group
+//! falls far behind, and a shard is served for a while between two moves, however slow these are.
 //!
 //! A server that does not serve a key refuses the request, which then has no effect. Its answer names a server that may know
 //! more.

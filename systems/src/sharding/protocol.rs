@@ -65,7 +65,7 @@ impl fmt::Debug for Message {
 pub enum ControllerMessage {
     /// Between controllers.
     Raft(raft::Message),
-    /// The leader of a group, which is in the epoch before this one, asks for its configuration.
+    /// The leader of a group, which has finished the moves of the epoch before this one, asks for its configuration.
     Get {
         /// The group.
         group: Group,

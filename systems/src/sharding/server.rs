@@ -5,7 +5,7 @@
 use rashomon_core::rpc::RpcError;
 use rashomon_core::{BootError, Node, NodeId, Ticket};
 
-use super::bugs::{LATE_PART_ACCEPTED, SESSIONS_LEFT_BEHIND};
+use super::bugs::{LATE_PART_ACCEPTED, NEXT_EPOCH_TOO_EARLY, SESSIONS_LEFT_BEHIND};
 use super::config::{Config, Cx};
 use super::configuration::Group;
 use super::protocol::{
@@ -91,12 +91,16 @@ impl Server {
         // Otherwise the group has not entered the epoch of the move. The former owner repeats it.
     }
 
-    /// Asks the controllers for the next configuration, and repeats what other groups have not confirmed.
+    /// Repeats what other groups have not confirmed, or asks the controllers for the next configuration.
+    ///
+    /// It asks only after its moves. Otherwise a shard that moves slowly could leave again as soon as it has arrived.
     fn repeat(&mut self, cx: &mut Cx<'_>) {
         if self.replica.raft.leads() {
-            let epoch = self.replica.raft.machine.epoch().next();
-            let get = ControllerMessage::Get { group: self.group, epoch };
-            cx.broadcast(&self.config.controllers, &Message::Controller(get));
+            let shards = &self.replica.raft.machine;
+            if shards.is_ready(cx.has(NEXT_EPOCH_TOO_EARLY)) {
+                let get = ControllerMessage::Get { group: self.group, epoch: shards.epoch().next() };
+                cx.broadcast(&self.config.controllers, &Message::Controller(get));
+            }
             self.hand_over(cx);
         }
         cx.set_timer(Timer::Repeat, self.config.repeat_after);

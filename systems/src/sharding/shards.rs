@@ -126,11 +126,15 @@ impl Shards {
         }
     }
 
-    /// Enters the next epoch, if everything that the present one moves has arrived.
+    /// Whether it may enter the next epoch: everything that the present one moves has arrived.
+    pub(super) fn is_ready(&self, ignores_moves: bool) -> bool {
+        ignores_moves || self.stores.values().all(|store| store.status == Status::Serving)
+    }
+
+    /// Enters the next epoch, if it is ready.
     fn configure(&mut self, group: Group, next: &Configuration, cx: &Cx<'_, Shards>) {
         let follows = next.epoch == self.epoch().next() || cx.has(STALE_CONFIGURATION);
-        let is_complete = self.stores.values().all(|store| store.status == Status::Serving);
-        if !follows || !is_complete && !cx.has(NEXT_EPOCH_TOO_EARLY) {
+        if !follows || !self.is_ready(cx.has(NEXT_EPOCH_TOO_EARLY)) {
             return;
         }
         let (before, epoch, owners) = (self.epoch(), next.epoch, next.owners.clone());
