@@ -53,7 +53,7 @@ fn word(valid: Validity) -> String {
 fn result(case: &Case) -> String {
     match case.valid {
         Validity::Valid => "valid".to_owned(),
-        Validity::Unknown if case.vacuous => "no effect".to_owned(),
+        Validity::Unknown if case.vacuous => "proved nothing".to_owned(),
         Validity::Unknown | Validity::Invalid => format!("**{}**", word(case.valid)),
     }
 }

@@ -134,7 +134,7 @@ pub struct Case {
     /// Where it is kept, and how to repeat it.
     #[serde(flatten)]
     pub info: RunInfo,
-    /// Whether it proves nothing and counts neither way: a seed that drew a fault which never took effect.
+    /// Whether it proves nothing and counts neither way: a fault never took effect, or some kind of operation never succeeded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub vacuous: bool,
     /// What is wrong, if the run failed.
@@ -219,7 +219,8 @@ impl Suite {
         }
         let vacuous = count(&|case| case.vacuous);
         if vacuous * 2 > cases.len() {
-            problems.push(format!("{vacuous} of {ran} cases prove nothing: a fault never took effect"));
+            let causes = "a fault never took effect, or some kind of operation never succeeded";
+            problems.push(format!("{vacuous} of {ran} cases prove nothing: {causes}"));
         } else {
             problems.extend(untested_workload(&cases));
         }
@@ -236,7 +237,7 @@ impl Suite {
             of(Validity::Unknown)
         );
         if vacuous > 0 {
-            let _ = write!(summary, ", {vacuous} without effect");
+            let _ = write!(summary, ", {vacuous} proved nothing");
         }
         Suite {
             version: VERSION,
@@ -449,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn the_worst_case_decides_and_cases_without_effect_count_neither_way() {
+    fn the_worst_case_decides_and_vacuous_cases_count_neither_way() {
         let valid =
             |cases: Vec<Case>, expected| Suite::new("x", RunInfo::default(), expected, cases, vec![]).valid;
         let vacuous = || Case { vacuous: true, ..case(9, Unknown) };
