@@ -219,8 +219,8 @@ impl Suite {
         }
         let vacuous = count(&|case| case.vacuous);
         if vacuous * 2 > cases.len() {
-            let causes = "a fault never took effect, or some kind of operation never succeeded";
-            problems.push(format!("{vacuous} of {ran} cases prove nothing: {causes}"));
+            let why = "a fault never took effect, or some kind of operation never succeeded";
+            problems.push(format!("{vacuous} of {ran} cases prove nothing: {why}"));
         } else {
             problems.extend(untested_workload(&cases));
         }

@@ -173,7 +173,7 @@ fn generations_are_fenced() -> Invariant<Probe> {
     let mut generations: BTreeMap<Offset, (Generation, usize)> = BTreeMap::new();
     Invariant::new(
         "generations-are-fenced",
-        "only members of the latest generation can commit, and it lasts until the members change",
+        "only members of the latest generation can commit, and it lasts until one member joins or leaves",
         move |_, _, probe| {
             let Probe::Group { at, generation, members } = probe else { return Ok(()) };
             remember(&mut generations, *at, || (*generation, *members));
@@ -184,8 +184,12 @@ fn generations_are_fenced() -> Invariant<Probe> {
                 Some((_, (latest, before))) if latest == generation && before != members => {
                     Err(format!("generation {generation} had {before} members, and has {members} at {at}"))
                 }
-                Some((_, (latest, before))) if latest.0 + 1 == generation.0 && before == members => {
-                    Err(format!("generation {generation} began by {at}, and no member joined or left"))
+                Some((_, (latest, before)))
+                    if latest.0 + 1 == generation.0 && before.abs_diff(*members) != 1 =>
+                {
+                    Err(format!(
+                        "generation {latest} had {before} members, and the next one has {members} at {at}"
+                    ))
                 }
                 _ => Ok(()),
             }

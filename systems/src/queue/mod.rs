@@ -51,7 +51,7 @@
 //! | `fetched-stays`          | a follower removes only what it had before it followed its leader        | KIP-101 |
 //! | `same-log`               | the committed records of a partition are the same on all brokers         | KIP-279 |
 //! | `producers-are-fenced`   | no record of a producer's process follows one of a later process with the same name | KIP-98 |
-//! | `generations-are-fenced` | only the latest generation can commit, and it lasts until the members change | KIP-447 |
+//! | `generations-are-fenced` | only the latest generation can commit; it ends if one member joins or leaves | KIP-447 |
 //! | `in-sync-on-disk`        | a replica that is in sync has every committed record on disk             |         |
 //! | `joins-complete`         | a replica that becomes in sync has all that may be committed             | KAFKA-7128 |
 //! | `commits-wait`           | a leader waits for every replica that the controller may count as in sync | KIP-497 |

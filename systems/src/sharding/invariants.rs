@@ -23,6 +23,7 @@ pub(super) fn all() -> Vec<Invariant<Probe>> {
         epochs_rise(),
         one_configuration(),
         shards_move(),
+        moves_go_first(),
         one_owner(),
         moved_intact(),
         moves_end(),
@@ -75,6 +76,17 @@ fn shards_move() -> Invariant<Probe> {
             return Ok(());
         }
         Err(format!("the owners are {owners:?} in all epochs from {since} to {epoch}"))
+    })
+}
+
+/// Otherwise a shard that moves slowly is hardly ever served. Clients notice that only with slow disks and few shards.
+fn moves_go_first() -> Invariant<Probe> {
+    let promise = "a group gets the next configuration only after its moves";
+    Invariant::new("moves-go-first", promise, |_, node, probe| match probe {
+        Probe::Early { group, epoch } => {
+            Err(format!("{node} of group {group} got the configuration of epoch {epoch} during a move"))
+        }
+        _ => Ok(()),
     })
 }
 
@@ -212,6 +224,11 @@ mod tests {
         let after = |owners| judge(&[(4, configure(1, 1, 2, &[1, 2])), (7, configure(2, 1, 2, owners))]);
         assert_eq!(after(&[1, 2]), [""; 0]);
         assert_eq!(after(&[2, 1]), ["one-configuration"]);
+    }
+
+    #[test]
+    fn a_configuration_during_a_move() {
+        assert_eq!(judge(&[(4, Probe::Early { group: Group(1), epoch: Epoch(2) })]), ["moves-go-first"]);
     }
 
     #[test]

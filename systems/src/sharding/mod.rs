@@ -47,6 +47,7 @@
 //! | `epochs-rise`       | a group enters one epoch after the other                                        |
 //! | `one-configuration` | all groups see the same owners in an epoch                                      |
 //! | `shards-move`       | new configurations move shards                                                  |
+//! | `moves-go-first`    | a group gets the next configuration only after its moves                        |
 //! | `one-owner`         | in an epoch, one group runs commands on a shard                                 |
 //! | `moved-intact`      | the new owner of a shard begins with the state in which the former one left it  |
 //! | `moves-end`         | once the faults are over, every move ends, and all servers enter new epochs     |

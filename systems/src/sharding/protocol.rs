@@ -142,6 +142,8 @@ pub enum Probe {
     Raft { group: Group, report: raft::Probe },
     /// A group leaves the epoch `before` and enters another, in which the shards have these owners.
     Configure { group: Group, before: Epoch, epoch: Epoch, owners: Vec<Group> },
+    /// A group ignores the configuration of its next epoch, since a shard is still on its way.
+    Early { group: Group, epoch: Epoch },
     /// A group runs a client's command on a shard.
     Run { group: Group, shard: Shard, epoch: Epoch },
     /// A group stops to serve a shard, which another one owns from this epoch on. `digest` is that of its state.

@@ -133,8 +133,12 @@ impl Shards {
 
     /// Enters the next epoch, if it is ready.
     fn configure(&mut self, group: Group, next: &Configuration, cx: &Cx<'_, Shards>) {
-        let follows = next.epoch == self.epoch().next() || cx.has(STALE_CONFIGURATION);
-        if !follows || !self.is_ready(cx.has(NEXT_EPOCH_TOO_EARLY)) {
+        let follows = next.epoch == self.epoch().next();
+        let is_ready = self.is_ready(cx.has(NEXT_EPOCH_TOO_EARLY));
+        if follows && !is_ready {
+            self.reports.push(Probe::Early { group, epoch: next.epoch });
+        }
+        if !is_ready || !follows && !cx.has(STALE_CONFIGURATION) {
             return;
         }
         let (before, epoch, owners) = (self.epoch(), next.epoch, next.owners.clone());

@@ -104,6 +104,7 @@ fn an_earlier_process_or_generation_goes_on() {
     };
     assert_eq!(violated(&[sized(1, 2, 2), sized(3, 2, 1)]), ["generations-are-fenced"]);
     assert_eq!(violated(&[sized(1, 2, 2), sized(3, 3, 2)]), ["generations-are-fenced"]);
+    assert_eq!(violated(&[sized(1, 2, 2), sized(3, 3, 0)]), ["generations-are-fenced"]);
     assert_eq!(violated(&[sized(1, 2, 2), sized(3, 4, 2)]), [""; 0], "a probe is missing");
     let group = |at, generation| sized(at, generation, generation as usize);
     assert_eq!(violated(&[group(1, 1), group(2, 2), group(3, 2), group(1, 1)]), [""; 0]);
