@@ -234,7 +234,7 @@ pub(crate) fn count(number: u64) -> String {
 }
 
 /// `3 messages`, `1 message`.
-pub(crate) fn counted(number: u64, one: &str, many: &str) -> String {
+pub fn counted(number: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(number), if number == 1 { one } else { many })
 }
 

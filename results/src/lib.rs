@@ -23,6 +23,7 @@ pub mod markdown;
 pub mod report;
 pub mod terminal;
 
+pub use describe::counted;
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, LinkReport, Network, NodeReport, RunFolder, Schedule, ScheduleEntry,

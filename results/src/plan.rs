@@ -67,7 +67,12 @@ impl<'a> PlanView<'a> {
             return Some("none".to_owned());
         }
         let every = nemesis.get("interval").and_then(Value::as_str);
-        let every = every.map(|every| format!(", one every {every} on average")).unwrap_or_default();
+        let every = every.map(|every| format!(", one every {every} on average"));
+        let every = every.as_deref().unwrap_or(if nemesis["closed-loop"] == true {
+            ", in a closed loop"
+        } else {
+            ""
+        });
         Some(describe::clean(&format!("{}{every}", names.join(", ")), 300))
     }
 

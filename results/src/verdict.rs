@@ -92,6 +92,10 @@ pub enum NoteKind {
     SuspiciousLog,
     /// What an operational fault did at a node, or why it did nothing.
     FaultDetail,
+    /// What the faults of a closed loop made the system do, and how its leader was found.
+    Reached,
+    /// What they did not make it do.
+    NotReached,
 }
 
 /// What identifies a run: enough to find it and to repeat it. Every document about a run has these fields.
@@ -276,6 +280,12 @@ pub struct Totals {
     /// How often the leader changed, if the system has leaders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_changes: Option<u64>,
+    /// How often a leader was replaced after a fault had hit it. Only a closed loop counts that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failovers: Option<u64>,
+    /// How often a node got ready again after a fault had ended it. Only a closed loop counts that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<u64>,
     /// From the start of the run to its last op, in nanoseconds.
     #[serde(rename = "duration_ns")]
     pub duration: Time,
@@ -344,6 +354,8 @@ impl Totals {
 pub enum Ended {
     /// The time limit was reached.
     TimeLimit,
+    /// The closed loop was done with its faults before the time limit.
+    FaultsDone,
     /// It showed a violation.
     Violation,
     /// The workload was complete.
@@ -362,6 +374,7 @@ impl std::fmt::Display for Ended {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.pad(match self {
             Ended::TimeLimit => "time limit reached",
+            Ended::FaultsDone => "ended after its last fault",
             Ended::Violation => "ended by the first violation",
             Ended::Complete => "workload complete",
             Ended::Crashed => "every node had crashed",
@@ -444,7 +457,12 @@ fn shortcomings(checkers: &[Verdict], coverage: &[Coverage], totals: &Totals, en
         Ended::Violation if !checkers.iter().any(|verdict| verdict.valid == Validity::Invalid) => {
             problems.push(Problem::new(Cause::Harness, "a violation that ended the run was not confirmed"));
         }
-        Ended::TimeLimit | Ended::Violation | Ended::Complete | Ended::Crashed | Ended::Recorded => {}
+        Ended::TimeLimit
+        | Ended::FaultsDone
+        | Ended::Violation
+        | Ended::Complete
+        | Ended::Crashed
+        | Ended::Recorded => {}
     }
     if checkers.is_empty() {
         problems.push(vacuous("no checker ran"));

@@ -50,6 +50,10 @@ impl KeyedWorkload for Counter {
         Next::Do(context.thread(), invocation)
     }
 
+    fn read_back(&self, write: &Invocation) -> Option<Invocation> {
+        Some(Invocation::new("read", write.key.clone()?, Value::Null))
+    }
+
     fn request(&self, invocation: &Invocation) -> Request {
         let key = ("key", invocation.key.clone().into());
         match invocation.f {

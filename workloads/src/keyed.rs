@@ -18,6 +18,10 @@ pub(crate) trait KeyedWorkload: Default + Send + 'static {
         !self.request(invocation).read_only
     }
 
+    fn read_back(&self, _write: &Invocation) -> Option<Invocation> {
+        None
+    }
+
     fn final_reads(&self, keys: &Keys) -> Vec<Invocation> {
         keys.all().iter().map(|key| Invocation::new("read", key, Value::Null)).collect()
     }
@@ -56,6 +60,10 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
 
     fn is_write(&self, invocation: &Invocation) -> bool {
         self.inner.is_write(invocation)
+    }
+
+    fn read_back(&self, write: &Invocation) -> Option<Invocation> {
+        self.inner.read_back(write)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

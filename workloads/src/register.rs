@@ -185,6 +185,10 @@ impl Workload for Register {
         (invocation.f == "cas" && !invocation.value[0].is_null()).then_some(Value::Bool(false))
     }
 
+    fn read_back(&self, write: &Invocation) -> Option<Invocation> {
+        Some(Invocation::new("read", write.key.clone()?, Value::Null))
+    }
+
     fn keys(&mut self) -> Option<&mut Keys> {
         Some(&mut self.keys)
     }

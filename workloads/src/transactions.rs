@@ -175,6 +175,12 @@ impl Workload for Transactions {
         Some(&mut self.keys)
     }
 
+    fn read_back(&self, write: &Invocation) -> Option<Invocation> {
+        Some(transaction(
+            micro_ops(&write.value).iter().map(|micro_op| read(&micro_op[1].to_string())).collect(),
+        ))
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         let reads = |keys: &[String]| transaction(keys.iter().map(|key| read(key)).collect());
         self.keys.all().chunks(self.longest).map(reads).collect()

@@ -57,6 +57,11 @@ pub trait Workload: Generator<Invocation> {
         !self.request(invocation).read_only
     }
 
+    /// A read that should see this write, if any client may send one at any time.
+    fn read_back(&self, _write: &Invocation) -> Option<Invocation> {
+        None
+    }
+
     /// Learns which nodes serve each type of request, before the first operation.
     fn set_nodes(&mut self, _serving: &dyn Fn(&str) -> Vec<NodeId>) {}
 

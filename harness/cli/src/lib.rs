@@ -62,6 +62,7 @@ fn dispatch(command: Command) -> Exit {
     match command {
         Command::New(arguments) => commands::new::run(&arguments),
         Command::Test(arguments) => commands::test::run(&arguments),
+        Command::Explore(arguments) => commands::explore::run(&arguments),
         Command::Compare(arguments) => commands::compare::run(&arguments),
         Command::Bisect(arguments) => commands::bisect::run(&arguments),
         Command::Sim(arguments) => commands::sim::run(&arguments),

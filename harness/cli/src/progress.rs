@@ -28,6 +28,12 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
         plan.concurrency,
         plan.seed
     );
+    if plan.nemesis.closed_loop().is_some_and(|random| random.at_least.is_some()) {
+        errln!(
+            "runs until each kind of fault has had its cycle, for at most {} s",
+            plan.time_limit.as_secs()
+        );
+    }
     if !is_terminal(&std::io::stderr()) {
         return Box::new(Log { status, last: Time::ZERO });
     }

@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use crate::client::{Fallback, Outcome, Policy};
 use crate::rpc::Body;
-use crate::{AnyProbe, Disruption, FaultId, Impact, NodeId, Time};
+use crate::{AnyProbe, Disruption, FaultId, Impact, Link, NodeId, Time};
 
 /// A request that a client process makes.
 #[derive(Clone, Debug)]
@@ -24,12 +24,22 @@ pub struct Call {
     pub body: Body,
     /// When it may go on from the first node to the others.
     pub fallback: Fallback,
+    /// Whether it uses connections that are kept for such calls, so that it has one while all others are blocked.
+    pub reserved: bool,
 }
 
 impl Call {
     /// The first request of a process. It may have an effect, and any of the nodes may serve it.
     pub fn new(process: u64, nodes: Vec<NodeId>, body: Body) -> Call {
-        Call { process, sequence: 1, nodes, read_only: false, body, fallback: Fallback::Always }
+        Call {
+            process,
+            sequence: 1,
+            nodes,
+            read_only: false,
+            body,
+            fallback: Fallback::Always,
+            reserved: false,
+        }
     }
 }
 
@@ -168,6 +178,16 @@ pub trait World {
 
     /// The nodes that run now, neither dead nor paused.
     fn running(&self) -> Vec<NodeId>;
+
+    /// Those of the running nodes that have finished starting.
+    fn ready(&self) -> Vec<NodeId> {
+        self.running()
+    }
+
+    /// How many messages each link has delivered so far. Empty if they do not pass the harness.
+    fn delivered(&mut self) -> Vec<(Link, u64)> {
+        Vec::new()
+    }
 
     /// The [status](crate::Node::status) of every node that runs and reports one. Empty if the world cannot ask.
     fn status(&self) -> BTreeMap<NodeId, AnyProbe> {

@@ -18,7 +18,7 @@ use crate::plan::{self, Nemesis, PlanError, PlanFile, RecordedFault};
 pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     let wrong = |reason: String| PlanError { origin: run.display().to_string(), line: None, reason };
     let folder = RunFolder::open(run).map_err(|error| wrong(error.to_string()))?;
-    let (file, _) = plan::read(&folder.plan_file())?;
+    let (mut file, _) = plan::read(&folder.plan_file())?;
     let schedule = folder
         .schedule()
         .map_err(|error| wrong(error.to_string()))?
@@ -28,8 +28,14 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     }
     let mut faults = recorded(&schedule.entries);
     // A plan counts from the moment at which clients begin. The schedule includes the time that the nodes took to start.
-    let start = folder.verdict().ok().flatten().map(|verdict| Duration::from_nanos(verdict.totals.start.0));
-    let start = start
+    let totals = folder.verdict().ok().flatten().map(|verdict| verdict.totals);
+    if let (Some(totals), Some(_)) = (totals, file.nemesis.as_ref().and_then(Nemesis::closed_loop)) {
+        // A closed loop ends before its limit.
+        let tested = Duration::from_nanos(totals.tested.0) + Duration::from_secs(1);
+        file.time_limit = file.time_limit.min(Some(tested));
+    }
+    let start = totals
+        .map(|totals| Duration::from_nanos(totals.start.0))
         .filter(|start| !start.is_zero())
         .or_else(|| first_event(&folder.history_file()))
         .unwrap_or_default();

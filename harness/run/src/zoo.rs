@@ -11,10 +11,10 @@ use rashomon_core::{Class, FoundIn, SystemInfo, Validity};
 use rashomon_results::RunVerdict;
 use serde::Serialize;
 
-use crate::plan::{Faults, Plan, PlanError, PlanFile};
+use crate::plan::{Environment, Faults, Plan, PlanError, PlanFile};
 use crate::progress::NoObserver;
 use crate::run::{Settings, live};
-use crate::sweep::{is_vacuous, plan_of, sweep};
+use crate::sweep::{check, is_vacuous, plan_in, plan_of, sweep};
 
 /// How far apart the first seeds of two searches are.
 const APART: u64 = 1_000_000;
@@ -41,6 +41,8 @@ pub struct Subject {
     pub system: SystemInfo,
     /// What is different about it.
     pub variant: Variant,
+    /// Whether it is tested like a foreign program.
+    pub black_box: bool,
 }
 
 /// What is different about a system.
@@ -227,13 +229,23 @@ impl Subject {
             let controls = system.controls.iter().map(|control| Variant::Control { control: control.name });
             let itself = if system.flaw.is_some() { Variant::Flawed } else { Variant::Correct };
             let all = std::iter::once(itself).chain(bugs).chain(controls);
-            all.map(move |variant| Subject { system, variant })
+            all.map(move |variant| Subject { system, variant, black_box: false })
         };
         systems.into_iter().flat_map(variants).collect()
     }
 
+    /// Whether a run has found a bug. For the user of a program, a crash or a failed recovery is one as well.
+    fn is_find(&self, verdict: &RunVerdict) -> bool {
+        is_find(verdict) || self.black_box && verdict.valid == Validity::Invalid
+    }
+
     fn flags(&self) -> PlanFile {
-        let file = PlanFile { version: 1, system: Some(self.system.name.to_owned()), ..PlanFile::default() };
+        let file = PlanFile {
+            version: 1,
+            system: Some(self.system.name.to_owned()),
+            black_box: self.black_box,
+            ..PlanFile::default()
+        };
         match self.variant {
             Variant::Correct | Variant::Flawed => file,
             Variant::Bug { bug, .. } => PlanFile { bugs: vec![bug.to_owned()], ..file },
@@ -260,16 +272,15 @@ impl Subject {
             let swept = sweep(
                 first..first + most,
                 effort.jobs,
-                |verdict| is_faulty && is_find(verdict),
-                |seed| self.plan(seed).expect("what is right for one seed is right for all"),
+                |verdict| is_faulty && self.is_find(verdict),
                 interrupted,
-                |_, _| {},
+                |seed| check(&self.plan(seed).expect("what is right for one seed is right for all")),
             );
             search.runs += swept.ran;
             let seen = self.variant.name().and_then(|name| swept.controls.get(name));
             search.seen += seen.copied().unwrap_or(0);
             let (invalid, others): (Vec<_>, Vec<_>) =
-                swept.failures.into_iter().partition(|failure| is_find(&failure.verdict));
+                swept.failures.into_iter().partition(|failure| self.is_find(&failure.verdict));
             if let Some(failure) = invalid.first() {
                 search.add_find(failure.seed, &failure.verdict);
                 seeds.push(failure.seed - first + 1);
@@ -299,7 +310,7 @@ impl Subject {
         settings: &Settings,
         interrupted: &AtomicBool,
     ) -> Result<Option<Search>, PlanError> {
-        if matches!(self.variant, Variant::Bug { found_in: FoundIn::Sim, .. }) {
+        if !self.black_box && matches!(self.variant, Variant::Bug { found_in: FoundIn::Sim, .. }) {
             return Ok(None);
         }
         let mut search = Search { searches: effort.searches, ..Search::default() };
@@ -313,7 +324,11 @@ impl Subject {
                 }
                 let seed = number * effort.live + run;
                 let flags = PlanFile { seed: Some(seed), ..self.flags() };
-                let plan = Plan::assemble(flags, None, None, Faults::default(), seed)?;
+                let plan = if self.black_box {
+                    plan_in(Environment::Processes, seed, &flags)?
+                } else {
+                    Plan::assemble(flags, None, None, Faults::default(), seed)?
+                };
                 search.runs += 1;
                 let outcome = match live(&plan, settings, &mut NoObserver, interrupted) {
                     Ok(outcome) => outcome,
@@ -325,7 +340,7 @@ impl Subject {
                 let verdict = &outcome.verdict;
                 let mut controls = verdict.controls.iter().map(|seen| seen.control.as_str());
                 search.seen += u64::from(controls.any(|control| Some(control) == self.variant.name()));
-                if is_find(verdict) {
+                if self.is_find(verdict) {
                     search.add_find(seed, verdict);
                     runs.push(run);
                     times.push(begun.elapsed());

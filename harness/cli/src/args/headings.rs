@@ -4,11 +4,14 @@ use clap::Command;
 
 /// Each heading with its flags. Several commands share most flags, but declare them in different structs.
 const HEADINGS: [(&str, &[&str]); 7] = [
-    ("System", &["nodes", "bug", "control", "option", "set"]),
+    ("System", &["nodes", "bug", "black-box", "control", "option", "set"]),
     ("Workload", &["workload", "input", "isolation", "time-limit", "rate", "concurrency"]),
     ("Faults", &["nemesis", "nemesis-interval", "scenario", "liveness", "failover", "fabric"]),
     ("Repeating a run", &["seed", "plan", "replay", "schedule"]),
-    ("How much to run", &["seeds", "times", "runs", "keep-going", "until-sure", "failed", "jobs", "shard"]),
+    (
+        "How much to run",
+        &["budget", "seeds", "times", "runs", "keep-going", "until-sure", "failed", "jobs", "shard"],
+    ),
     ("Shrinking", &["shrink-time", "no-shrink"]),
     ("Output", &["out", "json", "junit", "summary", "pcap", "hold", "keep-data", "system-version"]),
 ];

@@ -19,7 +19,9 @@ pub(crate) use history::{CheckArguments, ConvertArguments, EventOrder, GenerateA
 pub(crate) use maelstrom::{
     Distribution, MaelstromArguments, MaelstromCommand, MaelstromTestArguments, Shape,
 };
-pub(crate) use programs::{AfterArguments, ExecArguments, HealArguments, NewArguments, NodeArguments};
+pub(crate) use programs::{
+    AfterArguments, ExecArguments, ExploreArguments, HealArguments, NewArguments, NodeArguments,
+};
 
 /// Published binaries name their commit as well: see `cargo xtask dist`.
 const VERSION: &str = match option_env!("RASHOMON_VERSION") {
@@ -57,6 +59,7 @@ impl Arguments {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Test(TestArguments),
+    Explore(ExploreArguments),
     New(NewArguments),
     /// Print the JSON Schema of system files, with which an editor completes their keys.
     Schema,
@@ -290,6 +293,9 @@ pub(crate) struct ZooArguments {
     /// Do one of N equal parts of the bugs, such as 2/4.
     #[arg(long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true)]
     pub(crate) shard: Shard,
+    /// Search as `explore` does in a foreign program: without probes, invariants and the plans of bugs.
+    #[arg(long, conflicts_with = "markdown")]
+    pub(crate) black_box: bool,
     /// Print a page in Markdown.
     #[arg(long, conflicts_with = "json")]
     pub(crate) markdown: bool,
@@ -388,10 +394,10 @@ pub(crate) struct PlanArguments {
     #[arg(long, value_name = "KINDS")]
     pub(crate) nemesis: Option<String>,
     /// The mean time between faults, such as `500ms` [default: an eighth of the time limit, at most 1500ms; in sim, drawn
-    /// for each seed].
+    /// for each seed; for programs, faults wait until the system has reacted and recovered].
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) nemesis_interval: Option<Duration>,
-    /// How long clients send requests, such as `30s` [default: 15s].
+    /// How long clients send requests, such as `30s` [default: 15s; for programs, until each kind of fault has had its cycle].
     #[arg(long, short = 't', value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) time_limit: Option<Duration>,
     /// Operations a second over all clients; 0: as many as possible [default: 500; in sim, drawn for each seed].
@@ -415,6 +421,9 @@ pub(crate) struct PlanArguments {
     /// A seeded bug for the nodes to have; may be given more than once. See `rashomon list bugs`.
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Vec<String>,
+    /// Test a reference system like a foreign program: without probes, invariants and the plans of bugs.
+    #[arg(long, conflicts_with = "control")]
+    pub(crate) black_box: bool,
     /// Use the plan that provokes allowed behaviour which looks like a bug. See `rashomon list controls`.
     #[arg(long, value_name = "NAME")]
     pub(crate) control: Option<String>,

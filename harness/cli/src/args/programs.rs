@@ -1,10 +1,15 @@
 //! The commands and flags that concern real nodes.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use rashomon_core::NodeId;
+use rashomon_results::Shard;
 use rashomon_run::Afterwards;
+use rashomon_run::FabricKind;
+
+use super::{OutputArguments, PlanArguments};
 
 /// Write a file that describes a program of yours, to test it as it is.
 #[derive(Debug, Args)]
@@ -71,4 +76,40 @@ pub(crate) struct NodeArguments {
     /// The configuration of the node.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
+}
+
+/// Search for bugs without a plan: many runs of real processes, each with its own workload, load and faults.
+///
+/// Faults target the leader, and last until the system has reacted. Flags, and the `[defaults]` of a system file, fix what they
+/// name. `rashomon shrink RUN` then makes a small plan of a failed run.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon explore kv.toml --budget 10m
+  rashomon explore kv.toml --budget 1h --keep-going --jobs 2
+  rashomon explore kv.toml --shard 1/4 --junit junit.xml
+  rashomon explore raft --black-box --bug local-read")]
+pub(crate) struct ExploreArguments {
+    #[command(flatten)]
+    pub(crate) plan: PlanArguments,
+    /// For how long to search. The last run is shortened to fit; starting its nodes and checking its history take extra time.
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
+    pub(crate) budget: Duration,
+    /// Run at most this many seeds in all shards together, from --seed on, or else from 0.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) seeds: Option<u64>,
+    /// Go on with other seeds after a violation.
+    #[arg(long)]
+    pub(crate) keep_going: bool,
+    /// Runs at a time. Each has processes of its own, and they compete for the cores.
+    #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: u16,
+    /// Run one of N equal parts of the seeds, such as 2/4.
+    #[arg(long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true)]
+    pub(crate) shard: Shard,
+    /// How the nodes are connected [default: as `rashomon test` does it].
+    #[arg(long, value_name = "FABRIC")]
+    pub(crate) fabric: Option<FabricKind>,
+    #[command(flatten)]
+    pub(crate) output: OutputArguments,
 }

@@ -118,6 +118,8 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         seed: Seed(arguments.seed.unwrap_or_else(fresh_seed)),
         bugs: Vec::new(),
         control: None,
+        both_sides: false,
+        black_box: false,
         keys: None,
         input: None,
         scenarios: Vec::new(),

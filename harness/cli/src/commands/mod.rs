@@ -4,6 +4,7 @@ pub(crate) mod new;
 
 pub(crate) mod bisect;
 pub(crate) mod compare;
+pub(crate) mod explore;
 pub(crate) mod maelstrom;
 pub(crate) mod sim;
 pub(crate) mod test;

@@ -50,6 +50,8 @@ impl Request {
             time_limit: arguments.time_limit,
             rate: arguments.rate,
             concurrency: arguments.concurrency,
+            both_sides: None,
+            black_box: arguments.black_box,
             keys: None,
             seed: arguments.seed,
             fabric: None,
@@ -86,6 +88,16 @@ impl Request {
             self.file.as_ref().map(|(file, origin, text)| (file.clone(), origin.as_str(), text.as_str()));
         let flags = PlanFile { seed: Some(seed), ..self.flags.clone() };
         Plan::assemble(flags, file, base, self.faults.clone(), seed)
+    }
+
+    /// The plan of a seed in a sweep: its profile fills in what flags and file leave open.
+    pub(super) fn drawn(&self, seed: u64) -> Result<Plan, PlanError> {
+        let drawn = rashomon_run::sweep::draw_for(
+            &self.plan(None, seed)?,
+            self.faults.environment,
+            self.time_limit(),
+        );
+        self.plan(Some(drawn), seed)
     }
 
     /// The seed that the flags or the file give.
@@ -156,7 +168,9 @@ pub(super) fn command(
         words.push(format!("--replay {}", quoted(&resolved(run).display().to_string())));
     }
     let flags = flags(arguments).into_iter().filter(|(flag, _)| *flag != "--seed");
-    words.extend(flags.map(|(flag, value)| format!("{flag} {}", quoted(&value))));
+    words.extend(flags.map(|(flag, value)| {
+        if value.is_empty() { flag.to_owned() } else { format!("{flag} {}", quoted(&value)) }
+    }));
     words.push(more.to_owned());
     words.join(" ")
 }
@@ -170,6 +184,7 @@ pub(super) fn flags(arguments: &PlanArguments) -> Vec<(&'static str, String)> {
     };
     let single = [
         ("--plan", plan.as_ref().map(|file| resolved(file).display().to_string())),
+        ("--black-box", arguments.black_box.then(String::new)),
         ("--control", control.clone()),
         ("--nodes", nodes.map(|nodes| nodes.to_string())),
         ("--workload", workload.clone()),

@@ -8,8 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_core::Validity;
 use rashomon_results::terminal::{Shown, render, wrap};
-use rashomon_results::{Case, Suite, index, junit, markdown};
-use rashomon_run::{Outcome, RunError};
+use rashomon_results::{Case, RunVerdict, Suite, index, junit, markdown};
+use rashomon_run::sweep::{describe, is_vacuous};
+use rashomon_run::{Outcome, Plan, RunError};
 
 use crate::args::{FileArguments, OutputArguments};
 use crate::exit::{Exit, fail};
@@ -71,6 +72,13 @@ pub(super) fn conclude(outcome: Result<Outcome, RunError>, name: &str, output: &
 /// The name of a seed among others.
 pub(super) fn seed_name(seed: u64) -> String {
     format!("seed {seed}")
+}
+
+/// The case of a seed in a sweep, with what it has drawn.
+pub(super) fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
+    let mut case = Case { vacuous: is_vacuous(verdict), ..Case::new(seed_name(plan.seed.0), verdict) };
+    case.details.insert("profile".to_owned(), describe(plan).into());
+    case
 }
 
 /// Writes the results of a command with several cases beside its runs, and prints them.

@@ -6,16 +6,16 @@ use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use rashomon_core::Validity;
-use rashomon_results::{Case, RunInfo, Suite};
+use rashomon_results::{RunInfo, Suite};
 use rashomon_run::check::Limits;
-use rashomon_run::plan::{Environment, PlanError};
+use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::sweep::{describe, draw, is_vacuous, sweep};
+use rashomon_run::sweep::{check, describe, sweep};
 use rashomon_run::{Plan, RunError, Settings, schedule};
 use serde_json::json;
 
 use super::plan::{self, Request};
-use super::results::{conclude, conclude_suite, interruption, print, seed_name};
+use super::results::{conclude, conclude_suite, interruption, print, swept_case};
 use super::shrink::{self, Kept};
 use crate::args::SimArguments;
 use crate::exit::{Exit, fail};
@@ -36,7 +36,7 @@ pub(crate) fn run(arguments: &SimArguments) -> Exit {
     let first =
         request.seed().unwrap_or_else(|| if arguments.seeds.is_some() { 0 } else { plan::fresh_seed() });
     // What is wrong with the plan is wrong for every seed.
-    let plan = match plan_of(&request, first) {
+    let plan = match request.drawn(first) {
         Ok(plan) => plan,
         Err(error) => return fail(Exit::Usage, &error),
     };
@@ -44,12 +44,6 @@ pub(crate) fn run(arguments: &SimArguments) -> Exit {
         None => one(arguments, &plan, &interrupted),
         Some(count) => many(arguments, &request, &plan, count, &interrupted),
     }
-}
-
-/// The plan of a seed: its own profile fills in what flags and file leave open.
-fn plan_of(request: &Request, seed: u64) -> Result<Plan, PlanError> {
-    let system = request.plan(None, seed)?.system;
-    request.plan(Some(draw(seed, &system, request.time_limit())), seed)
 }
 
 fn settings(arguments: &SimArguments, command: String) -> Settings {
@@ -133,20 +127,19 @@ fn many(
         shard.positions(count).map(|position| first.saturating_add(position)),
         shrink::jobs(arguments),
         |_| !arguments.keep_going,
-        |seed| plan_of(request, seed).expect("what is right for one seed is right for all"),
         interrupted,
-        |seed, verdict| {
+        |seed| {
+            let plan = request.drawn(seed).expect("what is right for one seed is right for all");
+            let verdict = check(&plan);
             bar.inc(1);
             if verdict.valid == Validity::Invalid {
                 bar.set_message(format!("seed {seed}: {}", verdict.summary));
             }
-            let mut case = Case { vacuous: is_vacuous(verdict), ..Case::new(seed_name(seed), verdict) };
-            case.info.command = Some(command(arguments, plan, seed));
+            let mut case = swept_case(&plan, &verdict);
+            case.info.command = Some(command(arguments, &plan, seed));
             case.info.system_version = Some(arguments.output.version(None));
-            if let Ok(plan) = plan_of(request, seed) {
-                case.details.insert("profile".to_owned(), json!(describe(&plan)));
-            }
             cases.lock().expect("no thread panics while it adds").push(case);
+            verdict
         },
     );
     bar.finish_and_clear();
@@ -191,7 +184,7 @@ fn many(
     let exit = conclude_suite(&suite, &arguments.output);
     for run in kept.iter().filter(|_| !arguments.output.json) {
         outln!();
-        if let Some(Ok(plan)) = run.outcome.verdict.info.seed.map(|seed| plan_of(request, seed)) {
+        if let Some(Ok(plan)) = run.outcome.verdict.info.seed.map(|seed| request.drawn(seed)) {
             outln!("seed {}: {}", plan.seed.0, describe(&plan));
         }
         print(&run.outcome);
@@ -207,7 +200,7 @@ fn keep(
     seed: u64,
     interrupted: &AtomicBool,
 ) -> Result<Kept, RunError> {
-    let plan = plan_of(request, seed).expect("what is right for one seed is right for all");
+    let plan = request.drawn(seed).expect("what is right for one seed is right for all");
     let settings = settings(arguments, command(arguments, &plan, seed));
     let outcome = rashomon_run::simulated(&plan, &settings, &mut NoObserver, interrupted)?;
     shrink::shrink_and_keep(arguments, &plan, outcome, &settings, interrupted)

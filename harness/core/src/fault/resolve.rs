@@ -63,6 +63,14 @@ impl Fault {
         }
     }
 
+    /// The same fault with another target, if it has one.
+    pub fn at(mut self, target: Target) -> Fault {
+        if let Some(own) = self.target_mut() {
+            *own = target;
+        }
+        self
+    }
+
     /// The same fault, but on any one node if it targets the leader and the cluster has none.
     pub fn or_any_node(mut self, cluster: &Cluster<'_>) -> Fault {
         if cluster.leader.is_none() && self.target() == Some(Target::Leader) {

@@ -34,23 +34,24 @@ use command::CommandClient;
 /// A node, with the protocol that its clients speak.
 #[derive(Debug)]
 pub(crate) enum AnyServer {
-    /// With the values of the node's placeholders that requests have.
-    Tcp(Box<dyn Endpoint>, Body),
+    /// With the values of the node's placeholders that requests have. The last endpoint is for [reserved](Call::reserved) calls.
+    Tcp(Vec<Box<dyn Endpoint>>, Body),
     Command(CommandClient),
 }
 
 impl AnyServer {
     /// A node of a reference system.
     pub(crate) fn reference(address: SocketAddrV4) -> AnyServer {
-        AnyServer::Tcp(json_lines::endpoint(address), Body::new())
+        AnyServer::Tcp(vec![json_lines::endpoint(address)], Body::new())
     }
 
     /// A node of a program. An error says why it cannot have clients.
     pub(crate) fn of_program(site: Site<'_>, host: ClientHost<'_>) -> Result<AnyServer, String> {
         Ok(match &site.program.client {
             ClientProtocol::Adapter(adapter) => AnyServer::Tcp(
-                Arc::clone(adapter)
-                    .endpoint(&|text| site.expand(text), host.last_seen)
+                (0..2)
+                    .map(|_| Arc::clone(adapter).endpoint(&|text| site.expand(text), host.last_seen))
+                    .collect::<Result<_, _>>()
                     .map_err(|reason| secrets::redact(&reason))?,
                 site.program.in_requests.iter().map(|name| (name.clone(), site.value(name).into())).collect(),
             ),
@@ -62,14 +63,19 @@ impl AnyServer {
     }
 
     /// Makes one attempt. `until` is moved by the time that a client program needs to start.
-    async fn request(&self, connector: &Connector, request: &Body, until: &mut Instant) -> Attempt {
+    async fn request(
+        &self,
+        connector: &Connector,
+        request: &Body,
+        reserved: bool,
+        until: &mut Instant,
+    ) -> Attempt {
         match self {
-            AnyServer::Tcp(server, values) if values.is_empty() => {
-                server.request(&|| connector.socket(), request, *until).await
-            }
-            AnyServer::Tcp(server, values) => {
-                let request = values.clone().into_iter().chain(request.clone()).collect();
-                server.request(&|| connector.socket(), &request, *until).await
+            AnyServer::Tcp(servers, values) => {
+                let server = &servers[if reserved { servers.len() - 1 } else { 0 }];
+                let filled =
+                    (!values.is_empty()).then(|| values.clone().into_iter().chain(request.clone()).collect());
+                server.request(&|| connector.socket(), filled.as_ref().unwrap_or(request), *until).await
             }
             AnyServer::Command(client) => client.request(request, until).await,
         }
@@ -77,7 +83,7 @@ impl AnyServer {
 
     fn process_ended(&self) {
         match self {
-            AnyServer::Tcp(server, _) => server.process_ended(),
+            AnyServer::Tcp(servers, _) => servers.iter().for_each(|server| server.process_ended()),
             // They have connections of their own.
             AnyServer::Command(_) => {}
         }
@@ -127,12 +133,13 @@ impl Clients {
 
     /// Begins a call and sends its first request.
     pub(crate) fn call(&self, call: Call) {
-        let Call { process, sequence, nodes, read_only, mut body, fallback } = call;
+        let Call { process, sequence, nodes, read_only, mut body, fallback, reserved } = call;
         body.insert("session".to_owned(), process.into());
         body.insert("sequence".to_owned(), sequence.into());
         let attempts =
             Attempts::new(self.policy, nodes, read_only, self.shared.clock.now()).with_fallback(fallback);
-        let mut task = Box::pin(Arc::clone(&self.shared).run(process, attempts, body, self.custom_workload));
+        let mut task =
+            Box::pin(Arc::clone(&self.shared).run(process, attempts, body, reserved, self.custom_workload));
         let _context = self.runtime.enter();
         if task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
             self.runtime.spawn(task);
@@ -153,7 +160,14 @@ impl Clients {
 
 impl Shared {
     /// Runs a call to its end.
-    async fn run(self: Arc<Self>, process: u64, mut attempts: Attempts, mut body: Body, is_custom: bool) {
+    async fn run(
+        self: Arc<Self>,
+        process: u64,
+        mut attempts: Attempts,
+        mut body: Body,
+        reserved: bool,
+        is_custom: bool,
+    ) {
         let instant = |time: Time| self.start + time.since(Time::ZERO);
         let (mut is_extended, mut is_first) = (false, true);
         let mut outcome = loop {
@@ -164,7 +178,8 @@ impl Shared {
                     let presence = &self.presence[&node];
                     presence.request_begins();
                     let mut end = instant(until);
-                    let mut attempt = self.servers[&node].request(&self.connector, &body, &mut end).await;
+                    let mut attempt =
+                        self.servers[&node].request(&self.connector, &body, reserved, &mut end).await;
                     if let Attempt::Error(error) = &mut attempt
                         && is_custom
                         && error.code.meaning() == Meaning::Answered

@@ -400,6 +400,16 @@ impl World for LiveWorld {
             .collect()
     }
 
+    fn ready(&self) -> Vec<NodeId> {
+        self.running().into_iter().filter(|node| self.hosts[node].ready).collect()
+    }
+
+    fn delivered(&mut self) -> Vec<(Link, u64)> {
+        // The end of the run reports an error of the counters.
+        let links = self.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
+        links.map(|(link, counts)| (link, counts.delivered)).collect()
+    }
+
     fn last_output(&self, node: NodeId) -> String {
         let client = excerpt("the standard error of the client", &self.clients.last_lines(node));
         let ProcessState::Running(process) = &self.hosts[&node].process else { return client };

@@ -37,14 +37,23 @@ impl Interpreter<'_> {
         if !self.plan.scenarios.is_empty() {
             self.last_requests.insert(invocation.f, request.body.clone());
         }
-        let nodes = self.route(home, &invocation, &request.body);
+        let mut nodes = self.route(home, &invocation, &request.body);
+        self.keep_side(thread, &mut nodes);
+        let reserved = self.observation.is_reader(thread);
         let first = nodes[0];
         let op = self.op(Kind::Invoke, process, &invocation, invocation.value.clone(), None, first);
         let is_recorded = self.is_recording;
         let op = if is_recorded { self.write(op)? } else { op };
         self.clients.update(thread, &op);
-        let call =
-            Call { process, sequence, nodes, read_only: request.read_only, body: request.body, fallback };
+        let call = Call {
+            process,
+            sequence,
+            nodes,
+            read_only: request.read_only,
+            body: request.body,
+            fallback,
+            reserved,
+        };
         self.open.insert(process, Open { thread, invocation, first, invoked: op.time, is_recorded });
         self.world.call(call);
         Ok(())
@@ -112,6 +121,8 @@ impl Interpreter<'_> {
             && !self.is_recording
             && crate::custom::of(self.plan).is_some();
         let is_success = matches!(outcome, Outcome::Ok(..)) || is_refused;
+        let answered =
+            if let Outcome::Ok(node, _) | Outcome::Mismatch(node, _) = outcome { Some(node) } else { None };
         let (op, malformed) = self.completion_of(process, &open, outcome);
         let op = if open.is_recorded { self.write(op)? } else { op };
         if !self.is_recording && op.kind == Kind::Fail {
@@ -124,6 +135,7 @@ impl Interpreter<'_> {
             self.report_reply(&open, &op, reason);
         }
         self.observe_write(&open, &op, is_success);
+        self.observe_op(&open, &op, answered)?;
         if let Some(service) = &mut self.service {
             let is_read = self.clients.inner().request(&open.invocation).read_only;
             service.observe(open.invoked, open.first, is_read, &op);

@@ -19,7 +19,9 @@ const ENDING_POLL: Duration = Duration::from_millis(20);
 
 /// The nemesis, the active faults, and the state of the cluster.
 pub struct Faults {
-    scheduler: FaultScheduler,
+    pub(super) scheduler: FaultScheduler,
+    /// When a fault last began or ended.
+    pub(super) changed: Time,
     stopped: bool,
     nodes: Vec<NodeId>,
     /// The same as a set, to describe partitions as groups.
@@ -52,6 +54,7 @@ impl Faults {
     ) -> Faults {
         Faults {
             scheduler,
+            changed: Time::ZERO,
             stopped: true,
             all: nodes.iter().copied().collect(),
             membership: Membership::new(nodes.clone()),
@@ -124,7 +127,24 @@ impl Faults {
 
     /// The number of leader changes; `None` for a system without leaders.
     pub(crate) fn leader_changes(&self) -> Option<u64> {
-        self.leads.map(|_| (self.terms.len() as u64).saturating_sub(1))
+        (self.leads.is_some() || !self.terms.is_empty()).then(|| (self.terms.len() as u64).saturating_sub(1))
+    }
+
+    /// Records a leader that was inferred, and returns its term.
+    pub(super) fn set_leader(&mut self, node: NodeId) -> u64 {
+        let term = self.terms.len() as u64 + 1;
+        self.terms.insert(term);
+        self.leaders = [(node, term)].into();
+        term
+    }
+
+    /// Whether a partition or a pause puts two nodes on different sides.
+    pub(super) fn separate(&self, from: NodeId, to: NodeId) -> bool {
+        self.active.values().any(|disruption| match disruption {
+            Disruption::Links { links, rule, .. } => rule.cut && links.contains(&Link { from, to }),
+            Disruption::Pause { nodes } => nodes.contains(&from) != nodes.contains(&to),
+            _ => false,
+        })
     }
 
     /// The node that leads the latest term, among these.
@@ -140,7 +160,10 @@ impl Faults {
     /// The nemesis's commands for now.
     pub(super) fn due(&mut self, now: Time, world: &mut dyn World) -> Vec<FaultCommand> {
         let running = world.running();
-        let leader = self.leader(&running);
+        // A closed loop waits for the successor of a dead leader, and must not take its predecessor for that.
+        let leader = self.leader(if self.scheduler.closed_loop().is_some() { &self.nodes } else { &running });
+        let is_settled = self.ending.0.is_empty() && self.membership.is_settled();
+        self.scheduler.observe_ready(|| if is_settled { world.ready() } else { Vec::new() });
         let cluster =
             Cluster { nodes: &self.nodes, roles: &self.roles, running: &running, leader, source: None };
         let mut commands = self.scheduler.due(now, &cluster);
@@ -241,6 +264,7 @@ impl Faults {
         let (FaultCommand::Skip { id, .. } | FaultCommand::Inject { id, .. } | FaultCommand::Heal { id }) =
             order;
         self.last_id = self.last_id.max(Some(id));
+        self.changed = world.now();
         match order {
             FaultCommand::Skip { id, fault } => {
                 self.retry(fault.kind(), record);

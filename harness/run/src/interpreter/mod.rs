@@ -10,7 +10,9 @@ mod warm_up;
 
 mod calls;
 mod faults;
+mod leader;
 mod membership;
+mod observation;
 
 mod ending;
 mod final_reads;
@@ -33,7 +35,7 @@ use rashomon_results::{Ended, StoreError};
 use rashomon_workloads::Workload;
 use thiserror::Error;
 
-use crate::nemesis::{FaultCommand, FaultScheduler};
+use crate::nemesis::{ClosedLoop, FaultCommand, FaultScheduler, Timeouts};
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
 use crate::scenarios::{Service, Trigger};
@@ -94,6 +96,7 @@ pub struct Interpreter<'a> {
     /// When another node may serve a final read in place of each node. By default only after a redirection.
     fallbacks: BTreeMap<NodeId, Fallback>,
     writes: Writes,
+    observation: observation::Observation,
     /// Whether new operations are written to the history.
     is_recording: bool,
     /// Whether the workload has no new write for the end: it only repeats a list of operations, or it has closed.
@@ -161,7 +164,12 @@ impl<'a> Interpreter<'a> {
         let nodes = world.nodes().to_vec();
         let roles = Roles::assign(plan.system.roles, &nodes).expect("a plan has enough nodes for every role");
         workload.set_nodes(&|request| roles.serving(request));
-        let scheduler = FaultScheduler::new(&plan.nemesis, plan.time_limit, plan.seed.split("nemesis").rng());
+        let timeouts = Timeouts {
+            run: plan.time_limit,
+            recovery: plan.system.recovery.timeout,
+            request: world.call_limit(),
+        };
+        let scheduler = FaultScheduler::observing(&plan.nemesis, timeouts, plan.seed.split("nemesis").rng());
         Interpreter {
             faults: Faults::new(scheduler, nodes.clone(), &plan.system, roles.clone()),
             rng: plan.seed.split("clients").rng(),
@@ -176,6 +184,7 @@ impl<'a> Interpreter<'a> {
             avoided: Vec::new(),
             fallbacks: BTreeMap::new(),
             writes: Writes::default(),
+            observation: observation::Observation::new(plan),
             is_recording: true,
             is_exhausted: false,
             last_ok: None,
@@ -229,6 +238,9 @@ impl<'a> Interpreter<'a> {
                 .push(Problem::new(Cause::Harness, format!("the harness could not go on: {error}")));
             self.record.ended = Ended::Failed;
         }
+        if self.record.ended == Ended::TimeLimit && self.has_no_faults_left() {
+            self.record.ended = Ended::FaultsDone;
+        }
         self.record.totals.leader_changes = self.faults.leader_changes();
         (self.record, failure)
     }
@@ -256,7 +268,8 @@ impl<'a> Interpreter<'a> {
         }
         self.clients.set_mean(self.mean_interval());
         (self.record.totals.start, self.last_ok) = (start, Some(start));
-        let result = self.run_clients(self.plan.time_limit);
+        let result = self.run_clients_until(self.plan.time_limit, &Self::has_no_faults_left);
+        self.report_observations();
         (self.record.totals.tested, self.last_ok) = (Time::ZERO + self.world.now().since(start), None);
         if result.is_ok() && self.faults.waits_for_leader() {
             self.problem(
@@ -265,6 +278,10 @@ impl<'a> Interpreter<'a> {
             );
         }
         result
+    }
+
+    fn has_no_faults_left(&self) -> bool {
+        self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_done)
     }
 
     /// The mean time between two operations of the plan.
@@ -378,6 +395,7 @@ impl<'a> Interpreter<'a> {
         let now = self.world.now();
         if now.since(self.last_flush) >= TICK {
             self.last_flush = now;
+            self.observe_traffic(now);
             self.sink.flush()?;
             self.observer.event(&Event::Tick(now));
         }
@@ -424,6 +442,7 @@ impl<'a> Interpreter<'a> {
                     return self.complete(process, outcome).map(Some);
                 }
             }
+            WorldEvent::Probe { .. } if self.plan.black_box => {}
             WorldEvent::Probe { at, node, probe } => {
                 let now = self.world.now();
                 self.faults.observe(now, node, &probe);

@@ -4,6 +4,9 @@
 //! the interpreter carries out. So its decisions can be tested without a process.
 
 mod bag;
+mod choices;
+mod closed_loop;
+mod cycles;
 mod random;
 mod recorded;
 mod script;
@@ -13,6 +16,7 @@ use std::time::Duration;
 use rashomon_core::{AnyProbe, Cluster, Disruption, Fault, FaultId, NodeId, Rng, SyncBegins, Time};
 
 use crate::plan::Nemesis;
+pub use closed_loop::{ClosedLoop, Reached, Timeouts};
 use random::RandomFaults;
 pub(crate) use random::{REACTION, up_to};
 use recorded::RecordedFaults;
@@ -55,6 +59,7 @@ pub struct FaultScheduler {
 
 #[derive(Debug)]
 enum Kind {
+    ClosedLoop(Box<ClosedLoop>),
     Random(Box<RandomFaults>),
     Script(ScriptedFaults),
     Recorded(RecordedFaults),
@@ -69,6 +74,35 @@ impl FaultScheduler {
             Nemesis::Recorded(faults) => Kind::Recorded(RecordedFaults::new(faults)),
         };
         FaultScheduler { rng, kind, start: Time::ZERO }
+    }
+
+    /// The same for a plan that may have a closed loop.
+    pub fn observing(nemesis: &Nemesis, timeouts: Timeouts, mut rng: Rng) -> FaultScheduler {
+        let Some(random) = nemesis.closed_loop() else {
+            return FaultScheduler::new(nemesis, timeouts.run, rng);
+        };
+        let kind = Kind::ClosedLoop(Box::new(ClosedLoop::new(random, timeouts, &mut rng)));
+        FaultScheduler { rng, kind, start: Time::ZERO }
+    }
+
+    /// Its state, if it is a closed loop.
+    pub fn closed_loop(&self) -> Option<&ClosedLoop> {
+        if let Kind::ClosedLoop(closed) = &self.kind { Some(closed) } else { None }
+    }
+
+    /// Tells a closed loop which nodes are ready.
+    pub fn observe_ready(&mut self, ready: impl FnOnce() -> Vec<NodeId>) {
+        if let Kind::ClosedLoop(closed) = &mut self.kind {
+            closed.ready = ready();
+        }
+    }
+
+    /// Tells a closed loop that a node has acknowledged a write.
+    pub fn observe_progress(&mut self, invoked: Time, node: NodeId) {
+        let invoked = self.elapsed(invoked);
+        if let Kind::ClosedLoop(closed) = &mut self.kind {
+            closed.observe_progress(invoked, node);
+        }
     }
 
     /// Counts the times of the plan from `now`.
@@ -91,8 +125,10 @@ impl FaultScheduler {
 
     /// Gives a kind of random fault an extra turn.
     pub fn retry(&mut self, kind: rashomon_core::FaultKind) {
-        if let Kind::Random(random) = &mut self.kind {
-            random.retry(kind);
+        match &mut self.kind {
+            Kind::ClosedLoop(closed) => closed.retry(kind),
+            Kind::Random(random) => random.retry(kind),
+            Kind::Script(_) | Kind::Recorded(_) => {}
         }
     }
 
@@ -104,6 +140,7 @@ impl FaultScheduler {
     /// When the next command is due; `None` if it waits for a probe.
     pub fn next_due(&self) -> Option<Time> {
         let due = match &self.kind {
+            Kind::ClosedLoop(closed) => closed.next_due(),
             Kind::Random(random) => random.next_due(),
             Kind::Script(script) => script.next_due(),
             Kind::Recorded(recorded) => recorded.next_due(),
@@ -115,6 +152,7 @@ impl FaultScheduler {
     pub fn due(&mut self, now: Time, cluster: &Cluster<'_>) -> Vec<FaultCommand> {
         let now = self.elapsed(now);
         match &mut self.kind {
+            Kind::ClosedLoop(closed) => closed.due(now, cluster, &mut self.rng),
             Kind::Random(random) => random.due(now, cluster, &mut self.rng),
             Kind::Script(script) => script.due(now, cluster, &mut self.rng),
             Kind::Recorded(recorded) => recorded.due(now),
@@ -138,6 +176,7 @@ impl FaultScheduler {
     pub fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
         let now = self.elapsed(now);
         match &mut self.kind {
+            Kind::ClosedLoop(closed) => closed.observe(now, node, probe),
             Kind::Random(random) => random.observe(now, node, probe, &mut self.rng),
             Kind::Recorded(_) => {}
             Kind::Script(script) => script.observe(now, node, probe),

@@ -6,13 +6,13 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rashomon_core::{
-    AnyProbe, Cluster, Direction, Disruption, Fault, FaultId, FaultKind, NodeId, Reconfiguration, Rng, Shape,
-    Skew, SyncBegins, Target, Time,
+    AnyProbe, Cluster, Disruption, Fault, FaultId, FaultKind, NodeId, Rng, Skew, SyncBegins, Target, Time,
 };
 
 use super::FaultCommand;
 use super::bag::Bag;
-use crate::plan::{LEAST_LATE, Random, SLOW_BEFORE_POWER_OFF, Timetable, changes_messages};
+use super::choices::Choices;
+use crate::plan::{LEAST_LATE, Random, SLOW_BEFORE_POWER_OFF, Timetable};
 
 /// The maximum number of active faults, unless the plan says otherwise. With many more, no operation would succeed.
 const MAX_ACTIVE: u8 = 2;
@@ -24,39 +24,6 @@ const RESTART: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// The longest time from the probe to the fault: long enough for a message and for a record on a slow disk.
 pub(crate) const REACTION: Duration = Duration::from_millis(30);
-
-/// For how long messages are held back if they are not late.
-const SHORT_HOLD: Duration = Duration::from_millis(30);
-
-/// A kind of clock error. Its size is drawn later.
-#[derive(Clone, Copy, Debug)]
-enum ClockError {
-    Ahead,
-    Behind,
-    Strobe,
-    Fast,
-    Slow,
-}
-
-impl ClockError {
-    const ALL: [ClockError; 5] =
-        [ClockError::Ahead, ClockError::Behind, ClockError::Strobe, ClockError::Fast, ClockError::Slow];
-
-    fn draw(self, rng: &mut Rng) -> Skew {
-        // From 50 ms to 12.8 s, each power of two as often as the others.
-        let by = Duration::from_millis(50) * (1 << rng.random_range(0..=8_u32));
-        let percent = rng.random_range(1..=20);
-        match self {
-            ClockError::Ahead => Skew::Ahead(by),
-            ClockError::Behind => Skew::Behind(by),
-            ClockError::Strobe => {
-                Skew::Strobe { by, every: Duration::from_millis(1 << rng.random_range(0..=8_u32)) }
-            }
-            ClockError::Fast => Skew::Fast(percent),
-            ClockError::Slow => Skew::Slow(percent),
-        }
-    }
-}
 
 #[derive(Debug)]
 pub(super) struct RandomFaults {
@@ -70,29 +37,18 @@ pub(super) struct RandomFaults {
     drifts: bool,
     /// Whether they have begun.
     has_begun: bool,
-    /// Whose messages a fault changes: those between nodes, or those of clients. Empty if it is always the former.
-    messages: Bag<Target>,
-    shapes: Bag<Shape>,
-    directions: Bag<Direction>,
-    targets: Bag<Target>,
-    power_targets: Bag<Target>,
-    clock_errors: Bag<ClockError>,
-    changes: Bag<Reconfiguration>,
+    choices: Choices,
     next_start: Option<Time>,
     next_id: u32,
     heals: BTreeMap<FaultId, Time>,
     /// Power failures, whose disks are slow until then, and faults that wait for a probe.
     planned: BTreeMap<FaultId, Planned>,
     max_active: usize,
-    /// How late a message may arrive.
-    late: Option<Duration>,
     triggered: bool,
     /// One probe of each name that was emitted so far, and how often that was.
     probes: Vec<(AnyProbe, u32)>,
     /// How often each kind of record was synced so far.
     records: BTreeMap<SyncKind, u32>,
-    /// The nodes that the last fault of nodes targeted.
-    last: Vec<NodeId>,
 }
 
 /// The bit of a kind of record, and whether the step that wrote it had sent something before.
@@ -145,36 +101,15 @@ impl RandomFaults {
             constant,
             drifts: plan.delayed_messages && plan.kinds.contains(&FaultKind::Clock),
             has_begun: false,
-            messages: Bag::new(if plan.clients { vec![Target::All, Target::Clients] } else { Vec::new() }),
-            shapes: Bag::new(Shape::NAMED.iter().map(|(shape, _)| shape.clone()).collect()),
-            directions: Bag::new(vec![
-                Direction::Both,
-                Direction::Both,
-                Direction::Incoming,
-                Direction::Outgoing,
-            ]),
-            targets: Bag::new(vec![
-                Target::Leader,
-                Target::One,
-                Target::Minority,
-                Target::Leader,
-                Target::Majority,
-                Target::All,
-            ]),
-            // The other nodes still have what a minority loses. Only a majority reveals unsynced records.
-            power_targets: Bag::new(vec![Target::All, Target::Majority, Target::All, Target::Leader]),
-            clock_errors: Bag::new(ClockError::ALL.to_vec()),
-            changes: Bag::new(vec![Reconfiguration::Shrink, Reconfiguration::Grow, Reconfiguration::Replace]),
             next_start: (!plan.kinds.is_empty()).then_some(Time::ZERO + timetable.quiet_start),
             next_id: 0,
             heals: BTreeMap::new(),
             planned: BTreeMap::new(),
             max_active: plan.at_once.unwrap_or(MAX_ACTIVE).into(),
-            late: plan.late,
             triggered: plan.triggered,
             probes: Vec::new(),
             records: BTreeMap::new(),
-            last: Vec::new(),
+            choices: Choices::new(plan),
         }
     }
 
@@ -235,7 +170,7 @@ impl RandomFaults {
 
     /// Plans a fault because of a rare event at a node.
     fn strike(&mut self, kind: FaultKind, node: NodeId, at: Time, rng: &mut Rng) {
-        let (fault, id) = (self.fault(kind, rng), self.fresh_id());
+        let (fault, id) = (self.choices.fault(kind, rng), self.fresh_id());
         self.planned.insert(id, Planned { at, fault, power_off: None, trigger: None, source: Some(node) });
     }
 
@@ -349,8 +284,8 @@ impl RandomFaults {
             _ => self.lasting(rng),
         };
         self.heals.insert(id, now + lasting);
-        if !disruption.nodes().is_empty() {
-            self.last = disruption.nodes().to_vec();
+        if self.triggered && !disruption.nodes().is_empty() {
+            self.choices.last = disruption.nodes().to_vec();
         }
         FaultCommand::Inject { id, fault, disruption }
     }
@@ -368,7 +303,7 @@ impl RandomFaults {
 
     fn begin(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
         let Some(kind) = self.kinds.draw(rng) else { return Vec::new() };
-        let fault = self.fault(kind, rng);
+        let fault = self.choices.fault(kind, rng);
         let id = self.fresh_id();
         let trigger = self.trigger(kind, rng);
         let timeout = if trigger.is_some() { TIMEOUT } else { Duration::ZERO };
@@ -405,79 +340,6 @@ impl RandomFaults {
             self.probes.choose(rng).map(|(probe, _)| Trigger::Probe(probe.clone()))
         } else {
             None
-        }
-    }
-
-    /// A fault of this kind. Targets and shapes come from shuffled bags.
-    fn fault(&mut self, kind: FaultKind, rng: &mut Rng) -> Fault {
-        let clients = if changes_messages(kind) { self.messages.draw(rng) } else { None };
-        let of_clients = clients == Some(Target::Clients);
-        let all = clients.unwrap_or(Target::All);
-        // Half of the faults that hold messages back do so for longer than any timeout of the system.
-        let late = self.late.filter(|_| changes_messages(kind) && rng.random_bool(0.5));
-        let late = late.map(|late| LEAST_LATE + up_to(late.saturating_sub(LEAST_LATE), rng));
-        let mut target = || {
-            if self.triggered && !self.last.is_empty() && rng.random_range(0..3_u8) == 0 {
-                return Target::Nodes(self.last.clone());
-            }
-            self.targets.draw(rng).unwrap_or_default()
-        };
-        match kind {
-            FaultKind::Partition => Fault::Partition { shape: self.shapes.draw(rng).unwrap_or_default() },
-            FaultKind::Isolate => {
-                Fault::Isolate { target: target(), direction: self.directions.draw(rng).unwrap_or_default() }
-            }
-            // If all messages were so late, no leader could be elected.
-            FaultKind::Delay => match late {
-                Some(by) => Fault::Delay { target: if of_clients { all } else { target() }, by },
-                None => Fault::Delay { target: all, by: Duration::from_millis(rng.random_range(20..=100)) },
-            },
-            FaultKind::Jitter => match late {
-                Some(up_to) => Fault::Jitter { target: if of_clients { all } else { target() }, up_to },
-                None => {
-                    Fault::Jitter { target: all, up_to: Duration::from_millis(rng.random_range(20..=100)) }
-                }
-            },
-            FaultKind::Loss => Fault::Loss { target: all, percent: rng.random_range(10..=40) },
-            FaultKind::Duplicate => Fault::Duplicate {
-                target: all,
-                percent: rng.random_range(10..=50),
-                up_to: late.unwrap_or(SHORT_HOLD),
-            },
-            FaultKind::Reorder => Fault::Reorder {
-                target: all,
-                percent: if late.is_some() { rng.random_range(2..=20) } else { rng.random_range(10..=50) },
-                up_to: late.unwrap_or(SHORT_HOLD),
-            },
-            FaultKind::Corrupt => Fault::Corrupt { target: all, percent: rng.random_range(10..=40) },
-            FaultKind::Bandwidth => Fault::Bandwidth {
-                target: all,
-                // From 4 to 64 kB/s, each power of two as often as the others.
-                bytes_per_second: 4_000 << rng.random_range(0..=4_u32),
-                queue: Duration::from_millis(rng.random_range(50..=1000)),
-            },
-            FaultKind::Kill => Fault::Kill { target: target() },
-            FaultKind::Pause => Fault::Pause { target: target() },
-            FaultKind::Restart => Fault::Restart { target: target() },
-            FaultKind::PowerOff => {
-                Fault::PowerOff { target: self.power_targets.draw(rng).unwrap_or_default() }
-            }
-            FaultKind::SlowDisk => Fault::SlowDisk { target: all },
-            FaultKind::FullDisk => Fault::FullDisk { target: target() },
-            FaultKind::SlowNode => Fault::SlowNode { target: Target::One, factor: rng.random_range(3..=20) },
-            FaultKind::Wipe => Fault::Wipe { target: Target::One },
-            FaultKind::Stop | FaultKind::FsyncError => Fault::operational(kind, target()),
-            FaultKind::RollingRestart | FaultKind::RollingUpgrade => Fault::operational(kind, Target::All),
-            FaultKind::BitFlip | FaultKind::Truncate | FaultKind::Custom(_) => {
-                Fault::operational(kind, Target::One)
-            }
-            FaultKind::Membership => Fault::Membership { change: self.changes.draw(rng).unwrap_or_default() },
-            FaultKind::Clock => {
-                let target = target();
-                let skew =
-                    self.clock_errors.draw(rng).expect("the bag of clock errors is never empty").draw(rng);
-                Fault::Clock { target, skew }
-            }
         }
     }
 }

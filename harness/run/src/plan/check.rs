@@ -117,7 +117,7 @@ pub(super) fn nemesis(
 /// The target of a step that can never mean a node, and why.
 fn unresolvable(fault: &Fault, system: &SystemInfo, has_probe: bool) -> Option<(&'static str, String)> {
     match fault.target()? {
-        Target::Leader if system.leads.is_none() => Some((
+        Target::Leader if system.leads.is_none() && !system.recovery.black_box => Some((
             "leader",
             format!("{} does not report its leader. Use `one`, or name each node in turn", system.name),
         )),

@@ -43,6 +43,12 @@ pub struct PlanFile {
     /// The number of concurrent clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub concurrency: Option<usize>,
+    /// Whether half of the clients stay on their side of a fault, and one more for each node only reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub both_sides: Option<bool>,
+    /// Whether a reference system is tested like a foreign program: without probes, invariants and plans of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub black_box: bool,
     /// The sizes of the workload's keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeySizes>,
@@ -113,6 +119,16 @@ pub enum Nemesis {
     Recorded(Vec<RecordedFault>),
 }
 
+impl Nemesis {
+    /// Its options, if it is a closed loop.
+    pub fn closed_loop(&self) -> Option<&Random> {
+        match self {
+            Nemesis::Random(random) if random.closed_loop => Some(random),
+            _ => None,
+        }
+    }
+}
+
 /// A fault of another run, to be injected at the same time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -154,6 +170,10 @@ pub struct Random {
     pub delayed_messages: bool,
     /// Whether a kind of fault that has not taken effect gets extra turns. A sweep has other seeds for that.
     pub retries: bool,
+    /// Whether faults wait for the system to react and to recover, instead of following an interval.
+    pub closed_loop: bool,
+    /// In a closed loop, the run ends when each kind has had its cycle, but not before this time. By default it ends at the time limit.
+    pub at_least: Option<Duration>,
 }
 
 /// Scripted faults.
@@ -184,6 +204,10 @@ struct NemesisFile {
     delayed_messages: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     retries: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    closed_loop: bool,
+    #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    at_least: Option<Duration>,
     #[serde(skip_serializing_if = "Option::is_none")]
     script: Option<Vec<ScriptStep>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -194,29 +218,19 @@ impl TryFrom<NemesisFile> for Nemesis {
     type Error = &'static str;
 
     fn try_from(file: NemesisFile) -> Result<Nemesis, &'static str> {
-        let NemesisFile {
-            kinds,
-            interval,
-            clients,
-            late,
-            triggered,
-            at_once,
-            delayed_messages,
-            retries,
-            script,
-            recorded,
-        } = file;
         let options = Random {
             kinds: Vec::new(),
-            interval,
-            clients,
-            late,
-            triggered,
-            at_once,
-            delayed_messages,
-            retries,
+            interval: file.interval,
+            clients: file.clients,
+            late: file.late,
+            triggered: file.triggered,
+            at_once: file.at_once,
+            delayed_messages: file.delayed_messages,
+            retries: file.retries,
+            closed_loop: file.closed_loop,
+            at_least: file.at_least,
         };
-        match (kinds, script, recorded) {
+        match (file.kinds, file.script, file.recorded) {
             (Some(kinds), None, None) => Ok(Nemesis::Random(Random { kinds, ..options })),
             (None, Some(steps), None) if options == Random::default() => {
                 Ok(Nemesis::Script(Script { steps }))
@@ -230,24 +244,17 @@ impl TryFrom<NemesisFile> for Nemesis {
 impl From<Nemesis> for NemesisFile {
     fn from(nemesis: Nemesis) -> NemesisFile {
         match nemesis {
-            Nemesis::Random(Random {
-                kinds,
-                interval,
-                clients,
-                late,
-                triggered,
-                at_once,
-                delayed_messages,
-                retries,
-            }) => NemesisFile {
-                kinds: Some(kinds),
-                interval,
-                clients,
-                late,
-                triggered,
-                at_once,
-                delayed_messages,
-                retries,
+            Nemesis::Random(random) => NemesisFile {
+                kinds: Some(random.kinds),
+                interval: random.interval,
+                clients: random.clients,
+                late: random.late,
+                triggered: random.triggered,
+                at_once: random.at_once,
+                delayed_messages: random.delayed_messages,
+                retries: random.retries,
+                closed_loop: random.closed_loop,
+                at_least: random.at_least,
                 ..NemesisFile::default()
             },
             Nemesis::Script(Script { steps }) => {

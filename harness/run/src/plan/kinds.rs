@@ -9,12 +9,15 @@ use crate::registry;
 
 /// The default faults that this cluster and its world support.
 pub(super) fn default_kinds(system: &SystemInfo, nodes: u16, world: &Capabilities) -> Vec<FaultKind> {
-    let fits = |kind: &FaultKind| {
-        makes_sense(*kind, system, nodes)
-            && world.supports(*kind, false).is_ok()
-            && programs::supports(*kind, system).is_ok()
-    };
-    DEFAULT_KINDS.iter().chain(system.extra_faults).copied().filter(fits).collect()
+    let kinds = DEFAULT_KINDS.iter().chain(system.extra_faults).copied();
+    kinds.filter(|kind| is_possible(*kind, system, nodes, world)).collect()
+}
+
+/// Whether this cluster and its world support a kind of fault, and it makes sense.
+pub(crate) fn is_possible(kind: FaultKind, system: &SystemInfo, nodes: u16, world: &Capabilities) -> bool {
+    makes_sense(kind, system, nodes)
+        && world.supports(kind, false).is_ok()
+        && programs::supports(kind, system).is_ok()
 }
 
 /// Whether a kind of fault can reveal anything about a system with this many nodes.

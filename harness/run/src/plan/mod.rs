@@ -18,7 +18,8 @@ use std::time::Duration;
 use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{
-    Fault, FaultKind, FoundIn, Map, NodeId, Roles, Scenario, Seed, Setup, SystemInfo, Tolerance, Unit, Value,
+    Fault, FaultKind, FoundIn, Map, NodeId, Recovery, Roles, Scenario, Seed, Setup, SystemInfo, Tolerance,
+    Unit, Value,
 };
 
 use rashomon_live::FabricKind;
@@ -36,7 +37,7 @@ pub use file::{
 pub(crate) use file::{line_of, plain};
 pub use input::Input;
 use kinds::default_kinds;
-pub(crate) use kinds::makes_sense;
+pub(crate) use kinds::{is_possible, makes_sense};
 pub use kinds::{parse_kinds, parse_kinds_with};
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
 
@@ -44,6 +45,8 @@ pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
 pub const DEFAULT_KINDS: [FaultKind; 4] =
     [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::PowerOff];
 const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(15);
+/// A run of at most this length has no time to wait for a program.
+const TOO_SHORT_TO_WAIT: Duration = Duration::from_secs(10);
 const DEFAULT_RATE: u32 = 500;
 const MAX_NODES: u16 = 32;
 const MAX_CONCURRENCY: usize = 1000;
@@ -66,7 +69,7 @@ impl Faults {
         default: Vec<FaultKind>,
         system: &SystemInfo,
         options: &Map<String, Value>,
-        time_limit: Duration,
+        time_limit: Option<Duration>,
         world: &Capabilities,
     ) -> Result<Nemesis, &'static str> {
         let base = match self.kinds {
@@ -97,8 +100,8 @@ impl Faults {
             }
             Some(Nemesis::Script(_) | Nemesis::Recorded(_)) | None => self.interval,
         };
-        let timetable = Timetable::new(time_limit, interval);
-        let random = match base {
+        let timetable = Timetable::new(time_limit.unwrap_or(DEFAULT_TIME_LIMIT), interval);
+        let mut random = match base {
             Some(Nemesis::Random(random)) => random,
             Some(other) => return Ok(other),
             None => Random {
@@ -107,11 +110,52 @@ impl Faults {
                 ..Random::default()
             },
         };
+        if random.closed_loop && (random.interval.is_some() || random.at_once.is_some() || random.triggered) {
+            return Err(
+                "a `closed-loop` times its faults itself, so it takes no `interval`, `at-once` or `triggered`",
+            );
+        }
+        if random.at_least.is_some() && !random.closed_loop {
+            return Err("`at-least` is for a `closed-loop`");
+        }
+        let has_options = random != Random { kinds: random.kinds.clone(), ..Random::default() };
+        if system.recovery.black_box
+            && !has_options
+            && time_limit.is_none_or(|limit| limit > TOO_SHORT_TO_WAIT)
+        {
+            random.closed_loop = true;
+        }
+        if interval.is_some() || random.kinds.is_empty() {
+            (random.closed_loop, random.at_least) = (false, None);
+        }
+        if !random.closed_loop {
+            random.interval = Some(timetable.interval);
+        } else if time_limit.is_none() {
+            random.at_least.get_or_insert(DEFAULT_TIME_LIMIT);
+        }
         let late = random
             .late
             .or_else(|| system.longest_timeout(options).map(|timeout| (timeout * 3).max(LEAST_LATE)));
-        Ok(Nemesis::Random(Random { interval: Some(timetable.interval), late, ..random }))
+        Ok(Nemesis::Random(Random { late, ..random }))
     }
+}
+
+/// The time limit of a plan that has none. A closed loop gets time to wait for a slow system, and usually ends much earlier.
+fn default_time_limit(nemesis: &Nemesis, system: &SystemInfo) -> Duration {
+    nemesis.closed_loop().map_or(DEFAULT_TIME_LIMIT, |random| {
+        let waits = system.recovery.timeout.min(Duration::from_hours(1)) * 2;
+        random
+            .at_least
+            .unwrap_or_default()
+            .saturating_add(waits + Duration::from_secs(10) * random.kinds.len() as u32)
+    })
+}
+
+/// A reference system with only what a system file could say about it.
+fn as_black_box(system: &SystemInfo) -> SystemInfo {
+    let recovery =
+        Recovery { timeout: system.recovery.timeout.max(Recovery::PROGRAM.timeout), ..Recovery::PROGRAM };
+    SystemInfo { recovery, leads: None, always_answers: false, controls: &[], flaw: None, ..*system }
 }
 
 /// A valid plan: every name in it exists, and every number is in its range.
@@ -133,6 +177,10 @@ pub struct Plan {
     pub rate: u32,
     /// The number of concurrent clients.
     pub concurrency: usize,
+    /// See [`PlanFile::both_sides`].
+    pub both_sides: bool,
+    /// See [`PlanFile::black_box`].
+    pub black_box: bool,
     /// The sizes of the workload's keys, if they are not the usual ones.
     pub keys: Option<KeySizes>,
     /// The seed of all random decisions.
@@ -170,6 +218,8 @@ fn overlay(base: PlanFile, over: PlanFile) -> PlanFile {
         time_limit: over.time_limit.or(base.time_limit),
         rate: over.rate.or(base.rate),
         concurrency: over.concurrency.or(base.concurrency),
+        both_sides: over.both_sides.or(base.both_sides),
+        black_box: over.black_box || base.black_box,
         keys: over.keys.or(base.keys),
         seed: over.seed.or(base.seed),
         fabric: over.fabric.or(base.fabric),
@@ -188,6 +238,10 @@ fn overlay(base: PlanFile, over: PlanFile) -> PlanFile {
 
 /// Fills in what a plan leaves open from what a seed has drawn.
 fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &SystemInfo, faults: &Faults) -> PlanFile {
+    if drawn.nemesis.as_ref().and_then(Nemesis::closed_loop).is_some() {
+        // These were drawn for the plan that is asked for.
+        return overlay(drawn, asked);
+    }
     let has_script = matches!(asked.nemesis, Some(Nemesis::Script(_) | Nemesis::Recorded(_)));
     // Options depend on each other, and a script targets moments that depend on them.
     if !asked.options.is_empty() || has_script {
@@ -268,7 +322,7 @@ fn onto_own_plans(
             let known = system.bugs.iter().map(|bug| bug.name);
             wrong(&name, registry::unknown(&format!("bug of {}", system.name), &name, known))
         })?;
-        if let Some(own) = bug.plan {
+        if let Some(own) = bug.plan.filter(|_| !asked.black_box) {
             let own = parse(&format!("the plan of bug {name}"), own)?;
             // A drawn plan replaces the plan of a bug, unless the bug can be found only in simulation, by exact timing. The
             // workload stays: others may not use what is broken.
@@ -322,6 +376,8 @@ impl Plan {
             return Err(wrong("{", format!("no system is named; there are: {names}")));
         };
         let system = programs::find_system(&name, &asked, wrong)?;
+        asked.black_box &= system.file.is_none();
+        let system = if asked.black_box { as_black_box(&system) } else { system };
         let given = asked.clone();
         let wrong = |token: &str, reason| programs::locate(wrong(token, reason), token, &system, &given);
         asked = programs::complete(asked, &system, &mut faults)?;
@@ -354,9 +410,12 @@ impl Plan {
             let reason = format!("a concurrency of {concurrency}; from 1 to {MAX_CONCURRENCY} can be run");
             return Err(wrong("\"concurrency\"", reason));
         }
-        let time_limit = asked.time_limit.unwrap_or(DEFAULT_TIME_LIMIT);
-        check::time_limit(time_limit).map_err(|reason| wrong("\"time-limit\"", reason))?;
-        let fabric = asked.fabric.unwrap_or_else(|| FabricKind::default_for(system.file.is_some()));
+        let fabric = asked.fabric.unwrap_or_else(|| {
+            FabricKind::default_for(
+                system.recovery.black_box && faults.environment == Environment::Processes
+                    || system.file.is_some(),
+            )
+        });
         let world = Capabilities::of(faults.environment, fabric, system.file.is_some());
         let nemesis = faults
             .on_top_of(
@@ -364,10 +423,12 @@ impl Plan {
                 default_kinds(&system, nodes, &world),
                 &system,
                 &asked.options,
-                time_limit,
+                asked.time_limit,
                 &world,
             )
             .map_err(|reason| PlanError::of_flags(reason.to_owned()))?;
+        let time_limit = asked.time_limit.unwrap_or_else(|| default_time_limit(&nemesis, &system));
+        check::time_limit(time_limit).map_err(|reason| wrong("\"time-limit\"", reason))?;
         check::nemesis(&nemesis, &system, nodes, &world).map_err(|(token, reason)| wrong(&token, reason))?;
         let simulation = asked.simulation.unwrap_or_default();
         simulation.timing.validate().map_err(|reason| wrong("\"timing\"", reason))?;
@@ -380,6 +441,8 @@ impl Plan {
             time_limit,
             rate: asked.rate.unwrap_or(DEFAULT_RATE),
             concurrency,
+            both_sides: asked.both_sides.unwrap_or(nemesis.closed_loop().is_some()),
+            black_box: asked.black_box,
             keys,
             seed: Seed(asked.seed.unwrap_or(fresh_seed)),
             fabric,
@@ -437,11 +500,13 @@ impl Plan {
             time_limit: Some(self.time_limit),
             rate: Some(self.rate),
             concurrency: Some(self.concurrency),
+            both_sides: Some(self.both_sides).filter(|both| *both || self.nemesis.closed_loop().is_some()),
+            black_box: self.black_box,
             keys: self.keys,
             seed: Some(self.seed.0),
             // What a run of a program does by default depends on the machine.
             fabric: Some(self.fabric)
-                .filter(|fabric| self.system.file.is_some() || *fabric != FabricKind::default()),
+                .filter(|fabric| self.system.recovery.black_box || *fabric != FabricKind::default()),
             bugs: self.bugs.clone(),
             control: self.control.clone(),
             options: self.options.clone(),

@@ -194,7 +194,9 @@ impl Subject {
         let timely = is_simulated && !kinds.contains(&FaultKind::Pause) && !kinds.contains(&FaultKind::Clock);
         let mut invariants = (entry.invariants)();
         invariants.retain(|invariant| {
-            (timely || !invariant.needs_timely_nodes) && (is_simulated || !invariant.needs_recovery())
+            !plan.black_box
+                && (timely || !invariant.needs_timely_nodes)
+                && (is_simulated || !invariant.needs_recovery())
         });
         let workload = registry::workload(plan.workload).expect("a plan names a workload that exists");
         let mut clients = (workload.make)();
@@ -209,7 +211,7 @@ impl Subject {
         }
         Subject {
             invariants,
-            state_views: entry.state_views,
+            state_views: if plan.black_box { |_| Vec::new() } else { entry.state_views },
             clients,
             checkers: workload.checkers,
             availability: None,

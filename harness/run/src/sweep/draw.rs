@@ -73,7 +73,7 @@ pub fn draw(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> Pla
         triggered,
         at_once,
         delayed_messages,
-        retries: false,
+        ..Random::default()
     };
     let small_limits = profile.has(Feature::SmallLimits);
     let stale_duplicates = profile.has(Feature::StaleDuplicates);
@@ -165,7 +165,7 @@ pub fn describe(plan: &Plan) -> String {
     if *workload != plan.system.workloads[0] {
         let _ = write!(text, " ({workload})");
     }
-    if plan.time_limit != TIME_LIMIT {
+    if plan.time_limit != TIME_LIMIT && plan.nemesis.closed_loop().is_none() {
         let _ = write!(text, " for {:?}", plan.time_limit);
     }
     let KeySizes { ops, length } = plan.keys.unwrap_or_default();
@@ -177,14 +177,15 @@ pub fn describe(plan: &Plan) -> String {
             kinds,
             interval,
             clients,
-            late: _,
-            retries: _,
             triggered,
             at_once,
             delayed_messages,
+            closed_loop,
+            ..
         }) => {
             let kinds: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
             let _ = write!(text, "; {}", kinds.join(" "));
+            text.push_str(if *closed_loop { " in a closed loop" } else { "" });
             if let Some(interval) = interval {
                 let _ = write!(text, " every {interval:?}");
             }
@@ -203,7 +204,9 @@ pub fn describe(plan: &Plan) -> String {
         let _ = write!(text, ", then {}", plan.scenario_names().join(" "));
     }
     let Timing { message, sync, .. } = plan.simulation.timing;
-    let _ = write!(text, "; messages up to {:?}, syncs up to {:?}", message.at_most, sync.at_most);
+    if plan.nemesis.closed_loop().is_none() && !plan.system.recovery.black_box {
+        let _ = write!(text, "; messages up to {:?}, syncs up to {:?}", message.at_most, sync.at_most);
+    }
     text.push_str(if plan.simulation.small_limits { "; small limits" } else { "" });
     for (name, value) in &plan.options {
         let _ = write!(text, "; {name}={value}");

@@ -1,4 +1,4 @@
-//! Many simulated runs: each seed draws its own mix of faults, rates and sizes.
+//! Many runs: each seed draws its own mix of faults, rates and sizes.
 //!
 //! One profile finds one kind of mistake. A swarm of profiles, most of which leave something out, finds more (Groce
 //! et al., *Swarm Testing*, 2012). For example, a bug that needs kills and no partitions stays hidden as long as there
@@ -6,6 +6,7 @@
 
 mod draw;
 mod extremes;
+mod observed;
 mod profile;
 #[cfg(test)]
 mod regressions;
@@ -14,13 +15,13 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rashomon_core::{Cause, Problem, Validity};
-use rashomon_results::RunVerdict;
+use rashomon_results::{Ended, RunVerdict, Totals};
 
 use crate::check::Limits;
-use crate::plan::{Faults, Plan, PlanError, PlanFile};
+use crate::plan::{Environment, Faults, Plan, PlanError, PlanFile};
 use crate::run::{in_memory, info};
 use crate::side_by_side;
 pub use draw::{describe, draw};
@@ -47,20 +48,17 @@ pub struct Sweep {
     pub failures: Vec<Failure>,
 }
 
-/// Runs the plan that `plan` makes of each seed, `jobs` at a time. No seed is begun after the first failure that
-/// `is_last`. `each` gets the verdict on every seed.
+/// Gets the verdict on each seed from `run`, `jobs` at a time. No seed is begun after the first failure that `is_last`.
 pub fn sweep(
     seeds: impl Iterator<Item = u64> + Send,
     jobs: usize,
     is_last: impl Fn(&RunVerdict) -> bool + Sync,
-    plan: impl Fn(u64) -> Plan + Sync,
     interrupted: &AtomicBool,
-    each: impl Fn(u64, &RunVerdict) + Sync,
+    run: impl Fn(u64) -> RunVerdict + Sync,
 ) -> Sweep {
     let sweep = Mutex::new(Sweep::default());
     side_by_side(seeds, jobs, interrupted, |seed| {
-        let verdict = check(&plan(seed));
-        each(seed, &verdict);
+        let verdict = run(seed);
         let mut sweep = sweep.lock().expect("no thread panics while it counts");
         sweep.ran += 1;
         for seen in &verdict.controls {
@@ -78,21 +76,21 @@ pub fn sweep(
     sweep
 }
 
-/// The verdict on one seed. A run that cannot start is `unknown`, and says why.
-fn check(plan: &Plan) -> RunVerdict {
+/// The verdict on a plan in virtual time.
+pub fn check(plan: &Plan) -> RunVerdict {
     let begun = Instant::now();
-    let never = AtomicBool::new(false);
-    let verdict = in_memory(plan, Limits::default(), &never).unwrap_or_else(|error| {
-        let problems = vec![Problem::new(Cause::Harness, format!("the system did not start: {error}"))];
-        RunVerdict::new(
-            Vec::new(),
-            Vec::new(),
-            problems,
-            rashomon_results::Totals::default(),
-            rashomon_results::Ended::Failed,
-        )
-    });
+    let verdict = in_memory(plan, Limits::default(), &AtomicBool::new(false))
+        .unwrap_or_else(|error| not_run(plan, format!("the system did not start: {error}")));
     RunVerdict { info: info(plan).timed(begun.elapsed()), ..verdict }
+}
+
+/// The verdict on a run that could not take place: `unknown`, with the reason.
+pub fn not_run(plan: &Plan, reason: String) -> RunVerdict {
+    let problems = vec![Problem::new(Cause::Harness, reason)];
+    RunVerdict {
+        info: info(plan),
+        ..RunVerdict::new(Vec::new(), Vec::new(), problems, Totals::default(), Ended::Failed)
+    }
 }
 
 /// Whether a run is unknown only because it proves nothing, as when a fault that its seed drew never took effect.
@@ -109,16 +107,28 @@ pub fn is_vacuous(verdict: &RunVerdict) -> bool {
 
 /// The plan of a seed: what the flags leave open is drawn.
 pub fn plan_of(seed: u64, flags: &PlanFile) -> Result<Plan, PlanError> {
+    plan_in(Environment::Simulation, seed, flags)
+}
+
+/// The same in any environment.
+pub(crate) fn plan_in(environment: Environment, seed: u64, flags: &PlanFile) -> Result<Plan, PlanError> {
     let flags = PlanFile { seed: Some(seed), ..flags.clone() };
-    let system = Plan::assemble(flags.clone(), None, None, Faults::default(), seed)?.system;
-    let drawn = draw(seed, &system, flags.time_limit);
-    Plan::assemble(flags, None, Some(drawn), Faults::default(), seed)
+    let plan =
+        |drawn| Plan::assemble(flags.clone(), None, drawn, Faults { environment, ..Faults::default() }, seed);
+    plan(Some(draw_for(&plan(None)?, environment, flags.time_limit)))
+}
+
+/// What a seed draws. `asked` is its plan if nothing is drawn, and `time_limit` the one that was given.
+pub fn draw_for(asked: &Plan, environment: Environment, time_limit: Option<Duration>) -> PlanFile {
+    if asked.black_box || environment == Environment::Processes {
+        observed::draw_observed(asked, environment)
+    } else {
+        draw(asked.seed.0, &asked.system, time_limit)
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::registry;
 

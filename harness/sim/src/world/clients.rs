@@ -72,7 +72,7 @@ impl Clients {
 impl SimWorld {
     /// Begins a call.
     pub(super) fn begin_call(&mut self, call: Call) {
-        let Call { process, sequence, nodes, read_only, mut body, fallback } = call;
+        let Call { process, sequence, nodes, read_only, mut body, fallback, .. } = call;
         body.insert("session".to_owned(), process.into());
         body.insert("sequence".to_owned(), sequence.into());
         let attempts = Attempts::new(self.clients.policy, nodes, read_only, self.now).with_fallback(fallback);

@@ -229,6 +229,10 @@ impl World for SimWorld {
         self.record_kinds.get_or_insert_default();
     }
 
+    fn delivered(&mut self) -> Vec<(Link, u64)> {
+        self.switch.counts().into_iter().map(|(link, counts)| (link, counts.delivered)).collect()
+    }
+
     fn running(&self) -> Vec<NodeId> {
         let running = self.hosts.iter().filter(|host| host.is_alive() && !host.paused);
         running.map(|host| host.node).collect()

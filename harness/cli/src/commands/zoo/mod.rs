@@ -58,10 +58,12 @@ pub(crate) fn run(arguments: &ZooArguments) -> Exit {
         keep_going: false,
         limits: Limits::default(),
     };
-    let subjects = Subject::all(systems.iter().map(|entry| entry.info));
+    let mut subjects = Subject::all(systems.iter().map(|entry| entry.info));
+    // Only probes show allowed behaviour.
+    subjects.retain(|subject| !arguments.black_box || !matches!(subject.variant, Variant::Control { .. }));
     let mut progress = Vec::new();
     for position in arguments.shard.positions(subjects.len() as u64) {
-        let subject = subjects[position as usize];
+        let subject = Subject { black_box: arguments.black_box, ..subjects[position as usize] };
         let info = match subject.plan(0) {
             Ok(plan) => rashomon_run::info(&plan),
             Err(error) => return fail(Exit::Harness, &error),
@@ -140,6 +142,7 @@ fn suite(
     begun: Instant,
 ) -> Suite {
     let system_version = Some(arguments.output.version(None));
+    let black_box = if arguments.black_box { " --black-box" } else { "" };
     let cases = examined.iter().filter(|(examination, _)| examination.outcome != Outcome::NotRun);
     let cases = cases.map(|(examination, info)| {
         let Examination { system, variant, outcome, sim, live } = examination;
@@ -151,6 +154,7 @@ fn suite(
         };
         let (verb, seeds) = match (sim.seed, found) {
             (Some(seed), _) => ("sim", format!("--seed {seed}")),
+            (None, Some(seed)) if arguments.black_box => ("explore", format!("--seed {seed} --seeds 1")),
             (None, Some(seed)) => ("test", format!("--seed {seed}")),
             (None, None) => (
                 "sim",
@@ -160,7 +164,7 @@ fn suite(
         let info = RunInfo {
             system_version: system_version.clone(),
             seed: found.or(info.seed),
-            command: Some(format!("{} {verb} {system}{bug} {seeds}", program())),
+            command: Some(format!("{} {verb} {system}{black_box}{bug} {seeds}", program())),
             ..info.clone()
         };
         let details = match serde_json::to_value(examination) {
@@ -194,7 +198,7 @@ fn suite(
         system: only.cloned(),
         system_version: system_version.clone(),
         run: Some(arguments.output.out.display().to_string()),
-        command: Some(format!("{} zoo{of} {}", program(), flags(effort))),
+        command: Some(format!("{} zoo{of}{black_box} {}", program(), flags(effort))),
         ..RunInfo::default()
     };
     let expected = examined.len() as u64;

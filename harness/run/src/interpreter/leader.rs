@@ -1,0 +1,153 @@
+//! Infers the leader of a system that does not report one.
+//!
+//! If one node acknowledges all writes, whichever node clients ask first, that is the leader. Otherwise it is the centre of the
+//! traffic between nodes, if there clearly is one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rashomon_core::{Link, NodeId, Time};
+
+/// So many writes in a row at one node are evidence.
+const STREAK: u32 = 5;
+/// The time between two looks at the traffic, and the fewest messages of a centre.
+const INTERVAL: Duration = Duration::from_millis(250);
+const MESSAGES: u64 = 20;
+
+/// What shows the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Evidence {
+    Writes,
+    Traffic,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Inference {
+    pub(super) evidence: Option<Evidence>,
+    leader: Option<NodeId>,
+    /// The nodes that have acknowledged writes since a leader last did so alone.
+    writers: BTreeSet<NodeId>,
+    /// The node of the last writes, their number, and whether another node was asked first.
+    streak: Option<(NodeId, u32, bool)>,
+    /// The messages to and from each node at the last look, and the centre then.
+    messages: BTreeMap<NodeId, u64>,
+    centre: Option<NodeId>,
+    next_look: Time,
+}
+
+impl Inference {
+    /// Handles a write that `node` has acknowledged, and returns the leader if that is a new one. Only before the first fault
+    /// does a redirection show how the system works.
+    pub(super) fn observe_write(
+        &mut self,
+        first: NodeId,
+        node: NodeId,
+        is_undisturbed: bool,
+    ) -> Option<NodeId> {
+        let (_, count, redirected) =
+            self.streak.filter(|(other, ..)| *other == node).unwrap_or((node, 0, false));
+        let (count, redirected) = (count.saturating_add(1), redirected || first != node);
+        self.streak = Some((node, count, redirected));
+        let is_new = self.writers.insert(node);
+        if is_undisturbed && self.writers.len() > 1 {
+            self.evidence.take_if(|evidence| *evidence == Evidence::Writes);
+        } else if is_undisturbed && count >= STREAK && redirected {
+            self.evidence = Some(Evidence::Writes);
+        }
+        // While an old leader and its successor both acknowledge writes, the successor counts.
+        let is_alone = count >= STREAK * 4 && redirected;
+        if is_alone {
+            self.writers = [node].into();
+        }
+        if self.evidence == Some(Evidence::Writes) && (is_new || self.writers.len() == 1) {
+            self.elect(node)
+        } else {
+            None
+        }
+    }
+
+    /// Looks at the messages that each link has delivered, if that is due. Returns the leader if that is a new one.
+    pub(super) fn observe_traffic(
+        &mut self,
+        now: Time,
+        delivered: impl FnOnce() -> Vec<(Link, u64)>,
+    ) -> Option<NodeId> {
+        if now < self.next_look || self.evidence == Some(Evidence::Writes) {
+            return None;
+        }
+        self.next_look = now + INTERVAL;
+        let mut messages = BTreeMap::<NodeId, u64>::new();
+        for (link, count) in delivered().into_iter().filter(|(link, _)| !link.is_of_clients()) {
+            *messages.entry(link.from).or_default() += count;
+            *messages.entry(link.to).or_default() += count;
+        }
+        let since = |(node, count): (&NodeId, &u64)| {
+            (count.saturating_sub(self.messages.get(node).copied().unwrap_or(0)), *node)
+        };
+        let mut recent: Vec<(u64, NodeId)> = messages.iter().map(since).collect();
+        recent.sort_unstable();
+        let [.., (second, _), (most @ MESSAGES.., node)] = recent[..] else { return None };
+        self.messages = messages;
+        // The centre of a star has at least twice as many as the others.
+        let centre = (most * 2 >= second * 3).then_some(node);
+        if std::mem::replace(&mut self.centre, centre) != Some(node) || centre.is_none() {
+            return None;
+        }
+        self.evidence = Some(Evidence::Traffic);
+        self.elect(node)
+    }
+
+    fn elect(&mut self, node: NodeId) -> Option<NodeId> {
+        (self.leader.replace(node) != Some(node)).then_some(node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_successor_counts_while_two_nodes_acknowledge_writes() {
+        let mut inference = Inference::default();
+        let mut leaders = |node: fn(u16) -> u16, is_undisturbed| -> Vec<NodeId> {
+            (0..60)
+                .filter_map(|at| {
+                    inference.observe_write(NodeId(at % 3 + 1), NodeId(node(at)), is_undisturbed)
+                })
+                .collect()
+        };
+        assert_eq!(leaders(|_| 2, true), [NodeId(2)]);
+        assert_eq!(leaders(|at| 2 + at % 2, false), [NodeId(3)]);
+        assert_eq!(leaders(|_| 2, false), [NodeId(2)]);
+    }
+
+    #[test]
+    fn the_last_node_of_a_system_without_a_leader_is_none() {
+        let mut inference = Inference::default();
+        for at in 0..100 {
+            let first = NodeId(at % 3 + 1);
+            assert_eq!(
+                inference.observe_write(first, if at < 30 { first } else { NodeId(1) }, at < 30),
+                None
+            );
+        }
+    }
+
+    #[test]
+    fn a_star_has_a_centre_and_a_mesh_has_none() {
+        let leaders = |is_used: fn(&Link) -> bool| -> Vec<NodeId> {
+            let mut inference = Inference::default();
+            let links = |look| {
+                Link::all(&NodeId::first(3))
+                    .filter(is_used)
+                    .map(|link| (link, u64::from(look) * 50))
+                    .collect()
+            };
+            (1..9_u32)
+                .filter_map(|look| inference.observe_traffic(Time::ZERO + INTERVAL * look, || links(look)))
+                .collect()
+        };
+        assert_eq!(leaders(|link| [link.from, link.to].contains(&NodeId(2))), [NodeId(2)]);
+        assert_eq!(leaders(|_| true), []);
+    }
+}

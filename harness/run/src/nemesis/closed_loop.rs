@@ -1,0 +1,385 @@
+//! Faults for a system whose timing is unknown: each lasts until the system has reacted, and the next waits for its recovery.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use rand::seq::{IndexedRandom, SliceRandom};
+use rashomon_core::{
+    AnyProbe, Cluster, Disruption, Fault, FaultId, FaultKind, NodeId, Rng, Shape, Target, Time,
+};
+
+use super::FaultCommand;
+use super::cycles::{Cycles, Step, is_crash, is_outage};
+use crate::plan::Random;
+
+/// How often it looks at the system while it waits.
+const POLL: Duration = Duration::from_millis(20);
+/// For how long a system works undisturbed after it has recovered, and before the first fault.
+const CALM: Duration = Duration::from_millis(500);
+/// The longest wait for an event.
+const EVENT_LIMIT: Duration = Duration::from_secs(2);
+/// The most kinds of event that trigger faults.
+const MAX_EVENTS: usize = 100;
+/// The time that is kept for each kind that has not had its cycle, if the run is long enough.
+const RESERVE: Duration = Duration::from_secs(4);
+/// The fewest mixed cycles of a run.
+const MIXED_CYCLES: u32 = 3;
+/// How often a kind that has not taken effect gets another cycle.
+const RETRIES: usize = 2;
+
+/// The times that a closed loop starts from.
+#[derive(Clone, Copy, Debug)]
+pub struct Timeouts {
+    /// The time limit of the run.
+    pub run: Duration,
+    /// The longest time that the system may need to recover.
+    pub recovery: Duration,
+    /// How long a client waits.
+    pub request: Duration,
+}
+
+/// What the faults have made the system do.
+#[derive(Debug, Default)]
+pub struct Reached {
+    /// How often a leader was replaced after a fault had hit it.
+    pub failovers: u64,
+    /// How often a node got ready again after a fault had ended it.
+    pub restarts: u64,
+    /// How many faults followed an event.
+    pub triggered: u64,
+    /// The kinds to which the system never reacted, each with the longest wait for that.
+    pub no_reaction: BTreeMap<FaultKind, Duration>,
+    /// The longest time for which it did not recover, if faults then stopped or had to go on.
+    pub no_recovery: Option<Duration>,
+}
+
+#[derive(Debug)]
+struct Active {
+    id: FaultId,
+    kind: FaultKind,
+    is_background: bool,
+    /// The nodes that it takes away from the others.
+    hit: Vec<NodeId>,
+}
+
+/// The nemesis that observes the system.
+#[derive(Debug)]
+pub struct ClosedLoop {
+    timeouts: Timeouts,
+    at_least: Option<Duration>,
+    reserve: Duration,
+    cycles: Cycles,
+    /// The kinds that have not had their plain cycle, those that get another one, and the retries that are left.
+    pending: Vec<FaultKind>,
+    again: Vec<FaultKind>,
+    retries: Vec<FaultKind>,
+    mixed: u32,
+    /// The rest of the cycle, and when its first step began.
+    steps: VecDeque<Step>,
+    since: Time,
+    /// Whether commands were just carried out, which may have taken a while.
+    has_acted: bool,
+    /// `None` when it is done.
+    wake: Option<Time>,
+    active: Vec<Active>,
+    next_id: u32,
+    /// The longest wait for a reaction, and the longest reaction to the loss of a leader.
+    patience: Duration,
+    reaction: Option<Duration>,
+    reacted: BTreeSet<FaultKind>,
+    /// When the latest write was invoked that each node has acknowledged.
+    progress: BTreeMap<NodeId, Time>,
+    /// The nodes that have finished starting, and that no fault is still working on.
+    pub(crate) ready: Vec<NodeId>,
+    restarting: BTreeSet<NodeId>,
+    /// The leader, if a fault of this cycle has hit it.
+    hit_leader: Option<NodeId>,
+    /// One event of each kind, and how often a fault has waited for it.
+    events: Vec<(AnyProbe, u32)>,
+    awaited: Option<usize>,
+    source: Option<NodeId>,
+    is_triggered: bool,
+    pub(crate) reached: Reached,
+}
+
+impl ClosedLoop {
+    pub(super) fn new(plan: &Random, timeouts: Timeouts, rng: &mut Rng) -> ClosedLoop {
+        let mut pending = plan.kinds.clone();
+        pending.shuffle(rng);
+        ClosedLoop {
+            timeouts,
+            at_least: plan.at_least,
+            reserve: RESERVE.min(timeouts.run / (pending.len() as u32 + 1)),
+            cycles: Cycles::new(plan),
+            retries: pending.repeat(RETRIES),
+            pending,
+            again: Vec::new(),
+            mixed: 0,
+            steps: [Step::Sleep(CALM * 3)].into(),
+            since: Time::ZERO,
+            has_acted: false,
+            wake: Some(Time::ZERO),
+            active: Vec::new(),
+            next_id: 0,
+            patience: timeouts.recovery / 6,
+            reaction: None,
+            reacted: BTreeSet::new(),
+            progress: BTreeMap::new(),
+            ready: Vec::new(),
+            restarting: BTreeSet::new(),
+            hit_leader: None,
+            events: Vec::new(),
+            awaited: None,
+            source: None,
+            is_triggered: false,
+            reached: Reached::default(),
+        }
+    }
+
+    pub(super) fn next_due(&self) -> Option<Time> {
+        self.wake
+    }
+
+    /// Whether the run need not go on.
+    pub(crate) fn is_done(&self) -> bool {
+        self.wake.is_none()
+    }
+
+    /// Gives another cycle to a kind that has not taken effect.
+    pub(super) fn retry(&mut self, kind: FaultKind) {
+        if !self.again.contains(&kind)
+            && let Some(turn) = self.retries.iter().position(|other| *other == kind)
+        {
+            self.again.push(self.retries.swap_remove(turn));
+        }
+    }
+
+    /// Handles a write that a node has acknowledged.
+    pub(super) fn observe_progress(&mut self, invoked: Time, node: NodeId) {
+        let latest = self.progress.entry(node).or_default();
+        *latest = invoked.max(*latest);
+    }
+
+    pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
+        match self.events.iter().position(|(known, _)| known.is_like(probe)) {
+            None if self.events.len() < MAX_EVENTS => self.events.push((probe.clone(), 0)),
+            position @ Some(_) if position == self.awaited => {
+                self.next_step(now);
+                (self.source, self.is_triggered, self.wake) = (Some(node), true, Some(now));
+            }
+            _ => {}
+        }
+    }
+
+    fn next_step(&mut self, now: Time) {
+        self.steps.pop_front();
+        (self.since, self.awaited) = (now, None);
+    }
+
+    /// Does one step at most, so that the next one sees what that has changed.
+    pub(super) fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
+        if self.wake.is_none_or(|wake| wake > now) {
+            return Vec::new();
+        }
+        if std::mem::take(&mut self.has_acted) {
+            self.since = now;
+        }
+        let is_replaced = self.hit_leader.take_if(|old| cluster.leader.is_some_and(|new| new != *old));
+        self.reached.failovers += u64::from(is_replaced.is_some());
+        self.reached.restarts +=
+            self.restarting.extract_if(.., |node| self.ready.contains(node)).count() as u64;
+        self.wake = Some(now);
+        let Some(step) = self.steps.front().cloned() else {
+            self.begin_cycle(now, rng);
+            return Vec::new();
+        };
+        let (mut commands, mut until) = (Vec::new(), now);
+        match step {
+            Step::Inject(fault) => commands.push(self.inject(fault, false, cluster, rng)),
+            Step::Background(fault) => commands.push(self.inject(fault, true, cluster, rng)),
+            Step::Heal => {
+                let oldest = self.active.iter().position(|active| !active.is_background);
+                commands.extend(oldest.map(|position| self.heal(position)));
+            }
+            Step::HealAll => commands.extend((0..self.active.len()).map(|_| self.heal(0))),
+            Step::Sleep(duration) => until = self.deadline(duration),
+            Step::Linger(percent) => until = self.deadline(self.pace() * percent / 100),
+            Step::React { is_patient } => until = self.await_reaction(now, is_patient, cluster),
+            Step::Event => until = self.await_event(now, rng),
+            Step::Recover => until = self.await_recovery(now, cluster),
+        }
+        if until > now {
+            self.wake = Some(until.min(now + POLL));
+        } else {
+            self.next_step(now);
+        }
+        self.has_acted = !commands.is_empty();
+        commands
+    }
+
+    fn begin_cycle(&mut self, now: Time, rng: &mut Rng) {
+        let is_enough =
+            self.mixed >= MIXED_CYCLES && self.at_least.is_some_and(|time| now >= Time::ZERO + time);
+        self.steps = match self.pending.pop().or_else(|| self.again.pop()) {
+            Some(kind) => self.cycles.plain(kind, rng).into(),
+            None if is_enough => return self.wake = None,
+            None => {
+                self.mixed += 1;
+                self.cycles.mixed(rng).into()
+            }
+        };
+        self.steps.extend([Step::HealAll, Step::Recover, Step::Sleep(CALM)]);
+        (self.hit_leader, self.source) = (None, None);
+    }
+
+    /// When a wait of this length ends. It is cut short if some kind would otherwise miss its cycle.
+    fn deadline(&self, length: Duration) -> Time {
+        let latest =
+            Time::ZERO + self.timeouts.run.saturating_sub(self.reserve * (self.pending.len() as u32 + 1));
+        let end = self.since + length;
+        if self.pending.is_empty() { end } else { end.min(latest.max(self.since + self.reserve / 6)) }
+    }
+
+    /// The time in which things happen in this system.
+    fn pace(&self) -> Duration {
+        self.reaction.unwrap_or_default().max(self.timeouts.request / 2).clamp(CALM * 2, CALM * 6)
+    }
+
+    fn inject(
+        &mut self,
+        fault: Fault,
+        is_background: bool,
+        cluster: &Cluster<'_>,
+        rng: &mut Rng,
+    ) -> FaultCommand {
+        let (id, kind) = (FaultId(self.next_id), fault.kind());
+        self.next_id += 1;
+        let cluster = Cluster { source: self.source, ..cluster.clone() };
+        // The cluster may be too small for the shape, or the target may be unknown or down.
+        let others = match kind {
+            FaultKind::Partition => [Shape::Leader, Shape::One].map(|shape| Fault::Partition { shape }),
+            _ => [Target::Leader, Target::One].map(|target| fault.clone().at(target)),
+        };
+        let resolved = [fault.clone()]
+            .into_iter()
+            .chain(others)
+            .find_map(|fault| Some((fault.resolve(&cluster, rng)?, fault)));
+        let hit = resolved.as_ref().map(|(disruption, _)| hit(disruption, &cluster)).unwrap_or_default();
+        self.hit_leader = cluster.leader.filter(|leader| hit.contains(leader)).or(self.hit_leader);
+        self.source = self.hit_leader.filter(|leader| hit.contains(leader)).or(hit.first().copied());
+        self.reached.triggered += u64::from(std::mem::take(&mut self.is_triggered) && resolved.is_some());
+        self.active.push(Active { id, kind, is_background, hit });
+        match resolved {
+            Some((disruption, fault)) => FaultCommand::Inject { id, fault, disruption },
+            None => FaultCommand::Skip { id, fault },
+        }
+    }
+
+    fn heal(&mut self, position: usize) -> FaultCommand {
+        let Active { id, kind, hit, .. } = self.active.remove(position);
+        self.restarting.extend(hit.into_iter().filter(|_| is_crash(kind)));
+        FaultCommand::Heal { id }
+    }
+
+    /// Whether a write has succeeded at another node than these, which was invoked during this step.
+    fn has_progress(&self, except: &BTreeSet<NodeId>) -> bool {
+        self.progress.iter().any(|(node, invoked)| *invoked > self.since + POLL && !except.contains(node))
+    }
+
+    /// Each wait returns when it ends at the latest, which is `now` if it is over.
+    fn await_reaction(&mut self, now: Time, is_patient: bool, cluster: &Cluster<'_>) -> Time {
+        let hit: BTreeSet<NodeId> =
+            self.active.iter().flat_map(|active| active.hit.iter().copied()).collect();
+        let Some(kind) = self.active.last().map(|active| active.kind) else { return now };
+        let is_role_gone = cluster
+            .roles
+            .iter()
+            .any(|(_, nodes)| !nodes.is_empty() && nodes.iter().all(|node| hit.contains(node)));
+        if kind == FaultKind::Restart
+            || hit.len() * 2 > cluster.nodes.len()
+            || is_role_gone && self.hit_leader.is_some()
+        {
+            return now;
+        }
+        let waited = now.since(self.since);
+        let first = self.timeouts.recovery / 6;
+        let usual = self.reaction.map_or(first, |reaction| (reaction * 2).max(self.pace() * 2));
+        let limit = if is_patient { self.patience.max(usual) } else { usual }.min(self.timeouts.recovery);
+        let end = self.deadline(limit);
+        // A custom fault may leave its node running.
+        let except = if matches!(kind, FaultKind::Custom(_)) { BTreeSet::new() } else { hit };
+        let has_other_leader = self.hit_leader.is_none() && cluster.leader.is_some();
+        if self.has_progress(&except) || now >= end && has_other_leader {
+            if is_patient && now < end && waited > POLL * 5 {
+                self.reaction = self.reaction.max(Some(waited));
+            }
+            if is_patient {
+                self.reacted.insert(kind);
+                self.reached.no_reaction.remove(&kind);
+            }
+            return now;
+        }
+        if now >= end && is_patient && !self.reacted.contains(&kind) {
+            let longest = self.reached.no_reaction.entry(kind).or_default();
+            *longest = waited.max(*longest);
+            // A crash is noticed sooner than silence, but not by any factor.
+            let most = self
+                .reaction
+                .map_or(Duration::MAX, |reaction| (reaction * 8).max(first * 2))
+                .min(self.timeouts.recovery);
+            if limit >= most {
+                self.again.retain(|kind| !self.reached.no_reaction.contains_key(kind));
+                self.patience = Duration::ZERO;
+            } else if !self.patience.is_zero() {
+                self.patience = (limit * 5 / 2).min(most);
+                self.again.push(kind);
+            }
+        }
+        end
+    }
+
+    fn await_event(&mut self, now: Time, rng: &mut Rng) -> Time {
+        if self.awaited.is_none() {
+            let fewest = self.events.iter().map(|(_, waits)| *waits).min();
+            let rarest: Vec<usize> =
+                (0..self.events.len()).filter(|at| Some(self.events[*at].1) == fewest).collect();
+            let Some(position) = rarest.choose(rng) else { return now };
+            self.events[*position].1 += 1;
+            self.awaited = Some(*position);
+        }
+        self.deadline(EVENT_LIMIT)
+    }
+
+    fn await_recovery(&mut self, now: Time, cluster: &Cluster<'_>) -> Time {
+        if self.ready.len() == cluster.nodes.len() && self.has_progress(&BTreeSet::new()) {
+            return now;
+        }
+        let (waited, end) = (now.since(self.since), self.deadline(self.timeouts.recovery));
+        if now >= end {
+            self.reached.no_recovery = self.reached.no_recovery.max(Some(waited));
+        }
+        if waited >= self.timeouts.recovery {
+            // Another restart could repair it, and so hide that from the check at the end.
+            self.wake = None;
+        }
+        end
+    }
+}
+
+/// The nodes that a disruption takes away from the others. Of a partition, those that no longer reach a majority.
+fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
+    let links = match disruption {
+        _ if !is_outage(disruption.kind()) => return Vec::new(),
+        Disruption::Links { links, .. } => links,
+        _ => return disruption.nodes().to_vec(),
+    };
+    let side = |node: NodeId| -> Vec<NodeId> {
+        let is_cut = |other: &NodeId| {
+            links.iter().any(|link| [(node, *other), (*other, node)].contains(&(link.from, link.to)))
+        };
+        cluster.nodes.iter().copied().filter(|other| !is_cut(other)).collect()
+    };
+    let hit: Vec<NodeId> =
+        cluster.nodes.iter().copied().filter(|node| side(*node).len() * 2 <= cluster.nodes.len()).collect();
+    if hit.len() == cluster.nodes.len() { side(cluster.leader.unwrap_or(hit[0])) } else { hit }
+}

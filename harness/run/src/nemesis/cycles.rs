@@ -1,0 +1,216 @@
+//! The cycles of a closed loop: short lists of faults, and of things to wait for.
+//!
+//! First each kind of fault has a plain cycle, aimed at the leader. Mixed cycles follow.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rashomon_core::{Fault, FaultKind, Rng, Shape, Target};
+
+use super::bag::Bag;
+use super::choices::Choices;
+use super::{REACTION, up_to};
+use crate::plan::{Random, SLOW_BEFORE_POWER_OFF};
+
+/// A part of a cycle. When a cycle ends, all its faults are healed.
+#[derive(Clone, Debug)]
+pub(super) enum Step {
+    /// `source` is the node of the last event or fault.
+    Inject(Fault),
+    /// Injects a fault that lasts as long as the cycle.
+    Background(Fault),
+    /// Heals the oldest fault that is not in the background.
+    Heal,
+    HealAll,
+    Sleep(Duration),
+    /// Sleeps for this percentage of the system's usual time to react.
+    Linger(u32),
+    /// Waits until the system has reacted to the active faults. A patient wait is repeated with a higher limit if it does not.
+    React {
+        is_patient: bool,
+    },
+    /// Waits for an event of the kind that has triggered the fewest faults.
+    Event,
+    /// Waits until all nodes are ready and writes succeed.
+    Recover,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Pattern {
+    /// One fault, until the system has reacted.
+    Hold,
+    /// Short faults right after events.
+    Burst,
+    /// A second fault while the system recovers from the first.
+    DuringRecovery,
+    /// A node that is cut off or paused fails for good before it is back.
+    Escalation,
+    /// Each new leader fails while the one before comes back.
+    Chase,
+}
+
+#[derive(Debug)]
+pub(super) struct Cycles {
+    choices: Choices,
+    patterns: Bag<Pattern>,
+    /// The kinds that take nodes away from the others.
+    outages: Bag<FaultKind>,
+    /// Those of them that end processes, and the rest.
+    crashes: Bag<FaultKind>,
+    cuts: Bag<FaultKind>,
+    /// The kinds under which nodes go on working.
+    others: Bag<FaultKind>,
+}
+
+/// Whether a fault ends processes, which start again when it is healed.
+pub(super) fn is_crash(kind: FaultKind) -> bool {
+    matches!(
+        kind,
+        FaultKind::Kill | FaultKind::PowerOff | FaultKind::Stop | FaultKind::Restart | FaultKind::Wipe
+    )
+}
+
+/// Whether a fault takes nodes away from the others, or may do so.
+pub(super) fn is_outage(kind: FaultKind) -> bool {
+    is_crash(kind)
+        || matches!(kind, FaultKind::Partition | FaultKind::Isolate | FaultKind::Pause | FaultKind::Custom(_))
+}
+
+impl Cycles {
+    pub(super) fn new(plan: &Random) -> Cycles {
+        let bag = |fits: fn(FaultKind) -> bool| {
+            Bag::new(plan.kinds.iter().copied().filter(|kind| fits(*kind)).collect())
+        };
+        Cycles {
+            choices: Choices::new(plan),
+            patterns: Bag::new(vec![
+                Pattern::Hold,
+                Pattern::Burst,
+                Pattern::DuringRecovery,
+                Pattern::Escalation,
+                Pattern::Chase,
+            ]),
+            outages: bag(is_outage),
+            crashes: bag(is_crash),
+            cuts: bag(|kind| is_outage(kind) && !is_crash(kind)),
+            others: bag(|kind| !is_outage(kind)),
+        }
+    }
+
+    /// The plain cycle of a kind.
+    pub(super) fn plain(&mut self, kind: FaultKind, rng: &mut Rng) -> Vec<Step> {
+        let mut steps = match kind {
+            // Only then is there no node that still has what the others lose.
+            FaultKind::PowerOff => vec![Step::Inject(Fault::PowerOff { target: Target::All }), linger(rng)],
+            // Nothing shows whether an error was large enough, so there are many.
+            FaultKind::Clock => {
+                (0..10).flat_map(|_| [self.any(kind, rng), pause(500, rng), Step::Heal]).collect()
+            }
+            _ if is_outage(kind) => {
+                vec![self.at_leader(kind, rng), Step::React { is_patient: true }, linger(rng)]
+            }
+            _ => vec![self.any(kind, rng), Step::Linger(100)],
+        };
+        if kind == FaultKind::Kill && !self.crashes.contains(&FaultKind::PowerOff) {
+            steps.extend([
+                Step::HealAll,
+                Step::Recover,
+                Step::Inject(Fault::Kill { target: Target::All }),
+                pause(300, rng),
+            ]);
+        }
+        with_slow_disks(steps)
+    }
+
+    /// A cycle of any pattern and kinds.
+    pub(super) fn mixed(&mut self, rng: &mut Rng) -> Vec<Step> {
+        let mut steps = Vec::new();
+        let outage = self.outages.draw(rng);
+        if (outage.is_none() || rng.random_ratio(2, 3))
+            && let Some(other) = self.others.draw(rng)
+        {
+            // These take nodes down themselves, for as long as they need.
+            if outage.is_none() || other.is_operational() {
+                return self.plain(other, rng);
+            }
+            steps.extend([Step::Background(self.choices.fault(other, rng)), pause(500, rng)]);
+        }
+        let (Some(kind), Some(pattern)) = (outage, self.patterns.draw(rng)) else { return steps };
+        let react = || Step::React { is_patient: false };
+        match pattern {
+            Pattern::Hold => steps.extend([self.any(kind, rng), react(), linger(rng)]),
+            Pattern::Burst => {
+                for _ in 0..3 {
+                    steps.extend(self.after_event(kind, rng));
+                }
+            }
+            Pattern::DuringRecovery => {
+                steps.extend([self.any(kind, rng), react(), linger(rng), Step::Heal]);
+                steps.push(if rng.random_bool(0.5) { Step::Event } else { pause(200, rng) });
+                let second = self.outages.draw(rng).unwrap_or(kind);
+                steps.extend([self.at_leader(second, rng), react(), linger(rng)]);
+            }
+            Pattern::Escalation => {
+                let (cut, crash) =
+                    (self.cuts.draw(rng).unwrap_or(kind), self.crashes.draw(rng).unwrap_or(kind));
+                steps.extend([self.at_leader(cut, rng), linger(rng)]);
+                // A paused process cannot be targeted again.
+                steps.extend((cut == FaultKind::Pause).then_some(Step::Heal));
+                steps.extend([Step::Inject(self.choices.fault(crash, rng).at(Target::Source)), linger(rng)]);
+                steps.extend((cut != FaultKind::Pause).then_some(Step::Heal));
+                steps.extend([react(), linger(rng)]);
+            }
+            Pattern::Chase => {
+                steps.extend([self.at_leader(kind, rng), react()]);
+                for _ in 0..2 {
+                    let next = self.outages.draw(rng).unwrap_or(kind);
+                    steps.extend([pause(100, rng), self.at_leader(next, rng), Step::Heal, react()]);
+                }
+                steps.push(linger(rng));
+            }
+        }
+        with_slow_disks(steps)
+    }
+
+    fn any(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
+        Step::Inject(self.choices.fault(kind, rng))
+    }
+
+    fn at_leader(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
+        Step::Inject(match kind {
+            FaultKind::Partition => Fault::Partition {
+                shape: if rng.random_ratio(1, 3) { Shape::Minority } else { Shape::Leader },
+            },
+            _ => self.choices.fault(kind, rng).at(Target::Leader),
+        })
+    }
+
+    /// A short fault right after an event, usually at its node.
+    fn after_event(&mut self, kind: FaultKind, rng: &mut Rng) -> [Step; 6] {
+        let fault = self.choices.fault(kind, rng);
+        let fault = if rng.random_ratio(2, 3) { fault.at(Target::Source) } else { fault };
+        let delay = if rng.random_bool(0.5) { Duration::ZERO } else { up_to(REACTION, rng) };
+        [Step::Event, Step::Sleep(delay), Step::Inject(fault), pause(300, rng), Step::Heal, pause(300, rng)]
+    }
+}
+
+/// A sleep of up to so many milliseconds.
+fn pause(millis: u64, rng: &mut Rng) -> Step {
+    Step::Sleep(Duration::from_millis(rng.random_range(millis / 5..=millis)))
+}
+
+/// Short enough for blocked requests to be answered afterwards, or long enough for leases to expire.
+fn linger(rng: &mut Rng) -> Step {
+    Step::Linger(rng.random_range(10..=150))
+}
+
+/// A power failure finds unsynced records only where syncing takes long.
+fn with_slow_disks(mut steps: Vec<Step>) -> Vec<Step> {
+    if steps.iter().any(|step| matches!(step, Step::Inject(Fault::PowerOff { .. }))) {
+        steps.splice(
+            ..0,
+            [Step::Background(Fault::SlowDisk { target: Target::All }), Step::Sleep(SLOW_BEFORE_POWER_OFF)],
+        );
+    }
+    steps
+}
