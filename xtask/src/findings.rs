@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -16,14 +17,20 @@ use crate::runs::{self, Run};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Only this finding, or those of this folder of `systems/programs`.
-    name: Option<String>,
+    /// Only these findings, or those of these folders of `systems/programs`.
+    names: Vec<String>,
     /// Runs of each finding and of each control.
     #[arg(long, default_value_t = 3)]
     runs: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Measure the column "without a plan" instead of the others, with this budget for each search, such as `5m`.
+    #[arg(long, value_name = "BUDGET")]
+    explore: Option<String>,
+    /// Findings at a time.
+    #[arg(long, default_value_t = 1)]
+    jobs: usize,
 }
 
 const HEAD: &str = "# What tests find in programs that people run
@@ -34,65 +41,108 @@ anomaly is reported. The control runs under the same plan, and must stay valid.
 
 The time is the median, from the start of a run to the last operation that its first anomaly needs.
 
-| finding | test | version | found | time | anomaly | control | valid | source |
-|---|---|---|---|---|---|---|---|---|
+*Without a plan* is one [search](../guide/explore.md), `rashomon explore SYSTEM --seed 1`, as `cargo xtask findings --explore 5m`
+runs it: the first violation, and the time until the verdict. Another workload gives the same fault another name. Several searches
+shared two cores.
+
+| finding | test | version | found | time | anomaly | without a plan | control | valid | source |
+|---|---|---|---|---|---|---|---|---|---|
 ";
+/// The position of the column "without a plan".
+const EXPLORED: usize = 6;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let binary = runs::binary()?;
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let page = root.join("docs/systems/findings.md");
-    let old = fs::read_to_string(&page).unwrap_or_default();
-    let mut rows: Vec<String> =
-        old.lines().filter(|line| line.starts_with("| `")).map(str::to_owned).collect();
-    let mut measured = 0;
+    let (mut findings, mut unknown) = (Vec::new(), arguments.names.clone());
     for folder in folders(&root.join("systems/programs"))? {
         let Ok(json) = fs::read_to_string(folder.join("findings.json")) else { continue };
-        let findings: Vec<Value> = serde_json::from_str(&json)
+        let all: Vec<Value> = serde_json::from_str(&json)
             .with_context(|| folder.join("findings.json").display().to_string())?;
-        for finding in findings {
-            let field =
-                |name: &str| finding[name].as_str().with_context(|| format!("{finding} has no `{name}`"));
-            let name = field("finding")?;
-            let is_named = |wanted: &String| wanted == name || folder.ends_with(wanted);
-            if !arguments.name.as_ref().is_none_or(is_named) {
-                continue;
+        for finding in all {
+            let is_named = |wanted: &String| finding["finding"] == *wanted || folder.ends_with(wanted);
+            unknown.retain(|name| !is_named(name));
+            if arguments.names.is_empty() || arguments.names.iter().any(is_named) {
+                findings.push(finding);
             }
-            let (test, control) = (field("test")?, field("control")?);
-            let expected: Vec<&str> =
-                finding["anomalies"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-            let tests = several(&binary, test, &expected, arguments)?;
-            let controls = several(&binary, control, &[], arguments)?;
-            let found: Vec<_> = tests.iter().filter_map(|(_, finding)| finding.as_ref()).collect();
-            let names: BTreeSet<&str> = found.iter().map(|(_, anomaly, _)| anomaly.as_str()).collect();
-            let time = runs::median(found.iter().map(|(.., at)| *at).collect())
-                .map_or("-".to_owned(), runs::seconds);
-            let version =
-                tests.first().and_then(|(run, _)| run.verdict["system_version"].as_str()).unwrap_or("-");
-            let valid = controls.iter().filter(|(run, _)| run.exit == 0).count();
-            let row = format!(
-                "| `{name}`: {} | `{test}` | {version} | {} of {} | {time} | {} | `{control}` | {valid} of {} | {} |",
-                field("summary")?,
-                found.len(),
-                tests.len(),
-                names.into_iter().collect::<Vec<_>>().join(", "),
-                controls.len(),
-                field("source")?,
-            );
-            println!("{row}");
-            let begin = format!("| `{name}`:");
-            match rows.iter_mut().find(|old| old.starts_with(&begin)) {
-                Some(old) => *old = row,
-                None => rows.push(row),
-            }
-            measured += 1;
         }
     }
-    if measured == 0 {
-        bail!("unknown finding `{}`", arguments.name.as_deref().unwrap_or_default());
+    if let Some(name) = unknown.first() {
+        bail!("unknown finding `{name}`");
     }
-    rows.sort();
-    fs::write(&page, format!("{HEAD}{}\n", rows.join("\n"))).context("writing docs/systems/findings.md")
+    let page = Mutex::new(root.join("docs/systems/findings.md"));
+    let measure = |finding: Value| {
+        let cells = match &arguments.explore {
+            Some(budget) => vec![(EXPLORED, explore(&binary, &finding, budget, arguments.seed)?)],
+            None => (0..)
+                .filter(|column| *column != EXPLORED)
+                .zip(with_plan(&binary, &finding, arguments)?)
+                .collect(),
+        };
+        update(&page.lock().expect("no job panics"), field(&finding, "finding")?, cells)
+    };
+    runs::in_parallel(findings, arguments.jobs, measure).map(drop)
+}
+
+fn field<'a>(finding: &'a Value, name: &str) -> Result<&'a str> {
+    finding[name].as_str().with_context(|| format!("{finding} has no `{name}`"))
+}
+
+/// Replaces some cells in the row of a finding.
+fn update(page: &Path, name: &str, cells: Vec<(usize, String)>) -> Result<()> {
+    let old = fs::read_to_string(page).unwrap_or_default();
+    let begin = format!("| `{name}`:");
+    let (own, mut rows): (Vec<&str>, Vec<&str>) =
+        old.lines().filter(|line| line.starts_with("| `")).partition(|row| row.starts_with(&begin));
+    let mut row: Vec<String> =
+        own.first().unwrap_or(&&*begin).trim_matches(['|', ' ']).split(" | ").map(str::to_owned).collect();
+    row.resize(10, "not measured".to_owned());
+    for (column, cell) in cells {
+        row[column] = cell;
+    }
+    let row = format!("| {} |", row.join(" | "));
+    println!("{row}");
+    rows.push(&row);
+    rows.sort_unstable();
+    fs::write(page, format!("{HEAD}{}\n", rows.join("\n"))).context("writing docs/systems/findings.md")
+}
+
+/// Runs a finding and its control under their plan, and returns the cells about that.
+fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<[String; 9]> {
+    let (test, control) = (field(finding, "test")?, field(finding, "control")?);
+    let expected: Vec<&str> =
+        finding["anomalies"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    let tests = several(binary, test, &expected, arguments)?;
+    let controls = several(binary, control, &[], arguments)?;
+    let found: Vec<_> = tests.iter().filter_map(|(_, finding)| finding.as_ref()).collect();
+    let names: BTreeSet<&str> = found.iter().map(|(_, anomaly, _)| anomaly.as_str()).collect();
+    Ok([
+        format!("`{}`: {}", field(finding, "finding")?, field(finding, "summary")?),
+        format!("`{test}`"),
+        tests.first().and_then(|(run, _)| run.verdict["system_version"].as_str()).unwrap_or("-").to_owned(),
+        format!("{} of {}", found.len(), tests.len()),
+        runs::median(found.iter().map(|(.., at)| *at).collect()).map_or("-".to_owned(), runs::seconds),
+        names.into_iter().collect::<Vec<_>>().join(", "),
+        format!("`{control}`"),
+        format!("{} of {}", controls.iter().filter(|(run, _)| run.exit == 0).count(), controls.len()),
+        field(finding, "source")?.to_owned(),
+    ])
+}
+
+/// Searches the system of a finding, and returns the cell about that. `isolation` is the level that its user expects.
+fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<String> {
+    let system = field(finding, "test")?.split(' ').next().unwrap_or_default();
+    let mut words = vec![system.to_owned(), format!("--budget={budget}"), format!("--seed={seed}")];
+    words.extend(finding["isolation"].as_str().map(|level| format!("--isolation={level}")));
+    let run = runs::command(binary, "explore", &words, Path::new("runs"))?;
+    eprint!("{}", run.log);
+    let cases =
+        run.verdict["cases"].as_array().with_context(|| format!("exploring {system} gave no verdict"))?;
+    let summary = cases.last().and_then(|case| case["summary"].as_str()).filter(|_| run.exit == 1);
+    Ok(match summary.and_then(|summary| summary.split([' ', ',', ':']).next()) {
+        Some(anomaly) => format!("{anomaly} after {} s, in run {}", run.wall.as_secs(), cases.len()),
+        None => format!("**missed** in {budget}"),
+    })
 }
 
 fn folders(programs: &Path) -> Result<Vec<PathBuf>> {

@@ -79,9 +79,14 @@ impl Run {
 
 /// Runs `rashomon test` with these arguments, in a folder of its own.
 pub(crate) fn test(binary: &Path, arguments: &[String], out: &Path) -> Result<Run> {
+    command(binary, "test", arguments, out)
+}
+
+/// The same for any command.
+pub(crate) fn command(binary: &Path, verb: &str, arguments: &[String], out: &Path) -> Result<Run> {
     let begun = Instant::now();
     let output = Command::new(binary)
-        .arg("test")
+        .arg(verb)
         .args(arguments)
         .arg("--json")
         .arg("--out")

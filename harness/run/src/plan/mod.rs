@@ -110,9 +110,14 @@ impl Faults {
                 ..Random::default()
             },
         };
-        if random.closed_loop && (random.interval.is_some() || random.at_once.is_some() || random.triggered) {
+        if random.closed_loop
+            && (random.interval.is_some()
+                || random.at_once.is_some()
+                || random.triggered
+                || random.delayed_messages)
+        {
             return Err(
-                "a `closed-loop` times its faults itself, so it takes no `interval`, `at-once` or `triggered`",
+                "a `closed-loop` times its faults itself, so it takes no `interval`, `at-once`, `triggered` or `delayed-messages`",
             );
         }
         if random.at_least.is_some() && !random.closed_loop {

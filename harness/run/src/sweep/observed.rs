@@ -91,3 +91,107 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
         ..PlanFile::default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::Validity;
+    use rashomon_results::{Ended, NoteKind, RunVerdict};
+
+    use super::*;
+    use crate::plan::{Faults, parse};
+    use crate::sweep::{check, plan_of};
+
+    fn file(fields: &str) -> PlanFile {
+        parse(
+            "plan",
+            &format!(r#"{{"version": 1, "system": "raft", "black-box": true, "rate": 30, {fields}}}"#),
+        )
+        .unwrap()
+    }
+
+    fn plan(fields: &str) -> Plan {
+        Plan::assemble(file(fields), None, None, Faults::default(), 1).unwrap()
+    }
+
+    fn note(verdict: &RunVerdict, kind: NoteKind) -> &str {
+        verdict.notes.iter().find(|note| note.kind == kind).map_or("", |note| &note.text)
+    }
+
+    #[test]
+    fn a_run_ends_when_each_kind_has_had_its_cycle() {
+        let verdict = check(&plan(r#""nodes": 3"#));
+        assert_eq!(
+            (verdict.valid, verdict.ended),
+            (Validity::Valid, Ended::FaultsDone),
+            "{}",
+            verdict.summary
+        );
+        assert!(verdict.totals.failovers >= Some(3) && verdict.totals.restarts >= Some(4));
+        assert!(note(&verdict, NoteKind::Reached).ends_with("the node that acknowledges writes"));
+        assert!(verdict.checkers.iter().all(|checker| checker.checker != "invariants"));
+    }
+
+    #[test]
+    fn the_wait_grows_until_a_slow_system_reacts() {
+        let slow = |more: &str| {
+            let options = r#""nodes": 3, "options": {"election-min": 7000, "election-max": 9000}"#;
+            check(&plan(&format!(
+                r#"{options}, "bugs": ["local-read"], "nemesis": {{"kinds": ["partition"]{more}}}"#
+            )))
+        };
+        assert_eq!(slow(r#", "interval": "1500ms""#).totals.leader_changes, Some(0));
+        assert!(slow("").totals.failovers >= Some(1));
+    }
+
+    #[test]
+    fn the_verdict_says_what_was_not_reached() {
+        // One of two nodes is no majority.
+        let verdict = check(&plan(r#""nodes": 2, "nemesis": {"kinds": ["pause"]}"#));
+        let note = note(&verdict, NoteKind::NotReached);
+        assert!(note.contains("a restart from disk, a reaction to pause within 30.0 s"), "{note}");
+    }
+
+    #[test]
+    fn every_kind_has_its_turn_before_the_time_limit() {
+        let verdict = check(&plan(r#""nodes": 2, "time-limit": "12s""#));
+        assert_eq!(
+            (verdict.valid, verdict.ended),
+            (Validity::Valid, Ended::TimeLimit),
+            "{}",
+            verdict.summary
+        );
+    }
+
+    #[test]
+    fn readers_reach_a_replaced_leader_while_its_writers_are_blocked() {
+        let finds = |both_sides: bool| {
+            let plan = plan(&format!(
+                r#""bugs": ["local-read"], "both-sides": {both_sides}, "concurrency": 5, "time-limit": "4s",
+                "nemesis": {{"script": [{{"at": "2s", "do": {{"fault": "partition", "shape": "leader"}}}}]}}"#
+            ));
+            (0..10)
+                .filter(|seed| {
+                    check(&Plan { seed: rashomon_core::Seed(*seed), ..plan.clone() }).valid
+                        == Validity::Invalid
+                })
+                .count()
+        };
+        let (with, without) = (finds(true), finds(false));
+        assert!(with > without, "{with} and {without} of 10");
+    }
+
+    #[test]
+    fn seeds_draw_every_supported_kind_and_nothing_from_the_plan_of_a_bug() {
+        let flags = file(r#""bugs": ["commit-earlier-term"]"#);
+        let plans: Vec<Plan> = (0..100).map(|seed| plan_of(seed, &flags).unwrap()).collect();
+        for (kind, ..) in FaultKind::ALL {
+            let is_drawn = plans.iter().any(|plan| plan.kinds().contains(&kind));
+            assert_eq!(is_drawn, !matches!(kind, FullDisk | FaultKind::Wipe), "{kind}");
+        }
+        for plan in plans {
+            assert!(plan.options.is_empty() && plan.nemesis.closed_loop().is_some());
+            let stored = Plan::assemble(plan.to_file(), None, None, Faults::default(), 0).unwrap();
+            assert_eq!((stored.nemesis, stored.time_limit), (plan.nemesis, plan.time_limit));
+        }
+    }
+}
