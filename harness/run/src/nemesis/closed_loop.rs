@@ -9,7 +9,7 @@ use rashomon_core::{
 };
 
 use super::FaultCommand;
-use super::cycles::{Cycles, Step, is_crash, is_outage};
+use super::cycles::{Cycles, Step, is_crash, is_disk_error, is_outage};
 use crate::plan::Random;
 
 /// How often it looks at the system while it waits.
@@ -92,6 +92,8 @@ pub struct ClosedLoop {
     /// The nodes that have finished starting, and that no fault is still working on.
     pub(crate) ready: Vec<NodeId>,
     restarting: BTreeSet<NodeId>,
+    /// The nodes that were not restarted since their disks failed.
+    broken: Vec<NodeId>,
     /// The leader, if a fault of this cycle has hit it.
     hit_leader: Option<NodeId>,
     /// One event of each kind, and how often a fault has waited for it.
@@ -127,6 +129,7 @@ impl ClosedLoop {
             progress: BTreeMap::new(),
             ready: Vec::new(),
             restarting: BTreeSet::new(),
+            broken: Vec::new(),
             hit_leader: None,
             events: Vec::new(),
             awaited: None,
@@ -195,6 +198,7 @@ impl ClosedLoop {
         };
         let (mut commands, mut until) = (Vec::new(), now);
         match step {
+            Step::Inject(fault) if is_disk_error(fault.kind()) && now >= self.last_repair() => {}
             Step::Inject(fault) => commands.push(self.inject(fault, false, cluster, rng)),
             Step::Background(fault) => commands.push(self.inject(fault, true, cluster, rng)),
             Step::Heal => {
@@ -206,6 +210,13 @@ impl ClosedLoop {
             Step::Linger(percent) => until = self.deadline(self.pace() * percent / 100),
             Step::React { is_patient } => until = self.await_reaction(now, is_patient, cluster),
             Step::Event => until = self.await_event(now, rng),
+            // A new leader may not have shown itself yet.
+            Step::Rest => until = self.deadline(CALM * if self.hit_leader.is_some() { 3 } else { 1 }),
+            Step::Repair if self.broken.is_empty() => {}
+            Step::Repair => {
+                let target = Target::Nodes(std::mem::take(&mut self.broken));
+                commands.push(self.inject(Fault::Restart { target }, false, cluster, rng));
+            }
             Step::Recover => until = self.await_recovery(now, cluster),
         }
         if until > now {
@@ -228,7 +239,7 @@ impl ClosedLoop {
                 self.cycles.mixed(rng).into()
             }
         };
-        self.steps.extend([Step::HealAll, Step::Recover, Step::Sleep(CALM)]);
+        self.steps.extend([Step::HealAll, Step::Recover, Step::Rest]);
         (self.hit_leader, self.source) = (None, None);
     }
 
@@ -237,7 +248,13 @@ impl ClosedLoop {
         let latest =
             Time::ZERO + self.timeouts.run.saturating_sub(self.reserve * (self.pending.len() as u32 + 1));
         let end = self.since + length;
+        let end = if self.broken.is_empty() { end } else { end.min(self.last_repair()) };
         if self.pending.is_empty() { end } else { end.min(latest.max(self.since + self.reserve / 6)) }
+    }
+
+    /// The latest time to restart the nodes whose disks have failed.
+    fn last_repair(&self) -> Time {
+        Time::ZERO + self.timeouts.run.saturating_sub(self.reserve / 2)
     }
 
     /// The time in which things happen in this system.
@@ -268,6 +285,9 @@ impl ClosedLoop {
         self.hit_leader = cluster.leader.filter(|leader| hit.contains(leader)).or(self.hit_leader);
         self.source = self.hit_leader.filter(|leader| hit.contains(leader)).or(hit.first().copied());
         self.reached.triggered += u64::from(std::mem::take(&mut self.is_triggered) && resolved.is_some());
+        self.broken.extend(
+            resolved.iter().filter(|_| is_disk_error(kind)).flat_map(|(disruption, _)| disruption.nodes()),
+        );
         self.active.push(Active { id, kind, is_background, hit });
         match resolved {
             Some((disruption, fault)) => FaultCommand::Inject { id, fault, disruption },

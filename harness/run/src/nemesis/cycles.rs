@@ -33,6 +33,10 @@ pub(super) enum Step {
     Event,
     /// Waits until all nodes are ready and writes succeed.
     Recover,
+    /// Leaves the system alone for a moment.
+    Rest,
+    /// Restarts the nodes whose disks have failed.
+    Repair,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -76,6 +80,11 @@ pub(super) fn is_outage(kind: FaultKind) -> bool {
         || matches!(kind, FaultKind::Partition | FaultKind::Isolate | FaultKind::Pause | FaultKind::Custom(_))
 }
 
+/// Whether writes or syncs fail. Many programs then stop serving on purpose, until an operator restarts them.
+pub(super) fn is_disk_error(kind: FaultKind) -> bool {
+    matches!(kind, FaultKind::FullDisk | FaultKind::FsyncError)
+}
+
 impl Cycles {
     pub(super) fn new(plan: &Random) -> Cycles {
         let bag = |fits: fn(FaultKind) -> bool| {
@@ -106,6 +115,14 @@ impl Cycles {
             FaultKind::Clock => {
                 (0..10).flat_map(|_| [self.any(kind, rng), pause(500, rng), Step::Heal]).collect()
             }
+            _ if is_disk_error(kind) => vec![
+                self.any(kind, rng),
+                Step::Linger(100),
+                Step::Heal,
+                Step::Linger(50),
+                Step::Repair,
+                pause(250, rng),
+            ],
             _ if is_outage(kind) => {
                 vec![self.at_leader(kind, rng), Step::React { is_patient: true }, linger(rng)]
             }
@@ -130,7 +147,7 @@ impl Cycles {
             && let Some(other) = self.others.draw(rng)
         {
             // These take nodes down themselves, for as long as they need.
-            if outage.is_none() || other.is_operational() {
+            if outage.is_none() || other.is_operational() || is_disk_error(other) {
                 return self.plain(other, rng);
             }
             steps.extend([Step::Background(self.choices.fault(other, rng)), pause(500, rng)]);

@@ -161,7 +161,10 @@ fn value((lowest, highest): (u64, u64), rng: &mut Rng) -> Option<u64> {
 /// What a seed has drawn, in one line.
 pub fn describe(plan: &Plan) -> String {
     let Plan { nodes, rate, concurrency, workload, .. } = plan;
-    let mut text = format!("{nodes} nodes, {rate}/s from {concurrency} clients");
+    let mut text = format!(
+        "{}, {rate}/s from {concurrency} clients",
+        rashomon_results::counted((*nodes).into(), "node", "nodes")
+    );
     if *workload != plan.system.workloads[0] {
         let _ = write!(text, " ({workload})");
     }
