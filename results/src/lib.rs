@@ -11,6 +11,7 @@ mod suite;
 pub mod verdict;
 
 mod anomalies;
+pub mod assertions;
 pub mod comparison;
 mod describe;
 pub mod disruption;

@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::SystemTime;
 
-use rashomon_core::{Cause, Class, Map, Validity, Value, Verdict};
+use rashomon_core::{Assertion, Cause, Class, Map, Validity, Value, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::store::document::{self, VERSION};
-use crate::{RunFolder, RunInfo, RunVerdict, StoreError, describe};
+use crate::{RunFolder, RunInfo, RunVerdict, StoreError, assertions, describe};
 
 /// One of several parts of the same work, such as `2/4`. Together the parts do all of it, each item once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -80,8 +80,8 @@ impl From<Shard> for String {
     }
 }
 
-/// The checker whose findings come first: an invariant is nearer to the cause than what clients saw.
-const INVARIANTS: &str = "invariants";
+/// The checkers whose findings come first: an invariant is nearer to the cause than what clients saw.
+const INVARIANTS: [&str; 2] = ["invariants", assertions::CHECK];
 
 /// What is wrong in a case, without what differs from seed to seed. The same finding probably has the same cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,7 +106,8 @@ impl Signature {
         let found = |checker: &Verdict| {
             Some((checker.checker.clone(), checker.class, checker.anomalies.first()?.clone()))
         };
-        let invariants = verdict.checkers.iter().filter(|checker| checker.checker == INVARIANTS);
+        let invariants =
+            verdict.checkers.iter().filter(|checker| INVARIANTS.contains(&checker.checker.as_str()));
         let (checker, class, anomaly) = invariants.chain(&verdict.checkers).find_map(found)?;
         let finding = match anomaly.events.len() {
             // Nodes crash for many reasons.
@@ -148,6 +149,9 @@ pub struct Case {
     /// What is wrong, if the run failed.
     #[serde(flatten, default, skip_serializing_if = "Option::is_none")]
     pub finding: Option<Signature>,
+    /// What became of each assertion of a program.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<Assertion>,
     /// What else the command found out.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub details: Map<String, Value>,
@@ -163,6 +167,7 @@ impl Case {
             info: verdict.info.clone(),
             vacuous: false,
             finding: Signature::new(verdict),
+            assertions: verdict.assertions.clone(),
             details: Map::new(),
         }
     }
@@ -189,6 +194,9 @@ pub struct Suite {
     pub expected: u64,
     /// Why the results are incomplete.
     pub problems: Vec<String>,
+    /// The assertions of programs that should have been true in some case, and were in none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub never_held: Vec<Assertion>,
     /// The cases.
     pub cases: Vec<Case>,
 }
@@ -254,6 +262,7 @@ impl Suite {
             summary,
             info,
             shard: None,
+            never_held: assertions::never_held(&cases),
             expected,
             problems,
             cases,
@@ -414,6 +423,7 @@ mod tests {
             info,
             vacuous: false,
             finding: None,
+            assertions: Vec::new(),
             details: Map::new(),
         }
     }

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use rashomon_core::{
-    Cause, Class, FaultKind, History, Impact, Kind, Problem, Process, Time, Validity, Verdict,
+    Assertion, Cause, Class, FaultKind, History, Impact, Kind, Problem, Process, Time, Validity, Verdict,
 };
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +39,9 @@ pub struct RunVerdict {
     /// Allowed behaviour that looks like a bug and occurred.
     #[serde(default, alias = "weaknesses", skip_serializing_if = "Vec::is_empty")]
     pub controls: Vec<SeenControl>,
+    /// What became of each assertion of a program.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<Assertion>,
     /// Its statistics.
     pub totals: Totals,
     /// Why it ended.
@@ -96,6 +99,10 @@ pub enum NoteKind {
     Reached,
     /// What they did not make it do.
     NotReached,
+    /// Assertions of a program should have been true at some time, and were not.
+    NeverHeld,
+    /// Output of an SDK was malformed, or beyond a limit.
+    IgnoredOutput,
 }
 
 /// What identifies a run: enough to find it and to repeat it. Every document about a run has these fields.
@@ -414,6 +421,7 @@ impl RunVerdict {
             coverage,
             problems,
             controls: Vec::new(),
+            assertions: Vec::new(),
             totals,
             ended,
             info: RunInfo::default(),

@@ -23,6 +23,7 @@ pub mod client;
 mod membership;
 mod probe;
 
+mod assertion;
 mod invariant;
 mod protocol;
 mod role;
@@ -52,6 +53,7 @@ mod fault_record;
 pub use rand;
 pub use serde_json::{Map, Value};
 
+pub use assertion::{Assertion, AssertionKind, AssertionStatus};
 pub use client::{Fallback, Outcome};
 pub use clock::{MonotonicClock, Skew, TRUE_RATE, WallClock};
 pub use erased::AnySystem;

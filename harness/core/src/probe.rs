@@ -3,6 +3,8 @@
 //! The probes of a system are one enum with named fields, so an invariant matches on types and a renamed field does not
 //! compile. The rest of the harness does not know that enum: it carries an [`AnyProbe`], and reads it as a
 //! [`ProbeRecord`] where a plan, a file or a drawing names probes by text.
+//!
+//! A program has no such enum. Its probes are *events*: records that it reports itself, or that the harness observes from outside.
 
 use std::any::Any;
 use std::fmt::{self, Debug};
@@ -83,7 +85,50 @@ impl<P: Probe> ErasedProbe for P {
     }
 }
 
+/// An event of a program.
+#[derive(Debug)]
+struct Event {
+    record: ProbeRecord,
+    /// Set if the harness has found a new leader. A program may have an event `leader` too, with terms of its own.
+    term: Option<u64>,
+}
+
+impl ErasedProbe for Event {
+    fn as_any(&self) -> &dyn Any {
+        self
+    }
+
+    fn record(&self) -> ProbeRecord {
+        self.record.clone()
+    }
+
+    fn is_like(&self, other: &dyn Any) -> bool {
+        other.downcast_ref::<Event>().is_some_and(|other| other.record.probe == self.record.probe)
+    }
+}
+
 impl AnyProbe {
+    /// An event of a program.
+    pub fn event(record: ProbeRecord) -> AnyProbe {
+        AnyProbe(Arc::new(Event { record, term: None }))
+    }
+
+    /// The event [`ProbeKind::LEADER`].
+    pub fn leader(term: u64) -> AnyProbe {
+        let record = ProbeKind::LEADER.record().with("term", term);
+        AnyProbe(Arc::new(Event { record, term: Some(term) }))
+    }
+
+    /// Its record, if it is an event.
+    pub fn as_event(&self) -> Option<&ProbeRecord> {
+        Some(&self.0.as_any().downcast_ref::<Event>()?.record)
+    }
+
+    /// Its term, if it was made by [`AnyProbe::leader`].
+    pub fn leader_term(&self) -> Option<u64> {
+        self.0.as_any().downcast_ref::<Event>()?.term
+    }
+
     /// Wraps a probe of a known system.
     pub fn new(probe: impl Probe) -> AnyProbe {
         AnyProbe(Arc::new(probe))
@@ -135,6 +180,22 @@ pub struct ProbeKind {
 }
 
 impl ProbeKind {
+    /// A node has acknowledged a write to a client. `f` is the name of the operation.
+    pub const ACK: ProbeKind = ProbeKind { name: "ack", fields: &["f"] };
+    /// A node has become the leader. `term` counts the leaders of the run.
+    pub const LEADER: ProbeKind = ProbeKind { name: "leader", fields: &["term"] };
+    /// A node is ready again after its process has ended.
+    pub const RESTART: ProbeKind = ProbeKind { name: "restart", fields: &[] };
+    /// A node begins to sync.
+    pub const SYNC: ProbeKind = ProbeKind { name: "sync", fields: &[] };
+    /// The events that the harness observes in any program.
+    pub const OBSERVED: [ProbeKind; 4] = [Self::ACK, Self::LEADER, Self::RESTART, Self::SYNC];
+
+    /// A record of this kind, without fields so far.
+    pub fn record(self) -> ProbeRecord {
+        ProbeRecord::new(self.name)
+    }
+
     /// Every kind of probe of the enum `P`, in the order of its variants; none for `()`.
     pub fn all<P: Probe>() -> Vec<ProbeKind> {
         let mut kinds: Vec<ProbeKind> = Vec::new();

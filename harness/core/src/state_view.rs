@@ -33,6 +33,15 @@ pub enum LaneState {
         /// The owners of equal parts, clockwise, separated by spaces: `n1 n1 n3+n4 -`. A part may have several owners, or none.
         owners: String,
     },
+    /// An event, or several in close succession. It is drawn as a mark.
+    Events {
+        /// How many.
+        count: u64,
+        /// The time of the last one.
+        until: Time,
+        /// The fields of a single one.
+        fields: String,
+    },
 }
 
 impl LaneState {
@@ -79,7 +88,7 @@ pub struct Lane {
     /// How many earlier changes are left out.
     #[serde(default)]
     pub left_out: u64,
-    /// Steps of a rising quantity that are closer to each other than this are joined.
+    /// Events, or steps of a rising quantity, that are closer to each other than this are joined.
     #[serde(skip)]
     grain: Duration,
 }
@@ -106,6 +115,27 @@ impl Lane {
         if self.changes.len() > MAX_CHANGES {
             self.changes.remove(0);
             self.left_out += 1;
+        }
+    }
+
+    /// Adds events. A full lane closes its smallest gaps, so it still covers the whole run and shows the long pauses.
+    fn add_events(&mut self, at: Time, events: LaneState) {
+        self.changes.push((at, Some(events)));
+        loop {
+            self.changes.dedup_by(|(at, next), (_, last)| match (last, next) {
+                (
+                    Some(LaneState::Events { count, until, fields }),
+                    Some(LaneState::Events { count: more, until: end, .. }),
+                ) if at.since(*until) < self.grain => {
+                    (*count, *until, *fields) = (*count + *more, *end, String::new());
+                    true
+                }
+                _ => false,
+            });
+            if self.changes.len() <= MAX_CHANGES {
+                return;
+            }
+            self.grain = (self.grain * 3 / 2).max(Duration::from_millis(1));
         }
     }
 
@@ -145,11 +175,22 @@ impl Lanes {
         self.change(subject.into(), None);
     }
 
+    /// An event with these fields happens now. Its subject must have only events, and no states.
+    pub fn mark(&mut self, subject: String, fields: String) {
+        let now = self.now;
+        self.lane(subject).add_events(now, LaneState::Events { count: 1, until: now, fields });
+    }
+
     fn change(&mut self, subject: String, state: Option<LaneState>) {
         let last = self.by_subject.get(&subject).and_then(|lane| lane.changes.last());
         if last.and_then(|(_, state)| state.as_ref()) == state.as_ref() {
             return;
         }
+        let now = self.now;
+        self.lane(subject).add(now, state);
+    }
+
+    fn lane(&mut self, subject: String) -> &mut Lane {
         if self.by_subject.len() == MAX_LANES && !self.by_subject.contains_key(&subject) {
             let oldest =
                 self.by_subject.values().min_by_key(|lane| lane.last()).map(|lane| lane.subject.clone());
@@ -158,8 +199,7 @@ impl Lanes {
                 self.left_out += 1;
             }
         }
-        let lane = self.by_subject.entry(subject.clone()).or_insert_with(|| Lane::new(subject));
-        lane.add(self.now, state);
+        self.by_subject.entry(subject.clone()).or_insert_with(|| Lane::new(subject))
     }
 }
 

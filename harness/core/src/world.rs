@@ -80,6 +80,13 @@ pub enum Event {
         /// What it syncs.
         sync: SyncBegins,
     },
+    /// A program has violated one of its assertions. The world has the evidence when its nodes have ended.
+    Assertion {
+        /// The node.
+        node: NodeId,
+        /// The assertion, with its location.
+        report: String,
+    },
     /// A node ended although no fault killed it.
     Crash {
         /// The node.
@@ -175,6 +182,10 @@ pub trait World {
 
     /// Makes every sync an [`Event::Sync`] from now on, if the world knows when a sync begins.
     fn report_syncs(&mut self) {}
+
+    /// Reports the syncs and restarts of a reference system from now on, as [events](AnyProbe::event) or as [`Event::Sync`].
+    /// Those of a program are always reported.
+    fn report_events(&mut self) {}
 
     /// The nodes that run now, neither dead nor paused.
     fn running(&self) -> Vec<NodeId>;

@@ -3,6 +3,7 @@
 //! It has one JSON object per line. On standard output, a line with `record` comes from the state machine and a line with
 //! `report` from the driver.
 
+use std::io::{self, Write};
 use std::ops::AddAssign;
 
 use rashomon_core::{DurationRange, TRUE_RATE, WallClock};
@@ -38,6 +39,8 @@ pub(crate) enum Order {
     Signal { id: u64, signal: i32 },
     /// Let the syncs of the program fail from now on, or not.
     FailSyncs { id: u64, fail: bool },
+    /// Send [`Report::Sync`] from now on. The host of a program always does.
+    ReportSyncs { id: u64 },
     /// Use this wall clock, and its rate for timers, from now on.
     Clock {
         /// The number for the acknowledgement.
@@ -64,6 +67,8 @@ pub(crate) enum Report {
     Prepared,
     /// The log is restored and every socket is open.
     Ready,
+    /// A sync begins.
+    Sync,
     /// An order was carried out.
     Done {
         /// The order's number.
@@ -78,6 +83,13 @@ pub(crate) enum Report {
         /// The current counters.
         counters: NodeCounters,
     },
+}
+
+/// Sends a report at once, from any thread of a node.
+pub(crate) fn report(report: &Report) {
+    // Without a harness to read it, nothing depends on it.
+    let line = serde_json::to_string(report).expect("a report is plain data");
+    let _ = writeln!(io::stdout(), "{line}");
 }
 
 /// How wrong the clocks of a node are.

@@ -26,6 +26,7 @@ mod output;
 pub mod pcap;
 mod presence;
 pub mod program;
+mod sdk;
 
 mod clients;
 mod machine;
@@ -47,5 +48,6 @@ pub use config::Config;
 pub use control::NodeCounters;
 pub use fabric::{FabricKind, JournalSummary};
 pub use log_watch::{LogFindings, LogMatches};
+pub use sdk::{FalseAssertion, SdkFindings};
 pub use tun::{Access, MachineCounters, acquire as acquire_tun, try_out as try_tun};
 pub use world::{LiveWorld, Network};

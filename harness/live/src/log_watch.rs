@@ -8,6 +8,7 @@ use regex_lite::Regex;
 use crate::notice::{Notice, beginning};
 use crate::program::file::commands::Sign;
 use crate::program::site::Site;
+use crate::sdk::SdkFindings;
 
 /// How sanitizers, race detectors and language runtimes begin their reports.
 const REPORTS: [&str; 9] = [
@@ -49,6 +50,8 @@ pub struct LogFindings {
     pub fatal: LogMatches,
     /// Other lines that report a panic, a data race, or an error that a sanitizer found.
     pub suspicious: LogMatches,
+    /// What its Antithesis SDK has reported.
+    pub sdk: SdkFindings,
 }
 
 /// Watches the output of one node. Clones share their findings.
@@ -94,6 +97,11 @@ impl LogWatch {
         findings.suspicious.observe(line, is_suspicious);
     }
 
+    /// Changes what is known from the SDK.
+    pub(crate) fn sdk<T>(&self, change: impl FnOnce(&mut SdkFindings) -> T) -> T {
+        change(&mut self.findings.lock().unwrap_or_else(PoisonError::into_inner).sdk)
+    }
+
     pub(crate) fn findings(&self) -> LogFindings {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -118,7 +126,7 @@ mod tests {
         ] {
             watch.observe(line);
         }
-        let LogFindings { fatal, suspicious } = watch.findings();
+        let LogFindings { fatal, suspicious, .. } = watch.findings();
         assert_eq!((fatal.count, suspicious.count), (1, 5));
         assert_eq!(suspicious.excerpt[1], "    #0 0x4f in main");
     }

@@ -30,8 +30,10 @@ pub(crate) enum Notice {
     Exit(NodeId),
     /// A node of a program has begun or ceased to lead.
     Leads(NodeId, bool),
-    /// A line in the log of a program matches one of its `events`.
+    /// A line in the log of a program matches one of its `events`, or its SDK has sent an event.
     Event(NodeId, ProbeRecord),
+    /// A program has violated this assertion.
+    Assertion(NodeId, String),
 }
 
 /// A line that a node wrote to its standard output.

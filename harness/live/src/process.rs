@@ -6,6 +6,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -13,6 +14,7 @@ use rashomon_core::NodeId;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, pidfd_send_signal};
 
+use crate::clock::Clock;
 use crate::control::Order;
 use crate::log_watch::LogWatch;
 use crate::machine::{Machine, Spawned};
@@ -21,6 +23,7 @@ use crate::output::{PipeReader, excerpt};
 use crate::program::HOST_PREFIX;
 use crate::program::host::{HostedProgram, PROGRAM_VARIABLE};
 use crate::program::tree;
+use crate::sdk::{self, Tail};
 
 /// How long it may take until a stopped process is shown as stopped in `/proc`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,6 +45,25 @@ pub(crate) struct Launch<'a> {
     pub(crate) program: Option<&'a HostedProgram>,
     /// Watches what it prints.
     pub(crate) watch: &'a LogWatch,
+    /// The clock of the run.
+    pub(crate) clock: Clock,
+}
+
+impl Launch<'_> {
+    /// Reads what the SDK of a program writes, until the sender is dropped.
+    fn follow_sdk(&self, program: &HostedProgram, notices: Notices) -> io::Result<(PipeReader, Sender<()>)> {
+        let (node, clock, watch) = (self.node, self.clock, self.watch.clone());
+        let owner = program.command.account.as_ref().map(|account| account.uid);
+        let (tail, running) =
+            Tail::create(self.dir.join(sdk::file_name(self.incarnation)), owner, watch.clone())?;
+        let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), move |line| {
+            for notice in watch.sdk(|findings| findings.observe(clock.now(), node, line)) {
+                // If the world has ended, the findings still have a violation.
+                let _ = notices.blocking_send(notice);
+            }
+        })?;
+        Ok((reader, running))
+    }
 }
 
 /// A process that was not waited for yet.
@@ -55,6 +77,7 @@ pub(crate) struct NodeProcess {
     stdin: ChildStdin,
     stdout: PipeReader,
     stderr: PipeReader,
+    sdk: Option<(PipeReader, Sender<()>)>,
     /// Waits for the end of the process.
     watcher: JoinHandle<()>,
 }
@@ -66,7 +89,8 @@ impl NodeProcess {
         launch: &Launch<'_>,
         notices: Notices,
     ) -> io::Result<NodeProcess> {
-        let Launch { executable, system, node, incarnation, dir, program, watch } = *launch;
+        let Launch { executable, system, node, incarnation, dir, program, watch, .. } = *launch;
+        let sdk = program.map(|program| launch.follow_sdk(program, notices.clone())).transpose()?;
         let (watch, events) = (watch.clone(), notices.clone());
         // The host prints the command, which may contain the very pattern that is watched for.
         let watch = move |line: &str| {
@@ -108,6 +132,7 @@ impl NodeProcess {
             hosts_program: program.is_some(),
             pid: Pid::from_child(&child),
             pidfd: Arc::new(pidfd),
+            sdk,
             watcher,
             stdin,
             stdout: PipeReader::stdout(stdout, &dir.join("stdout.log"), node, incarnation, notices)?,
@@ -193,8 +218,9 @@ impl NodeProcess {
     }
 
     /// The threads that read its output and wait for its end. They end soon after the process.
-    pub(crate) fn into_threads(self) -> [JoinHandle<()>; 3] {
-        [self.stdout.into_thread(), self.stderr.into_thread(), self.watcher]
+    pub(crate) fn into_threads(self) -> impl Iterator<Item = JoinHandle<()>> {
+        let sdk = self.sdk.map(|(reader, _)| reader.into_thread());
+        [self.stdout.into_thread(), self.stderr.into_thread(), self.watcher].into_iter().chain(sdk)
     }
 
     /// How it ended and the last lines of its log, for people.

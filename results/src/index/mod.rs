@@ -14,7 +14,7 @@ use serde::Deserialize;
 
 use crate::plan::PlanView;
 use crate::store::document;
-use crate::{RunFolder, RunInfo, StoreError, Suite, describe};
+use crate::{RunFolder, RunInfo, StoreError, Suite, assertions, describe};
 
 pub(crate) const STYLE: &str = include_str!("index.css");
 const SCRIPT: &str = include_str!("index.js");
@@ -34,6 +34,8 @@ struct Row {
     name: String,
     #[serde(skip)]
     has_report: bool,
+    #[serde(skip)]
+    never_held: Vec<String>,
 }
 
 /// Writes the page for all runs in the folder `out`.
@@ -66,6 +68,7 @@ fn of_run(run: &RunFolder) -> Row {
         summary,
         info: RunInfo::default(),
         name: String::new(),
+        never_held: Vec::new(),
         has_report: false,
     });
     if row.info.system.is_none()
@@ -81,14 +84,15 @@ fn of_run(run: &RunFolder) -> Row {
     Row { name: run.id(), has_report: run.report_file().exists(), ..row }
 }
 
-/// A suite has a row if some of its cases left no folder, which would have a row itself.
+/// A suite has a row if some of its cases left no folder, which would have a row itself, or if assertions never held.
 fn of_suite(suite: Suite) -> Option<Row> {
     let has_own_row = suite.cases.iter().all(|case| case.info.run.is_some());
-    (!has_own_row).then_some(Row {
+    (!has_own_row || !suite.never_held.is_empty()).then_some(Row {
         valid: Some(suite.valid),
         summary: suite.summary,
         info: suite.info,
         name: suite.name,
+        never_held: assertions::listed(&suite.never_held),
         has_report: false,
     })
 }
@@ -168,7 +172,13 @@ fn line(row: &Row) -> Markup {
             td { (text(&info.system_version)) }
             td { (text(&info.started).replace('T', " ").trim_end_matches('Z')) }
             td.number { (describe::span(Duration::from_secs_f64(info.seconds))) }
-            td.found { (describe::clean(&row.summary, 300)) }
+            td.found {
+                (describe::clean(&row.summary, 300))
+                @if !row.never_held.is_empty() {
+                    ". Assertions that held in no run:"
+                    ul { @for line in &row.never_held { li { (line) } } }
+                }
+            }
             td {
                 @if row.has_report { a href=(format!("{}/report.html", row.name)) { (row.name) } } @else { (row.name) }
             }
@@ -220,6 +230,7 @@ mod tests {
             info: RunInfo { run: run.map(str::to_owned), ..RunInfo::default() },
             vacuous: false,
             finding: None,
+            assertions: Vec::new(),
             details: rashomon_core::Map::new(),
         };
         for (name, run) in [("sim lock", None), ("test lock", Some("runs/lock-1"))] {

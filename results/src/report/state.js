@@ -1,5 +1,5 @@
 // The rows of the timeline below the operations: the state of the system, as its views show it. Each state of a lane is a
-// box until the next one, and a quantity is a curve.
+// box until the next one, a quantity is a curve, and events are marks.
 function stateRows() {
   const heading = 28, tall = 21, rows = [];
   let height = 0;
@@ -52,7 +52,8 @@ function stateRows() {
       const ends = lane.from.map((_, i) => x(i + 1 < lane.from.length ? lane.from[i + 1] : run.end));
       const parts = lane.state.map((state, i) => ({ state, left: Math.max(gutter - 4, x(lane.from[i])), right: Math.min(width + 4, ends[i]) }));
       const seen = parts.filter(({ state, left, right }) => state !== null && right >= gutter && left <= width);
-      if (seen.some(({ state }) => typeof state === "number")) drawCurve(pen, seen, top + up, lane, ink);
+      if (Array.isArray(lane.state[0])) seen.forEach((part) => drawMark(pen, part, x(part.state[0]), top + up, lane, ink));
+      else if (seen.some(({ state }) => typeof state === "number")) drawCurve(pen, seen, top + up, lane, ink);
       else seen.forEach((part) => drawBox(pen, part, top + up, ink));
     }
     run.violations.forEach(({ at, name }, number) => {
@@ -76,6 +77,16 @@ function stateRows() {
     pen.fillRect(left, up + 2, Math.min(2, wide), tall - 4);
     pen.fillStyle = ink.ink;
     pen.fillText(cut(pen, state, wide - 10), left + 7, up + tall / 2);
+  }
+
+  function drawMark(pen, { state, left, right }, end, up, lane, ink) {
+    if (end < left) return;
+    const wide = Math.max(2, Math.min(end, right) - left);
+    pen.fillStyle = colourOf(lane.name, ink.accent);
+    pen.fillRect(left, up + 5, wide, tall - 10);
+    pen.fillStyle = ink.soft;
+    const room = right - left - wide - 10;
+    if (pen.measureText(state[1]).width < room) pen.fillText(state[1], left + wide + 4, up + tall / 2);
   }
 
   function drawCurve(pen, parts, up, lane, ink) {
@@ -107,6 +118,10 @@ function stateRows() {
     if (height < 0 || !row || !row.lane) return null;
     const { name, from, state } = row.lane, place = from.findLastIndex((start) => start <= time);
     if (place < 0 || state[place] === null) return null;
+    if (Array.isArray(state[place])) {
+      const [last, text] = state[place], more = last > from[place] ? ` to ${instant(last, 1000)}` : "";
+      return [text ? `${name}: ${text}` : name, instant(from[place], 1000) + more];
+    }
     const shown = typeof state[place] === "number" ? count(state[place]) : state[place];
     const until = place + 1 < from.length ? instant(from[place + 1], 1000) : "the end";
     return [`${name}: ${shown}`, `${instant(from[place], 1000)} to ${until}`];

@@ -43,16 +43,22 @@ pub(crate) fn section(parts: &Parts<'_>, end: Time) -> Markup {
 
 fn one(shown: &ShownView<'_>, end: Time) -> Markup {
     let left_out: u64 = shown.lanes.iter().map(|lane| lane.left_out).sum();
+    let has_events = shown.lanes.iter().any(|lane| lane.events > 0);
     html! {
         h3 { (describe::clean(&shown.view.name, 80)) }
         p.hint { (describe::clean(&shown.view.summary, 400)) }
         @if let Some(lane) = shown.lanes.iter().find(|lane| has_rings(lane)) { (rings(lane, end)) }
         details open[shown.lanes.len() <= SHORT] {
-            summary { "At the end of the run" }
+            summary { @if has_events { "In the whole run" } @else { "At the end of the run" } }
             div.wide {
                 table {
-                    thead { tr { th { "" } th { "state" } th.number { "since" } th.number { "changes" } } }
-                    tbody { @for lane in &shown.lanes { (row(lane)) } }
+                    @if has_events {
+                        thead { tr { th { "" } th.number { "events" } th.number { "last" } } }
+                        tbody { @for lane in &shown.lanes { (event_row(lane)) } }
+                    } @else {
+                        thead { tr { th { "" } th { "state" } th.number { "since" } th.number { "changes" } } }
+                        tbody { @for lane in &shown.lanes { (row(lane)) } }
+                    }
                 }
             }
         }
@@ -69,8 +75,19 @@ fn one(shown: &ShownView<'_>, end: Time) -> Markup {
     }
 }
 
+fn event_row(lane: &ShownLane<'_>) -> Markup {
+    let Some((_, Some(LaneState::Events { until, .. }))) = lane.changes.last() else { return html! {} };
+    html! {
+        tr {
+            td { (describe::clean(lane.subject, 80)) }
+            td.number { (describe::count(lane.events)) }
+            td.number { (describe::instant(*until)) }
+        }
+    }
+}
+
 fn row(shown: &ShownLane<'_>) -> Markup {
-    let ShownLane { subject, changes, left_out, is_named } = shown;
+    let ShownLane { subject, changes, left_out, is_named, .. } = shown;
     let Some((since, state)) = changes.last() else { return html! {} };
     html! {
         tr class=[is_named.then_some("impossible")] {

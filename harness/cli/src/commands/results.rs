@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_core::Validity;
 use rashomon_results::terminal::{Shown, render, wrap};
-use rashomon_results::{Case, RunVerdict, Suite, index, junit, markdown};
+use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdown};
 use rashomon_run::sweep::{describe, is_vacuous};
 use rashomon_run::{Outcome, Plan, RunError};
 
@@ -124,6 +124,12 @@ pub(super) fn print_suite(suite: &Suite) {
     match findings.len().saturating_sub(FAILURES) + others.len().saturating_sub(FAILURES) {
         0 => {}
         more => outln!("  and {more} more"),
+    }
+    if !suite.never_held.is_empty() {
+        outln!("  assertions that held in no run:");
+        for line in assertions::listed(&suite.never_held) {
+            print_paragraph("- ", &line);
+        }
     }
 }
 

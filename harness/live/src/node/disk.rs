@@ -1,7 +1,7 @@
 //! The thread that writes the log. One sync covers all records that wait.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -9,6 +9,7 @@ use std::thread;
 use rashomon_core::{DurationRange, Seed};
 
 use super::{NodeError, doing};
+use crate::control::{Report, report};
 use crate::poller::Waker;
 use crate::wal::{Log, Restored, WalError};
 
@@ -26,6 +27,7 @@ struct Shared {
     records: AtomicU64,
     syncs: AtomicU64,
     slow_syncs: AtomicU64,
+    reports_syncs: AtomicBool,
     delay: Mutex<Option<DurationRange>>,
     failure: Mutex<Option<WalError>>,
 }
@@ -94,6 +96,11 @@ impl Disk {
         *lock(&self.shared.delay) = delay;
     }
 
+    /// Reports the beginning of every later sync to the harness.
+    pub(super) fn report_syncs(&self) {
+        self.shared.reports_syncs.store(true, Ordering::Relaxed);
+    }
+
     /// How many records were written, how many syncs there were, and how many of these were delayed.
     pub(super) fn counts(&self) -> (u64, u64, u64) {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -110,6 +117,9 @@ fn run(
     waker: &Waker,
 ) -> Result<(), WalError> {
     let mut before_sync = || {
+        if shared.reports_syncs.load(Ordering::Relaxed) {
+            report(&Report::Sync);
+        }
         let number = shared.syncs.fetch_add(1, Ordering::Relaxed);
         let delay = *lock(&shared.delay);
         if let Some(delay) = delay {

@@ -275,6 +275,10 @@ impl Driver {
     /// Carries out an order of the harness and acknowledges it.
     fn execute(&mut self, order: Order) -> Result<(), NodeError> {
         let id = match order {
+            Order::ReportSyncs { id } => {
+                self.disk.report_syncs();
+                id
+            }
             Order::Ping { id } | Order::Signal { id, .. } | Order::FailSyncs { id, .. } => id,
             Order::SlowDisk { id, delay } => {
                 self.disk.set_delay(delay);

@@ -52,13 +52,13 @@ impl Program {
         self.roles.iter().any(|role| role.leader.is_some())
     }
 
-    /// The probes of its nodes: `events`, and `leader`, whose `term` counts the changes.
+    /// The `events` of its file.
     pub fn probes(&'static self) -> Vec<ProbeKind> {
         let events = self.roles.iter().flat_map(|role| &role.events);
         let events = events.map(|(name, pattern)| ProbeKind {
             name,
             fields: Vec::leak(pattern.example.capture_names().flatten().collect()),
         });
-        events.chain(self.has_leader().then_some(ProbeKind { name: "leader", fields: &["term"] })).collect()
+        events.collect()
     }
 }

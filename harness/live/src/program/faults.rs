@@ -55,6 +55,7 @@ impl MachineFaults {
         let (for_thread, observed) = (syncs.clone(), clock.clone());
         let child = syncs.spawn(command, seed.split_number(config.incarnation.into()), move |event| {
             match event {
+                Event::Sync => return report(&Report::Sync),
                 Event::SlowSync | Event::FailedSync => {}
                 Event::ClockRead => observed.process_reads(),
                 Event::Execute => return observed.process_executes(),
@@ -75,7 +76,10 @@ impl MachineFaults {
     /// Carries out an order, and returns the report that acknowledges it.
     pub(super) fn carry_out(&mut self, order: Order) -> Report {
         let id = match order {
-            Order::Ping { id } | Order::SlowNode { id, .. } | Order::Signal { id, .. } => id,
+            Order::Ping { id }
+            | Order::ReportSyncs { id }
+            | Order::SlowNode { id, .. }
+            | Order::Signal { id, .. } => id,
             Order::FailSyncs { id, fail } => {
                 self.syncs.set_failing(fail);
                 id

@@ -8,7 +8,7 @@
 //! ended with the harness, even if that is killed: then standard input ends.
 
 use std::convert::Infallible;
-use std::io::{self, BufRead, Write};
+use std::io::{self, BufRead};
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -28,8 +28,9 @@ use super::ready::Ready;
 use super::task::CommandLine;
 use super::templates::RenderedFile;
 use super::tree;
-use crate::control::{Order, Report};
+use crate::control::{Order, Report, report};
 use crate::node::{NodeConfig, NodeError, doing};
+use crate::sdk;
 
 /// What a host process runs. It is the first line of its standard input.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -140,6 +141,9 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     let start = format!("{} starts, incarnation {}", config.me, config.incarnation);
     log!("{start}: {}", shown(&program.command));
     let mut command = logged(&program.command).map_err(doing("preparing its output"))?;
+    if program.command.env.iter().all(|(name, _)| name != sdk::VARIABLE) {
+        command.env(sdk::VARIABLE, output.with_file_name(sdk::file_name(config.incarnation)));
+    }
     let (child, mut machine) =
         started(MachineFaults::start(&mut command, &config, own_pid(), report), &command);
     let child = Pid::from_child(&child);
@@ -233,12 +237,6 @@ fn end_tree() -> ! {
 fn thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), NodeError> {
     let spawned = std::thread::Builder::new().name(name.to_owned()).spawn(run);
     spawned.map(drop).map_err(doing("starting a thread"))
-}
-
-fn report(report: &Report) {
-    // Without a harness to read it, nothing depends on it.
-    let line = serde_json::to_string(report).expect("a report is plain data");
-    let _ = writeln!(io::stdout(), "{line}");
 }
 
 /// This process as `/proc` lists it, which may be another number than in its own PID namespace.

@@ -39,6 +39,8 @@ const RULES: [Rule; 9] = [
 /// What a program has just done.
 #[derive(Debug)]
 pub(super) enum Event {
+    /// It begins a sync.
+    Sync,
     /// It has begun a sync that is delayed.
     SlowSync,
     /// One of its syncs is about to fail.
@@ -180,6 +182,7 @@ impl<N: FnMut(Event)> Delays<N> {
             return Ok(());
         }
         let number = self.shared.syncs.fetch_add(1, Ordering::Relaxed);
+        (self.notify)(Event::Sync);
         // `sync` cannot report an error.
         if self.shared.fails.load(Ordering::Relaxed) && call.call != libc::SYS_sync {
             self.shared.failed_syncs.fetch_add(1, Ordering::Relaxed);
@@ -243,11 +246,17 @@ mod tests {
     #[test]
     fn each_sync_of_a_program_is_counted_and_delayed() {
         Syncs::check().unwrap();
-        assert_eq!(run(None), ((3, 0), vec!["Execute".to_owned(); 2]));
+        assert_eq!(
+            run(None),
+            ((3, 0), ["Execute", "Sync", "Sync", "Sync", "Execute"].map(String::from).to_vec())
+        );
         let begun = Instant::now();
         let (counts, events) = run(Some(DurationRange::micros(20_000, 30_000)));
         assert_eq!(counts, (3, 3));
-        assert_eq!(events, ["Execute", "SlowSync", "SlowSync", "SlowSync", "Execute"]);
+        assert_eq!(
+            events,
+            ["Execute", "Sync", "SlowSync", "Sync", "SlowSync", "Sync", "SlowSync", "Execute"]
+        );
         assert!(begun.elapsed() >= Duration::from_millis(40), "the first sync waits, then the two others");
     }
 }

@@ -18,7 +18,7 @@ pub(crate) struct User(Result<Account, ProgramError>);
 #[expect(clippy::unsafe_derive_deserialize, reason = "the unsafe block relies on no field")]
 pub(crate) struct Account {
     name: String,
-    pub(super) uid: u32,
+    pub(crate) uid: u32,
     pub(super) gid: u32,
     home: PathBuf,
     /// Whether it keeps the right to read everything, since its folders lie below one such as `/root`.

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rashomon_core::{AnyProbe, Event, NodeId, WorldError};
-use serde_json::json;
 
 use super::host::{Host, ProcessState};
 use super::job::{Job, JobResult};
@@ -150,7 +149,7 @@ impl LiveWorld {
         self.claims.extend(leads.then_some(node));
         if let Some(node) = self.claims.last().copied().filter(|node| self.leader != Some(*node)) {
             (self.leader, self.term) = (Some(node), self.term + 1);
-            let probe = AnyProbe::new(json!({ "leader": { "term": self.term } }));
+            let probe = AnyProbe::leader(self.term);
             self.events.push_back(Event::Probe { at: self.clock.now(), node, probe });
         }
     }

@@ -93,6 +93,8 @@ pub struct LiveWorld {
     /// The last leader of a program, and how many there were.
     leader: Option<NodeId>,
     term: u64,
+    /// Whether syncs and restarts are events.
+    reports_events: bool,
 }
 
 /// What the network and the nodes did.
@@ -232,6 +234,7 @@ impl LiveWorld {
             claims: Vec::new(),
             leader: None,
             term: 0,
+            reports_events: config.program.is_some(),
             ips,
             clients_machine,
             config,
@@ -408,6 +411,13 @@ impl World for LiveWorld {
         // The end of the run reports an error of the counters.
         let links = self.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
         links.map(|(link, counts)| (link, counts.delivered)).collect()
+    }
+
+    fn report_events(&mut self) {
+        self.reports_events = true;
+        for node in self.nodes.clone() {
+            self.ask_for_syncs(node);
+        }
     }
 
     fn last_output(&self, node: NodeId) -> String {

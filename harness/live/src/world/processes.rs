@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Event, Link, NodeId, Time, WorldError};
+use rashomon_core::{AnyProbe, Event, Link, NodeId, ProbeKind, ProbeRecord, Time, WorldError};
 
 use super::host::{Host, ProcessState};
 use super::{LiveWorld, doing};
@@ -73,6 +73,7 @@ impl LiveWorld {
             dir: &host.dir,
             program: program.as_ref(),
             watch: &host.watch,
+            clock: self.clock,
         };
         let process = NodeProcess::launch(&host.machine, &launch, self.notices_sender.clone())
             .map_err(doing(format!("spawning {node}")))?;
@@ -304,10 +305,8 @@ impl LiveWorld {
             }
             Notice::Exit(node) => self.exited.push(node),
             Notice::Leads(node, leads) => self.set_leads(node, leads),
-            Notice::Event(node, record) => {
-                let probe = AnyProbe::new(serde_json::json!({ record.probe: record.fields }));
-                self.events.push_back(Event::Probe { at: self.clock.now(), node, probe });
-            }
+            Notice::Event(node, record) => self.emit(node, record),
+            Notice::Assertion(node, report) => self.events.push_back(Event::Assertion { node, report }),
             Notice::Output { node, incarnation, line } => match line {
                 OutputLine::Probe(at, record) => {
                     let at = self.clock.time_of(at);
@@ -321,6 +320,10 @@ impl LiveWorld {
                 OutputLine::Report(report) => self.handle_report(node, incarnation, report),
             },
         }
+    }
+
+    fn emit(&mut self, node: NodeId, event: ProbeRecord) {
+        self.events.push_back(Event::Probe { at: self.clock.now(), node, probe: AnyProbe::event(event) });
     }
 
     fn handle_report(&mut self, node: NodeId, incarnation: u32, report: Report) {
@@ -339,13 +342,24 @@ impl LiveWorld {
                 if !host.paused {
                     self.returned(node);
                 }
+                if self.reports_events && incarnation > 1 {
+                    self.emit(node, ProbeKind::RESTART.record());
+                    self.ask_for_syncs(node);
+                }
             }
+            Report::Sync => self.emit(node, ProbeKind::SYNC.record()),
             Report::Done { id, counters, clock } => {
                 host.acknowledge(id);
                 host.clock = clock;
                 host.latest = counters;
             }
             Report::Counters { counters } => host.latest = counters,
+        }
+    }
+
+    pub(super) fn ask_for_syncs(&mut self, node: NodeId) {
+        if self.config.program.is_none() {
+            self.order(node, |id| Order::ReportSyncs { id });
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::generator::{Generator, Invocation};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Call, Fallback, Kind, NodeId, Op, Outcome, Process, Value};
+use rashomon_core::{AnyProbe, Call, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Process, Value};
 
 use super::{Completed, Interpreter, InterpreterError, Open, Thread};
 
@@ -133,6 +133,18 @@ impl Interpreter<'_> {
         }
         if let Some(reason) = &malformed {
             self.report_reply(&open, &op, reason);
+        }
+        if self.plan.system.recovery.black_box
+            && is_success
+            && op.kind == Kind::Ok
+            && self.clients.inner().is_write(&open.invocation)
+            && let Some(node) = answered
+        {
+            self.observe_event(
+                op.time,
+                node,
+                &AnyProbe::event(ProbeKind::ACK.record().with("f", open.invocation.f)),
+            );
         }
         self.observe_write(&open, &op, is_success);
         self.observe_op(&open, &op, answered)?;

@@ -92,6 +92,11 @@ impl Faults {
         self.scheduler.waits_for_leader()
     }
 
+    /// Whether the nemesis has not begun, or has ended.
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stopped
+    }
+
     /// From now on, nothing is due.
     pub(crate) fn stop(&mut self) {
         self.stopped = true;

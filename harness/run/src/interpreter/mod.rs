@@ -9,6 +9,7 @@
 mod warm_up;
 
 mod calls;
+mod events;
 mod faults;
 mod leader;
 mod membership;
@@ -28,8 +29,8 @@ use std::time::Duration;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next, Stagger};
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    AnyProbe, Call, Cause, Event as WorldEvent, Fallback, Invariant, NodeId, Op, Outcome, Problem, Rng,
-    Roles, Time, Value, Violation, World, WorldError,
+    AnyProbe, Call, Cause, Event as WorldEvent, Fallback, Invariant, NodeId, Op, Outcome, ProbeKind, Problem,
+    Rng, Roles, Time, Value, Violation, World, WorldError,
 };
 use rashomon_results::{Ended, StoreError};
 use rashomon_workloads::Workload;
@@ -41,6 +42,7 @@ use crate::progress::{Event, Observer, Phase};
 use crate::scenarios::{Service, Trigger};
 use crate::starvation::Monitor;
 pub(crate) use ending::{Clients, RECOVERY, after, names};
+pub(crate) use events::event_view;
 pub use faults::Faults;
 use health::Writes;
 pub(crate) use health::{Failure, Halt, Step};
@@ -97,6 +99,7 @@ pub struct Interpreter<'a> {
     fallbacks: BTreeMap<NodeId, Fallback>,
     writes: Writes,
     observation: observation::Observation,
+    events: events::SeenEvents,
     /// Whether new operations are written to the history.
     is_recording: bool,
     /// Whether the workload has no new write for the end: it only repeats a list of operations, or it has closed.
@@ -185,6 +188,7 @@ impl<'a> Interpreter<'a> {
             fallbacks: BTreeMap::new(),
             writes: Writes::default(),
             observation: observation::Observation::new(plan),
+            events: BTreeMap::new(),
             is_recording: true,
             is_exhausted: false,
             last_ok: None,
@@ -246,6 +250,9 @@ impl<'a> Interpreter<'a> {
     }
 
     fn phases(&mut self) -> Result<(), InterpreterError> {
+        if self.plan.black_box {
+            self.world.report_events();
+        }
         if let Err(halt) = self.warm_up().and_then(|()| self.run_workload()) {
             self.halted(health::RECOVERY_CHECK, halt)?;
         }
@@ -271,6 +278,9 @@ impl<'a> Interpreter<'a> {
         let result = self.run_clients_until(self.plan.time_limit, &Self::has_no_faults_left);
         self.report_observations();
         (self.record.totals.tested, self.last_ok) = (Time::ZERO + self.world.now().since(start), None);
+        if result.is_ok() && self.plan.system.recovery.black_box {
+            self.report_missing_events();
+        }
         if result.is_ok() && self.faults.waits_for_leader() {
             self.problem(
                 Cause::Vacuous,
@@ -442,27 +452,16 @@ impl<'a> Interpreter<'a> {
                     return self.complete(process, outcome).map(Some);
                 }
             }
-            WorldEvent::Probe { .. } if self.plan.black_box => {}
-            WorldEvent::Probe { at, node, probe } => {
-                let now = self.world.now();
-                self.faults.observe(now, node, &probe);
-                if let Some(trigger) = &mut self.trigger {
-                    trigger.observe(node, &probe);
-                }
-                self.sink.probe(at, node, &probe);
-                self.record.probes += 1;
-                let observed =
-                    self.invariants.iter_mut().map(|invariant| invariant.observe(at, node, &probe));
-                for violation in observed.filter_map(Result::err).collect::<Vec<_>>() {
-                    self.record.is_unsafe = true;
-                    self.violation(at, violation);
-                }
-                for (control, invariant) in &mut self.controls {
-                    if let Err(broken) = invariant.observe(at, node, &probe) {
-                        self.record.add_control(control, broken.because);
-                    }
-                }
+            WorldEvent::Probe { at, node, probe } if self.plan.system.recovery.black_box => {
+                self.observe_event(at, node, &probe)
             }
+            WorldEvent::Sync { node, .. } if self.plan.black_box => {
+                self.observe_event(self.world.now(), node, &AnyProbe::event(ProbeKind::SYNC.record()))
+            }
+            WorldEvent::Assertion { node, report } => {
+                self.observer.event(&Event::Violation(&format!("{report} on {node}")))
+            }
+            WorldEvent::Probe { at, node, probe } => self.observe_probe(at, node, &probe),
             WorldEvent::Sync { node, sync } => self.faults.observe_sync(self.world.now(), node, sync),
             WorldEvent::Crash { node, report } => self.report_crash(node, &report),
             WorldEvent::NotReady { node, report } => self.report_late_start(node, &report),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, Kind, NodeId, Op, Time};
+use rashomon_core::{AnyProbe, Fallback, Kind, NodeId, Op, Time};
 use rashomon_results::{Note, NoteKind, counted};
 
 use super::leader::{Evidence, Inference};
@@ -138,7 +138,8 @@ impl Interpreter<'_> {
 
     fn set_leader(&mut self, leader: Option<NodeId>) {
         if let Some(node) = leader {
-            self.faults.set_leader(node);
+            let term = self.faults.set_leader(node);
+            self.observe_event(self.world.now(), node, &AnyProbe::leader(term));
         }
     }
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{
-    Anomaly, AnyProbe, Class, FaultKind, Kind, NodeId, Op, Problem, Process, Time, Validity, Value, Verdict,
-    Violation,
+    Anomaly, AnyProbe, Assertion, Class, FaultKind, Kind, NodeId, Op, Problem, Process, Time, Validity,
+    Value, Verdict, Violation,
 };
 use rashomon_results::{
     Coverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, ScheduleEntry, ScheduleWriter, SeenControl,
@@ -69,6 +69,8 @@ pub struct Record {
     pub is_unsafe: bool,
     /// Allowed behaviour that looks like a bug and was observed.
     pub controls: Vec<SeenControl>,
+    /// The assertions of a program.
+    pub assertions: Vec<Assertion>,
     /// The number of probes that the invariants checked.
     pub probes: u64,
     /// Problems that make the verdict unknown even if all checkers say valid.
@@ -94,6 +96,7 @@ impl Record {
             coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
             violations: Vec::new(),
             controls: Vec::new(),
+            assertions: Vec::new(),
             probes: 0,
             closing_load: None,
             problems: Vec::new(),

@@ -292,7 +292,13 @@ fn never_empty(steps: &[Vec<NodeId>]) -> Result<(), String> {
 /// Checks that a step waits for a probe that the system's nodes emit, with fields that it has.
 fn probe_exists(on: &ProbeMatch, system: &SystemInfo) -> Result<(), String> {
     let entry = registry::system(system.name)?;
-    let probes = entry.program.map_or_else(entry.probes, registry::Program::probes);
+    let probes = match entry.program.map(registry::Program::probes) {
+        // Only the run shows which events an SDK sends, so the interpreter checks the others.
+        Some(events) if events.iter().all(|event| event.name != on.probe) => return Ok(()),
+        Some(events) => events,
+        None if system.recovery.black_box => rashomon_core::ProbeKind::OBSERVED.to_vec(),
+        None => (entry.probes)(),
+    };
     let probe = probes.iter().find(|probe| probe.name == on.probe).ok_or_else(|| {
         let names = probes.iter().map(|probe| probe.name);
         registry::unknown(&format!("probe of {}", system.name), &on.probe, names)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use rashomon_core::{AnyProbe, FaultKind, Recovery, SystemInfo, Tolerance, Value};
+use rashomon_core::{AnyProbe, FaultKind, Recovery, SystemInfo, Tolerance};
 use rashomon_live::program::{Folder, Program, ProgramError, Selection, WorkloadRequests};
 
 use super::{SystemEntry, files, systems, workloads};
@@ -115,7 +115,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         return Err(wrong(format!("{other} describes a system `{name}` as well; choose another name")));
     }
     let roles = &*Vec::leak(program.role_infos());
-    let leads: fn(&AnyProbe) -> Option<u64> = |probe| probe.get::<Value>()?["leader"]["term"].as_u64();
+    let leads: fn(&AnyProbe) -> Option<u64> = AnyProbe::leader_term;
     let entry = SystemEntry {
         info: SystemInfo {
             name,

@@ -1,5 +1,6 @@
 //! One run, from creating its folder to writing its report, against processes or simulated.
 
+mod assertions;
 mod live;
 mod maelstrom;
 mod notes;
@@ -19,7 +20,7 @@ use thiserror::Error;
 
 use crate::check::{self, HistoryFile, Limits};
 use crate::custom::Rules;
-use crate::interpreter::{Files, Interpreter, InterpreterError, Record, StateRecorder};
+use crate::interpreter::{Files, Interpreter, InterpreterError, Record, StateRecorder, event_view};
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
 use crate::registry::{self, StateViews};
@@ -211,7 +212,7 @@ impl Subject {
         }
         Subject {
             invariants,
-            state_views: if plan.black_box { |_| Vec::new() } else { entry.state_views },
+            state_views: entry.state_views,
             clients,
             checkers: workload.checkers,
             availability: None,
@@ -244,7 +245,9 @@ fn execute(
     let roles =
         Roles::assign(plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
     let Subject { invariants, state_views, clients, checkers, availability, rules } = subject;
-    if let Ok(setup) =
+    if plan.system.recovery.black_box {
+        sink.state = StateRecorder::new(vec![event_view()]);
+    } else if let Ok(setup) =
         Setup::new(&plan.system, world.nodes().to_vec(), plan.bugs.clone(), plan.options.clone())
     {
         sink.state = StateRecorder::new(state_views(&setup));
@@ -350,6 +353,7 @@ fn record_end(
         notes::idle_faults(messages, record);
     }
     notes::exits(record);
+    assertions::check(&logs, record);
     notes::logs(logs, record);
     folder.write_network(&network.with_roles(roles))?;
     Ok(service_messages.map(|more| messages + more))
@@ -400,6 +404,7 @@ fn conclude(
     let coverage = record.coverage.into_values().collect();
     let verdict = RunVerdict::new(verdicts, coverage, record.problems, record.totals, record.ended);
     RunVerdict {
+        assertions: record.assertions,
         controls: record.controls,
         notes: record.notes,
         errors: record.errors.commonest(),

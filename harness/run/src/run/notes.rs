@@ -93,7 +93,7 @@ pub(super) fn logs(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
         let mut shown = evidence.chain(record.notes.iter().flat_map(|note| &note.excerpt));
         if shown.any(|line| line.trim() == matches.excerpt[0].trim()) { Vec::new() } else { matches.excerpt }
     };
-    for (node, LogFindings { fatal, suspicious }) in logs {
+    for (node, LogFindings { fatal, suspicious, .. }) in logs {
         let file = format!("nodes/{node}/stderr.log");
         if fatal.count > 0 {
             let text = format!("{file} matches `fatal-log` {}", times(fatal.count));

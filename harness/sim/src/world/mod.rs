@@ -86,6 +86,8 @@ pub struct SimWorld {
     faults: FaultRecord,
     /// A record of each kind that was synced so far, if syncs are reported.
     record_kinds: Option<Vec<AnyValue>>,
+    /// Whether a restart is an event.
+    reports_restarts: bool,
     tracer: Tracer,
     /// Empty between steps. Keeping it saves allocations.
     effects: Vec<AnyEffect>,
@@ -131,6 +133,7 @@ impl SimWorld {
             clients: Clients::new(config.policy),
             faults: FaultRecord::default(),
             record_kinds: None,
+            reports_restarts: false,
             tracer: Tracer::new(config.trace, config.trace_from),
             effects: Vec::new(),
             arrivals: Vec::new(),
@@ -223,6 +226,11 @@ impl World for SimWorld {
 
     fn verify_healed(&mut self) -> Result<(), WorldError> {
         self.verify_recovered()
+    }
+
+    fn report_events(&mut self) {
+        self.reports_restarts = true;
+        self.report_syncs();
     }
 
     fn report_syncs(&mut self) {

@@ -1,7 +1,7 @@
 //! The start, the end and the pauses of processes.
 
 use rashomon_core::erased::NodeInput;
-use rashomon_core::{Event, NodeId, Seed, TraceEvent};
+use rashomon_core::{AnyProbe, Event, NodeId, ProbeKind, Seed, TraceEvent};
 
 use super::{Scheduled, SimWorld};
 use crate::host::{Input, ProcessState};
@@ -62,6 +62,10 @@ impl SimWorld {
                 self.step(node, NodeInput::Start);
                 if self.host(node).has_started() {
                     self.returned(node);
+                    if self.reports_restarts && incarnation > 1 {
+                        let probe = AnyProbe::event(ProbeKind::RESTART.record());
+                        self.events.push_back(Event::Probe { at, node, probe });
+                    }
                 }
             }
             Err(error) => self.crash(node, error.to_string()),

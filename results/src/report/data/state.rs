@@ -33,6 +33,8 @@ pub(crate) struct ShownLane<'a> {
     pub(crate) changes: &'a [(Time, Option<LaneState>)],
     /// How many earlier changes are missing.
     pub(crate) left_out: u64,
+    /// How many events it has in the whole run.
+    pub(crate) events: u64,
     /// Whether an anomaly names it.
     pub(crate) is_named: bool,
 }
@@ -41,7 +43,11 @@ impl<'a> ShownLane<'a> {
     fn new(lane: &'a Lane, anomalies: &[&Anomaly]) -> ShownLane<'a> {
         let Lane { subject, changes, left_out, .. } = lane;
         let is_named = anomalies.iter().any(|anomaly| names(anomaly, subject));
-        ShownLane { subject, changes, left_out: *left_out, is_named }
+        let events = changes.iter().fold(0, |sum, (_, state)| match state {
+            Some(LaneState::Events { count, .. }) => count.saturating_add(sum),
+            _ => sum,
+        });
+        ShownLane { subject, changes, left_out: *left_out, events, is_named }
     }
 
     /// Leaves out the first changes if all take more than this many bytes.
@@ -60,7 +66,8 @@ impl<'a> ShownLane<'a> {
 /// The most bytes that a state takes in the page, with its time.
 fn size(state: &LaneState) -> usize {
     let escaped = |c: char| if c.is_alphanumeric() || c == ' ' { c.len_utf8() } else { 6 };
-    text(state).chars().map(escaped).sum::<usize>() + 12
+    text(state).chars().map(escaped).sum::<usize>()
+        + if matches!(state, LaneState::Events { .. }) { 24 } else { 12 }
 }
 
 /// The views with the lanes that the page shows: those that an anomaly names, and those that changed last.
@@ -120,6 +127,8 @@ pub(crate) fn text(state: &LaneState) -> String {
     match state {
         LaneState::Quantity(quantity) => describe::count(*quantity),
         LaneState::Text(text) | LaneState::Ring { text, .. } => describe::clean(text, LONGEST),
+        LaneState::Events { count: 1, fields, .. } => describe::clean(fields, LONGEST),
+        LaneState::Events { count, .. } => format!("{count} times"),
     }
 }
 
@@ -136,7 +145,7 @@ struct Changes {
     name: String,
     named: bool,
     from: Vec<u64>,
-    /// A number, a text, or null once the subject is gone.
+    /// A number, a text, the end and the text of events, or null once the subject is gone.
     state: Vec<Value>,
 }
 
@@ -151,6 +160,7 @@ pub(super) fn views(parts: &Parts<'_>) -> Vec<View> {
     let state = |state: &LaneState| match state {
         LaneState::Quantity(quantity) => (*quantity).into(),
         LaneState::Text(_) | LaneState::Ring { .. } => text(state).into(),
+        LaneState::Events { until, .. } => serde_json::json!([micros(*until), text(state)]),
     };
     let changes = |shown: &ShownLane<'_>| Changes {
         name: describe::clean(shown.subject, LONGEST),

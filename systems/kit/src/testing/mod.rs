@@ -35,11 +35,11 @@ pub fn shown<P>(mut view: StateView<P>, probes: &[(u16, P)]) -> Vec<String> {
         .iter()
         .flat_map(|lane| lane.changes.iter().map(|(at, state)| (*at, &lane.subject, state)))
         .map(|(at, subject, state)| {
-            use rashomon_core::LaneState::{Quantity, Ring, Text};
+            use rashomon_core::LaneState::{Events, Quantity, Ring, Text};
             let state = match state {
                 None => "gone".to_owned(),
                 Some(Quantity(quantity)) => quantity.to_string(),
-                Some(Text(text) | Ring { text, .. }) => text.clone(),
+                Some(Text(text) | Ring { text, .. } | Events { fields: text, .. }) => text.clone(),
             };
             (at, format!("{subject}: {state}"))
         })

@@ -61,6 +61,7 @@ impl<'a> Output<'a> {
                     info,
                     vacuous: false,
                     finding: None,
+                    assertions: Vec::new(),
                     details: Map::new(),
                 }
             }

@@ -179,6 +179,7 @@ fn suite(
             info,
             vacuous: false,
             finding: None,
+            assertions: Vec::new(),
             details,
         }
     });

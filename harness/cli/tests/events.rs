@@ -1,0 +1,42 @@
+//! The events that the harness observes from outside trigger faults, in both worlds.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+/// Runs `raft` as a black box with a script. Returns the exit code and the output.
+fn run(verb: &str, script: &Value) -> (Option<i32>, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let plan =
+        json!({"version": 1, "nodes": 3, "rate": 50, "time-limit": "6s", "nemesis": {"script": script}});
+    std::fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
+    command.args([verb, "raft", "--black-box", "--plan", "plan.json", "--seed", "1", "--json"]);
+    let output = command.current_dir(&folder).output().unwrap();
+    let text = if output.stdout.is_empty() { output.stderr } else { output.stdout };
+    (output.status.code(), String::from_utf8(text).unwrap())
+}
+
+fn on(event: &str, fault: &str) -> Value {
+    json!({"on": {"probe": event}, "do": {"fault": fault, "target": "source"}, "for": "200ms"})
+}
+
+#[test]
+fn each_observed_event_triggers_its_fault() {
+    let script =
+        json!([on("ack", "kill"), on("restart", "pause"), on("sync", "isolate"), on("leader", "isolate")]);
+    for verb in ["sim", "test"] {
+        let verdict: Value = run(verb, &script).1.parse().unwrap();
+        let injected =
+            verdict["coverage"].as_array().unwrap().iter().filter_map(|kind| kind["injected"].as_u64());
+        assert_eq!(injected.sum::<u64>(), 4, "{verdict}");
+    }
+}
+
+#[test]
+fn a_script_must_not_wait_for_an_event_that_never_comes() {
+    let (code, text) = run("sim", &json!([on("ack", "pause"), on("restart", "pause")]));
+    assert!(code == Some(2) && text.contains("the event `restart`, which never came"), "{text}");
+    let (code, text) = run("sim", &json!([on("vote", "pause")]));
+    assert!(code == Some(254) && text.contains("`vote`"), "{text}");
+}

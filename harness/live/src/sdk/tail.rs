@@ -1,0 +1,96 @@
+//! Reads a file while a program writes it. A pipe would not do: an SDK may truncate its file, and long lines would mix.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, fchown};
+use std::path::PathBuf;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::Duration;
+
+use rustix::fs::{FallocateFlags, fallocate};
+
+use crate::log_watch::LogWatch;
+
+/// How often the file is polled, and how often while it is empty. Most programs have no SDK.
+const POLL: Duration = Duration::from_millis(1);
+const IDLE_POLL: Duration = Duration::from_millis(25);
+/// The most bytes that may wait. More are skipped, so that a program can neither fill the disk nor delay the end of the run.
+const MAX_BACKLOG: u64 = 32 << 20;
+/// The space of what was read is freed in blocks of this size.
+const BLOCK: u64 = 1 << 20;
+
+/// A file that reads like a pipe. Dropping it removes the file.
+pub(crate) struct Tail {
+    path: PathBuf,
+    file: File,
+    position: u64,
+    freed: u64,
+    /// Closes when the program has ended.
+    running: Receiver<()>,
+    has_ended: bool,
+    watch: LogWatch,
+}
+
+impl Tail {
+    /// Creates the file for a user. Reading ends at the end of the file, once the sender is dropped.
+    pub(crate) fn create(
+        path: PathBuf,
+        owner: Option<u32>,
+        watch: LogWatch,
+    ) -> io::Result<(Tail, Sender<()>)> {
+        let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
+        fchown(&file, owner, None)?;
+        let (sender, running) = channel();
+        Ok((Tail { path, file, position: 0, freed: 0, running, has_ended: false, watch }, sender))
+    }
+
+    fn free_space(&mut self) {
+        if self.position.abs_diff(self.freed) >= BLOCK {
+            // On a file system without holes, the space is freed with the file.
+            let _ = fallocate(
+                &self.file,
+                FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+                0,
+                self.position,
+            );
+            self.freed = self.position;
+        }
+    }
+}
+
+impl Read for Tail {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let length = self.file.metadata()?.len();
+            if length < self.position {
+                // Another process of the node has emptied the file, and begins a new line.
+                self.position = 0;
+                return b"\n".as_slice().read(buffer);
+            }
+            if length - self.position > MAX_BACKLOG {
+                self.position = length;
+                self.watch.sdk(|findings| findings.is_incomplete = true);
+            }
+            let count = self.file.read_at(buffer, self.position)?;
+            self.position += count as u64;
+            self.free_space();
+            if count > 0 || self.has_ended {
+                // A process that writes on after the file was emptied leaves a hole.
+                buffer[..count].iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = b'\n');
+                return Ok(count);
+            }
+            let pause = if length == 0 { IDLE_POLL } else { POLL };
+            self.has_ended = self.running.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected);
+        }
+    }
+}
+
+impl Drop for Tail {
+    fn drop(&mut self) {
+        // The program may have removed it, and written to another one.
+        if self.file.metadata().is_ok_and(|file| file.nlink() == 0) {
+            self.watch.sdk(|findings| findings.is_incomplete = true);
+        }
+        let _ = std::fs::remove_file(&self.path);
+    }
+}

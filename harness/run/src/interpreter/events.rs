@@ -1,0 +1,114 @@
+//! The probes of reference systems, and the events of systems that are known only from outside. Both trigger faults.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rashomon_core::{AnyProbe, Cause, NodeId, ProbeKind, StateView, Time};
+
+use super::Interpreter;
+use crate::plan::Nemesis;
+
+/// The most names of fields that are kept for an event.
+const MAX_FIELDS: usize = 256;
+/// The most characters of the fields of an event in the timeline.
+const MAX_SHOWN: usize = 80;
+
+/// The names of the events that could have triggered a fault, each with the names of its fields.
+pub(super) type SeenEvents = BTreeMap<String, BTreeSet<String>>;
+
+/// The view with a lane for each node and name of an event.
+pub(crate) fn event_view() -> StateView<AnyProbe> {
+    let summary = "What the harness saw each node do, and the events of its log and its SDK.";
+    StateView::new("Events", summary, |node, probe: &AnyProbe, lanes| {
+        let Some(event) = probe.as_event() else { return };
+        let fields: Vec<String> =
+            event.fields.iter().map(|(name, value)| format!("{name} {value}")).collect();
+        lanes.mark(format!("{node} {}", event.probe), format!("{:.MAX_SHOWN$}", fields.join(", ")));
+    })
+}
+
+impl Interpreter<'_> {
+    /// Passes a probe to the nemesis, the views and the invariants.
+    pub(super) fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
+        let now = self.world.now();
+        self.faults.observe(now, node, probe);
+        if let Some(trigger) = &mut self.trigger {
+            trigger.observe(node, probe);
+        }
+        self.sink.probe(at, node, probe);
+        self.record.probes += 1;
+        let observed = self.invariants.iter_mut().map(|invariant| invariant.observe(at, node, probe));
+        for violation in observed.filter_map(Result::err).collect::<Vec<_>>() {
+            self.record.is_unsafe = true;
+            self.violation(at, violation);
+        }
+        for (control, invariant) in &mut self.controls {
+            if let Err(broken) = invariant.observe(at, node, probe) {
+                self.record.add_control(control, broken.because);
+            }
+        }
+    }
+
+    /// Passes an event to the nemesis and the timeline. Other probes are hidden in a black box.
+    pub(super) fn observe_event(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
+        let Some(event) = probe.as_event() else { return };
+        self.sink.probe(at, node, probe);
+        // A fault for an event of the warm-up would come at some unrelated moment. But a leader still leads then.
+        if self.faults.is_stopped() && event.probe != ProbeKind::LEADER.name {
+            return;
+        }
+        self.faults.observe(self.world.now(), node, probe);
+        let fields = self.events.entry(event.probe.clone()).or_default();
+        fields.extend(event.fields.keys().take(MAX_FIELDS - fields.len()).cloned());
+    }
+
+    /// Reports the events that a script has waited for, and that never came. Their names may be misspelled.
+    pub(super) fn report_missing_events(&mut self) {
+        let Nemesis::Script(script) = &self.plan.nemesis else { return };
+        for on in script.iter().filter_map(|step| step.on.as_ref()) {
+            let (missing, seen): (_, Vec<_>) = match self.events.get(&on.probe) {
+                None => ("the event".to_owned(), self.events.keys().cloned().collect()),
+                Some(fields) => {
+                    let Some(field) = on.fields.keys().find(|field| !fields.contains(*field)) else {
+                        continue;
+                    };
+                    (format!("the field `{field}` of the event"), fields.iter().cloned().collect())
+                }
+            };
+            let seen = if seen.is_empty() { "none".to_owned() } else { seen.join(", ") };
+            let text = format!(
+                "vacuous: the script waits for {missing} `{}`, which never came (seen: {seen:.500})",
+                on.probe
+            );
+            self.problem(Cause::Vacuous, &text);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{LaneState, ProbeRecord};
+
+    use super::*;
+
+    #[test]
+    fn events_are_alike_by_name_and_only_the_harness_names_the_leader() {
+        let event = |name| AnyProbe::event(ProbeRecord::new(name).with("term", 9));
+        assert!(event("leader").is_like(&AnyProbe::leader(1)) && !event("leader").is_like(&event("vote")));
+        assert_eq!((event("leader").leader_term(), AnyProbe::leader(1).leader_term()), (None, Some(1)));
+    }
+
+    #[test]
+    fn a_lane_of_many_events_keeps_their_count_and_their_pauses() {
+        let (mut view, millis) = (event_view(), |millis: u64| Time(millis * 1_000_000));
+        for at in (0..5_000).chain(6_000..9_000) {
+            view.observe(millis(at), NodeId(1), &AnyProbe::event(ProbeKind::SYNC.record()));
+        }
+        let burst = |from, count| {
+            (
+                millis(from),
+                Some(LaneState::Events { count, until: millis(from + count - 1), fields: String::new() }),
+            )
+        };
+        assert_eq!(view.finish().lanes[0].changes, [burst(0, 5_000), burst(6_000, 3_000)]);
+    }
+}
