@@ -64,7 +64,7 @@ impl Interpreter<'_> {
     /// Reports the events that a script has waited for, and that never came. Their names may be misspelled.
     pub(super) fn report_missing_events(&mut self) {
         let Nemesis::Script(script) = &self.plan.nemesis else { return };
-        for on in script.iter().filter_map(|step| step.on.as_ref()) {
+        for on in script.steps.iter().filter_map(|step| step.on.as_ref()) {
             let (missing, seen): (_, Vec<_>) = match self.events.get(&on.probe) {
                 None => ("the event".to_owned(), self.events.keys().cloned().collect()),
                 Some(fields) => {
