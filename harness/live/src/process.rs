@@ -51,7 +51,11 @@ pub(crate) struct Launch<'a> {
 
 impl Launch<'_> {
     /// Reads what the SDK of a program writes, until the sender is dropped.
-    fn follow_sdk(&self, program: &HostedProgram, notices: Notices) -> io::Result<(PipeReader, Sender<()>)> {
+    fn follow_sdk(
+        &self,
+        program: &HostedProgram,
+        notices: Notices,
+    ) -> io::Result<(JoinHandle<()>, Sender<()>)> {
         let (node, clock, watch) = (self.node, self.clock, self.watch.clone());
         let owner = program.command.account.as_ref().map(|account| account.uid);
         let (tail, running) =
@@ -62,7 +66,7 @@ impl Launch<'_> {
                 let _ = notices.blocking_send(notice);
             }
         })?;
-        Ok((reader, running))
+        Ok((reader.into_thread(), running))
     }
 }
 
@@ -77,7 +81,7 @@ pub(crate) struct NodeProcess {
     stdin: ChildStdin,
     stdout: PipeReader,
     stderr: PipeReader,
-    sdk: Option<(PipeReader, Sender<()>)>,
+    sdk: Option<(JoinHandle<()>, Sender<()>)>,
     /// Waits for the end of the process.
     watcher: JoinHandle<()>,
 }
@@ -219,7 +223,7 @@ impl NodeProcess {
 
     /// The threads that read its output and wait for its end. They end soon after the process.
     pub(crate) fn into_threads(self) -> impl Iterator<Item = JoinHandle<()>> {
-        let sdk = self.sdk.map(|(reader, _)| reader.into_thread());
+        let sdk = self.sdk.map(|(thread, _)| thread);
         [self.stdout.into_thread(), self.stderr.into_thread(), self.watcher].into_iter().chain(sdk)
     }
 
