@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 fn run(verb: &str, script: &Value) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
     let plan =
-        json!({"version": 1, "nodes": 3, "rate": 50, "time-limit": "6s", "nemesis": {"script": script}});
+        json!({"version": 1, "nodes": 3, "rate": 50, "time-limit": "10s", "nemesis": {"script": script}});
     std::fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
     command.args([verb, "raft", "--black-box", "--plan", "plan.json", "--seed", "1", "--json"]);
@@ -23,8 +23,13 @@ fn on(event: &str, fault: &str) -> Value {
 
 #[test]
 fn each_observed_event_triggers_its_fault() {
-    let script =
-        json!([on("ack", "kill"), on("restart", "pause"), on("sync", "isolate"), on("leader", "isolate")]);
+    let mut script =
+        json!([on("leader", "isolate"), on("ack", "kill"), on("restart", "pause"), on("sync", "isolate")]);
+    // The first leader is inferred only before the first fault.
+    script[0]["name"] = json!("first");
+    for step in &mut script.as_array_mut().unwrap()[1..] {
+        step["once-after"] = json!(["first"]);
+    }
     for verb in ["sim", "test"] {
         let verdict: Value = run(verb, &script).1.parse().unwrap();
         let injected =

@@ -453,13 +453,13 @@ impl<'a> Interpreter<'a> {
                 }
             }
             WorldEvent::Probe { at, node, probe } if self.plan.system.recovery.black_box => {
-                self.observe_event(at, node, &probe)
+                self.observe_event(at, node, &probe);
             }
             WorldEvent::Sync { node, .. } if self.plan.black_box => {
-                self.observe_event(self.world.now(), node, &AnyProbe::event(ProbeKind::SYNC.record()))
+                self.observe_event(self.world.now(), node, &AnyProbe::event(ProbeKind::SYNC.record()));
             }
             WorldEvent::Assertion { node, report } => {
-                self.observer.event(&Event::Violation(&format!("{report} on {node}")))
+                self.observer.event(&Event::Violation(&format!("{report} on {node}")));
             }
             WorldEvent::Probe { at, node, probe } => self.observe_probe(at, node, &probe),
             WorldEvent::Sync { node, sync } => self.faults.observe_sync(self.world.now(), node, sync),
