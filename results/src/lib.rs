@@ -15,6 +15,7 @@ pub mod comparison;
 mod describe;
 pub mod disruption;
 mod faults;
+pub mod measurement;
 mod plan;
 
 pub mod index;

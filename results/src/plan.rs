@@ -39,6 +39,10 @@ impl<'a> PlanView<'a> {
         self.plan.get("nodes").and_then(Value::as_u64)
     }
 
+    pub(crate) fn requests_per_second(self) -> Option<u32> {
+        self.plan.get("rate")?.as_u64()?.try_into().ok()
+    }
+
     pub(crate) fn concurrency(self) -> Option<u64> {
         self.plan.get("concurrency").and_then(Value::as_u64).filter(|clients| *clients > 0)
     }

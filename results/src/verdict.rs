@@ -7,6 +7,7 @@ use rashomon_core::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::measurement::Measurement;
 use crate::{ErrorCount, describe};
 
 /// The verdict on a run: the worst of its checkers' verdicts, and no better than `unknown` if the run itself has
@@ -41,6 +42,9 @@ pub struct RunVerdict {
     pub controls: Vec<SeenControl>,
     /// Its statistics.
     pub totals: Totals,
+    /// Outage, recovery, latency and cost, if the plan asks for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measurement: Option<Box<Measurement>>,
     /// Why it ended.
     pub ended: Ended,
     /// Which run it is about.
@@ -414,6 +418,7 @@ impl RunVerdict {
             coverage,
             problems,
             controls: Vec::new(),
+            measurement: None,
             totals,
             ended,
             info: RunInfo::default(),

@@ -80,4 +80,4 @@ pub use time::{DurationRange, Time};
 pub use timers::Timers;
 pub use trace::{Trace, TraceEvent};
 pub use verdict::{Anomaly, Cause, Class, Problem, Validity, Verdict};
-pub use world::{Call, Event, SyncBegins, World, WorldError};
+pub use world::{Call, Event, SyncBegins, Usage, World, WorldError};

@@ -54,6 +54,21 @@ pub struct SyncBegins {
     pub takes: Duration,
 }
 
+/// What the nodes have used so far. A field is `None` if the world cannot know it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Usage {
+    /// Messages or packets between nodes.
+    pub messages: Option<u64>,
+    /// Their bytes.
+    pub bytes: Option<u64>,
+    /// Syncs of all nodes.
+    pub syncs: Option<u64>,
+    /// The CPU time of the nodes that run, in nanoseconds.
+    pub cpu: Option<u64>,
+    /// The highest peak of resident memory among them, in bytes.
+    pub memory: Option<u64>,
+}
+
 /// Something that happened in the world.
 #[derive(Clone, Debug)]
 pub enum Event {
@@ -203,6 +218,11 @@ pub trait World {
     /// How many records the nodes have written to their disks. 0 if the world cannot know.
     fn records_written(&self) -> u64 {
         0
+    }
+
+    /// What the nodes have used so far. In real time, this holds the clients up for a moment.
+    fn usage(&mut self) -> Usage {
+        Usage::default()
     }
 
     /// The last lines that a node and its client programs have printed, under headings. Empty if there are none.

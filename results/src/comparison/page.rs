@@ -1,40 +1,25 @@
-//! The page of a comparison: a plot for each system with the same axes, and the table below.
+//! A comparison as one page that works offline: the summary, the plots of each fault, and every trial.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use rashomon_core::Time;
+use rashomon_core::Validity;
 
-use super::{Compared, Comparison, Phase};
+use super::statistics::Difference;
+use super::summary::{Cell, LEGEND, STEADY, Summary, verdict};
+use super::{Comparison, Trial, grouped, plots};
 use crate::describe;
-use crate::index::{POLICY, STYLE};
-use crate::report::data::{Operations, Outcome};
+use crate::measurement::Metric;
+use crate::report::{POLICY, STYLE};
 
-/// The parts into which a plot divides a run.
-const PARTS: usize = 120;
-const HEIGHT: f64 = 100.0;
-
-const MORE_STYLE: &str = "
-section { margin: 0 0 22px; } h2 { font-size: 15px; margin: 0 0 4px; }
-svg { display: block; width: 100%; height: 110px; border-bottom: 1px solid var(--line); }
-polyline { fill: none; stroke: var(--ink); stroke-width: 1.4; vector-effect: non-scaling-stroke; }
-rect { fill-opacity: .25; } .link { fill: #c98a00; } .process { fill: #b8323e; } .disk { fill: #2f6f9f; } .clock { fill: #7a4fa3; }
-.note { color: var(--soft); max-width: 75em; }";
-
-/// Successful operations per second in each part of a run, by their end.
-pub(super) fn rates(operations: &Operations, end: Time) -> Vec<f64> {
-    let mut counts = vec![0.0; PARTS];
-    for operation in operations.0.iter().filter(|operation| operation.outcome == Outcome::Ok) {
-        if let Some(to) = operation.to {
-            let part = (u128::from(to) * PARTS as u128 / u128::from(end.0.max(1))) as usize;
-            counts[part.min(PARTS - 1)] += 1.0;
-        }
-    }
-    let length = end.0 as f64 / 1e9 / PARTS as f64;
-    counts.into_iter().map(|count| count / length).collect()
-}
+/// The most trials that are listed.
+const MAX_TRIALS: usize = 500;
 
 pub(super) fn render(comparison: &Comparison) -> String {
-    let highest = comparison.systems.iter().flat_map(|system| &system.rates).copied().fold(1.0, f64::max);
-    let end = comparison.systems.iter().map(|system| system.end).max().unwrap_or_default();
+    let systems = grouped(&comparison.trials, |condition| condition.system.as_str());
+    let mut title = systems.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+    title.extend(comparison.varied.as_ref().map(|varied| format!(" by {varied}")));
+    let complete: Vec<&Trial> = comparison.trials.iter().filter(|trial| trial.complete).collect();
+    let faults = grouped(complete.iter().copied(), |condition| &condition.fault);
+    let has_steady_state = complete.iter().any(|trial| trial.reading(Metric::Throughput).is_some());
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -42,73 +27,131 @@ pub(super) fn render(comparison: &Comparison) -> String {
                 meta charset="utf-8";
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                title { "Comparison - Rashomon" }
-                style { (PreEscaped(STYLE)) (PreEscaped(MORE_STYLE)) }
+                title { "Comparison of " (title) }
+                style { (PreEscaped(STYLE)) (PreEscaped(include_str!("page.css"))) }
             }
             body {
-                h1 { "Workload " (comparison.workload) ", seed " (comparison.seed) }
-                p.note {
-                    "Successful operations per second over time. All plots have the same axes: "
-                    (describe::instant(end)) " and " (format!("{highest:.0}")) " operations per second. "
-                    "Coloured times have a fault of links, processes, disks or clocks."
+                header.top {
+                    div.title { span.brand { "Rashomon" } " " span.run { "comparison" } }
+                    nav {
+                        a href="#summary" { "summary" }
+                        @for (number, (fault, _)) in faults.iter().enumerate() { a href={ "#fault-" (number) } { (fault) } }
+                        @if has_steady_state { a href="#steady" { (STEADY) } }
+                        a href="#trials" { "trials" }
+                    }
                 }
-                @for system in &comparison.systems { (plot(system, highest, end)) }
-                table {
-                    thead { tr {
-                        th { "system" } th { "phase" } th.number { "ok/s" } th.number { "fail" } th.number { "info" }
-                        th.number { "median" } th.number { "p99" } th.number { "longest outage" } th.number { "recovery" }
-                    } }
-                    tbody { @for system in &comparison.systems { @for phase in &system.phases { (row(system, phase)) } } }
+                main {
+                    section #summary .verdict.(comparison.valid()) {
+                        div.banner {
+                            h1 { (comparison.valid().to_string().to_uppercase()) }
+                            div { p.summary { (title) } p.subject { (comparison.setup) } }
+                        }
+                        @for warning in comparison.warnings() { p.note { (warning) } }
+                        @for summary in comparison.summaries() { (table(&summary)) }
+                        p.details { (LEGEND) }
+                        p.command { code { (comparison.command) } }
+                    }
+                    @for (number, (fault, trials)) in faults.iter().enumerate() {
+                        section id={ "fault-" (number) } {
+                            h2 { (fault) }
+                            div.over-time { (plots::over_time(comparison, trials)) }
+                            (distributions(comparison, trials, &Metric::FAULT))
+                        }
+                    }
+                    @if has_steady_state {
+                        section #steady { h2 { (STEADY) } (distributions(comparison, &complete, &Metric::STEADY)) }
+                    }
+                    (trials(comparison))
                 }
-                p.note {
-                    "Operations count by their start. Recovery is the longest time from the end of a fault until an operation "
-                    "succeeded. (TCP) marks a time that is mostly TCP's: after a cut, it waits up to as long as the cut "
-                    "lasted before it sends lost data again, whatever the program does."
-                }
+                footer { "Made by Rashomon. This page works offline and without other files." }
+                div.tip hidden {}
+                script { (PreEscaped(include_str!("page.js"))) }
             }
         }
     };
     page.into_string()
 }
 
-fn plot(system: &Compared, highest: f64, end: Time) -> Markup {
-    let x = |time: Time| time.0 as f64 * 1000.0 / end.0.max(1) as f64;
-    let width = x(system.end) / PARTS as f64;
-    let points: Vec<String> = system
-        .rates
-        .iter()
-        .enumerate()
-        .map(|(part, rate)| {
-            format!("{:.1},{:.1}", (part as f64 + 0.5) * width, HEIGHT - rate * HEIGHT / highest)
-        })
-        .collect();
+fn table(summary: &Summary<'_>) -> Markup {
     html! {
-        section {
-            h2 {
-                (describe::clean(&system.system, 80)) " (" (describe::clean(&system.version, 60)) "): "
-                a.(system.valid.to_string()) href=(system.report) { (system.valid.to_string()) }
-            }
-            p.note { (describe::clean(&system.summary, 300)) }
-            svg viewBox=(format!("0 0 1000 {HEIGHT}")) preserveAspectRatio="none" role="img"
-                aria-label="successful operations per second over time"
-            {
-                @for (from, to, family) in &system.faults {
-                    rect.(family) x=(format!("{:.1}", x(*from))) y="0" height=(HEIGHT)
-                        width=(format!("{:.1}", (x(*to) - x(*from)).max(1.0))) {}
+        div.wide {
+            table.full.medians {
+                thead { tr {
+                    th { (summary.title) }
+                    @for (name, trials) in &summary.columns {
+                        th { (name) br; small { (describe::clean(&trials[0].system_version, 30)) } }
+                    }
+                } }
+                tbody {
+                    tr {
+                        td { "trials" }
+                        @for (valid, text) in summary.columns.iter().map(|(_, trials)| verdict(trials)) {
+                            td { span.mark.(valid) { (text) } }
+                        }
+                    }
+                    @for (name, rows) in &summary.sections {
+                        tr { th colspan=(summary.columns.len() + 1) { (name) } }
+                        @for (metric, cells) in rows {
+                            tr { td { (metric.label()) } @for each in cells { (cell(*metric, each)) } }
+                        }
+                    }
                 }
-                polyline points=(points.join(" ")) {}
             }
         }
     }
 }
 
-fn row(system: &Compared, phase: &Phase) -> Markup {
-    let [name, numbers @ ..] = phase.cells();
+fn cell(metric: Metric, cell: &Cell) -> Markup {
+    let class = match (cell.difference, metric == Metric::Throughput) {
+        (Difference::Lower, false) | (Difference::Higher, true) => Some("better"),
+        (Difference::Lower, true) | (Difference::Higher, false) => Some("worse"),
+        (Difference::WithinNoise | Difference::Undecided, _) => None,
+    };
+    let tip = (cell.difference == Difference::WithinNoise).then_some("within the noise of the first column");
+    html! { td data-tip=[tip] { span class=[class] { (cell.median) } " " small { (cell.interval) } } }
+}
+
+fn distributions(comparison: &Comparison, trials: &[&Trial], metrics: &[Metric]) -> Markup {
     html! {
-        tr {
-            td { (describe::clean(&system.system, 80)) } td { (name) }
-            @for number in numbers { td.number { (number) } }
+        div.distributions {
+            div.plots { @for metric in metrics { (plots::distribution(comparison, trials, *metric)) } }
+            ul.legend {
+                @for (system, _) in grouped(trials.iter().copied(), |condition| &condition.system) {
+                    li class=(plots::colour(comparison, system)) { (system) }
+                }
+                li.plain { "Large dot and bar: median and interval. Small dot: a trial. Hollow: a lower bound." }
+            }
+        }
+    }
+}
+
+fn trials(comparison: &Comparison) -> Markup {
+    let metrics = [Metric::Outage, Metric::Recovery, Metric::P99, Metric::Errors];
+    let mut trials: Vec<&Trial> = comparison.trials.iter().collect();
+    trials.sort_by_key(|trial| std::cmp::Reverse(trial.valid));
+    html! {
+        section #trials {
+            h2 { "trials" }
+            p.lead { "All numbers are in " a href="comparison.csv" { "comparison.csv" } " and " a href="comparison.json" { "comparison.json" } "." }
+            details open[comparison.valid() != Validity::Valid] {
+                summary { (trials.len().min(MAX_TRIALS)) " of " (trials.len()) ", with their reports" }
+                div.wide { table.full {
+                    thead { tr {
+                        th { "system" } th { "fault" } th.number { "seed" } th { "verdict" }
+                        @for metric in metrics { th.number { (metric.label()) } }
+                    } }
+                    tbody { @for trial in trials.iter().take(MAX_TRIALS) { tr {
+                        td { (comparison.subject(&trial.condition)) } td { (trial.condition.fault) } td.number { (trial.seed) }
+                        td {
+                            @if let Some(report) = &trial.report { a href={ "./" (report) } { (trial.valid) } } @else { (trial.valid) }
+                            @if !trial.complete { ", incomplete" }
+                        }
+                        @for metric in metrics {
+                            td.number { @if let Some(reading) = trial.measurement.readings.get(&metric) { (metric.show(*reading)) } }
+                        }
+                    } } }
+                } }
+            }
         }
     }
 }

@@ -9,6 +9,8 @@ use super::Parts;
 use super::data::{Operations, Outcome};
 use crate::describe;
 use crate::faults::FaultSpan;
+use crate::measurement::{Metric, Reading, Service};
+use crate::plan::PlanView;
 use crate::store::ScheduleEvent;
 
 /// The most faults that the table lists.
@@ -16,13 +18,13 @@ const MAX: usize = 250;
 
 /// The operations that started during a period.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Period {
+struct Period {
     /// ok, fail and info.
-    pub(crate) counts: [u64; 3],
+    counts: [u64; 3],
     /// In nanoseconds.
-    pub(crate) length: u64,
-    /// The longest time without a successful end, in nanoseconds.
-    pub(crate) longest_outage: u64,
+    length: u64,
+    outage: Option<Reading>,
+    recovery: Option<Reading>,
 }
 
 impl Period {
@@ -31,9 +33,9 @@ impl Period {
     }
 
     /// Adds another period to this one.
-    pub(crate) fn add(&mut self, other: &Period) {
+    fn add(&mut self, other: &Period) {
         self.length = self.length.saturating_add(other.length);
-        self.longest_outage = self.longest_outage.max(other.longest_outage);
+        self.outage = Reading::ranked(self.outage.into_iter().chain(other.outage)).pop();
         (0..3).for_each(|outcome| self.counts[outcome] += other.counts[outcome]);
     }
 
@@ -45,16 +47,18 @@ impl Period {
 
 /// Counts the operations of any period.
 #[derive(Debug)]
-pub(crate) struct Availability {
+struct Availability {
     /// The starts of operations, sorted, each with the outcomes of all earlier ones.
     starts: Vec<(u64, [u64; 3])>,
     total: [u64; 3],
-    /// The ends of successful operations, sorted.
-    ok_ends: Vec<u64>,
+    service: Service,
+    /// When each fault began, and when it was healed.
+    faults: Vec<(Time, Option<Time>)>,
 }
 
 impl Availability {
-    pub(crate) fn new(operations: &Operations) -> Availability {
+    /// Clients ran from `start` to `end`, at this rate.
+    fn new(operations: &Operations, spans: &[FaultSpan], start: Time, end: Time, rate: u32) -> Availability {
         let mut outcomes: Vec<(u64, Outcome)> =
             operations.0.iter().map(|operation| (operation.from, operation.outcome)).collect();
         outcomes.sort_unstable();
@@ -65,9 +69,10 @@ impl Availability {
             total[outcome as usize] += 1;
         }
         let ok = operations.0.iter().filter(|operation| operation.outcome == Outcome::Ok);
-        let mut ok_ends: Vec<u64> = ok.filter_map(|operation| operation.to).collect();
-        ok_ends.sort_unstable();
-        Availability { starts, total, ok_ends }
+        let service = Service::new(ok.filter_map(|operation| operation.to.map(Time)), start, end, rate);
+        let faults =
+            spans.iter().filter(|span| span.was_injected()).map(|span| (span.from, span.to)).collect();
+        Availability { starts, total, service, faults }
     }
 
     /// The outcomes of the operations that started before a time.
@@ -76,37 +81,34 @@ impl Availability {
         self.starts.get(next).map_or(self.total, |(_, counts)| *counts)
     }
 
-    /// The first successful end after a time.
-    pub(crate) fn next_ok(&self, time: Time) -> u64 {
-        let next = self.ok_ends.partition_point(|end| *end <= time.0);
-        self.ok_ends.get(next).copied().unwrap_or(u64::MAX)
-    }
-
     /// The period from `from` up to, but without, `to`.
-    pub(crate) fn during(&self, from: Time, to: Time) -> Period {
+    fn during(&self, from: Time, to: Time) -> Period {
         let (until, since) = (self.before(to.0), self.before(from.0));
         let mut counts = [0; 3];
         for (outcome, count) in counts.iter_mut().enumerate() {
             *count = until[outcome].saturating_sub(since[outcome]);
         }
-        let ends = &self.ok_ends[self.ok_ends.partition_point(|end| *end < from.0)..];
-        let inside = ends.iter().copied().take_while(|end| *end < to.0);
-        let mut last = from.0;
-        let mut longest_outage = 0;
-        for end in inside.chain([to.0]) {
-            longest_outage = longest_outage.max(end.saturating_sub(last));
-            last = end;
+        Period {
+            counts,
+            length: to.0.saturating_sub(from.0),
+            outage: self.service.outage_within(from, to),
+            recovery: None,
         }
-        Period { counts, length: to.0.saturating_sub(from.0), longest_outage }
+    }
+
+    /// The period of a fault, with the outages that overlap it or its recovery.
+    fn of_fault(&self, from: Time, healed: Option<Time>, end: Time) -> Period {
+        let to = healed.unwrap_or(end);
+        let recovery = healed.and_then(|healed| self.service.recovery(healed, &self.faults));
+        let recovered = recovery.map_or(to, |recovery| recovery.served_after.map_or(end, |time| to + time));
+        let outage = self.service.outage(from, recovered);
+        Period { outage, recovery: recovery.map(|recovery| recovery.time), ..self.during(from, to) }
     }
 
     /// All periods without a fault, from `start` to `end`.
-    fn without_fault(&self, spans: &[FaultSpan], start: Time, end: Time) -> Period {
-        let mut faults: Vec<(Time, Time)> = spans
-            .iter()
-            .filter(|span| span.was_injected() && span.from < end)
-            .map(|span| (span.from, span.to.unwrap_or(end)))
-            .collect();
+    fn without_fault(&self, start: Time, end: Time) -> Period {
+        let faults = self.faults.iter().filter(|(from, _)| *from < end);
+        let mut faults: Vec<(Time, Time)> = faults.map(|(from, to)| (*from, to.unwrap_or(end))).collect();
         faults.sort_unstable();
         let mut sum = Period::default();
         let mut healthy_from = start;
@@ -121,16 +123,26 @@ impl Availability {
 }
 
 pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Operations, end: Time) -> Markup {
-    let availability = Availability::new(operations);
     // While nodes start or settle, no client runs. That is no outage.
     let totals = parts.verdict.map(|verdict| verdict.totals).filter(|totals| totals.tested > Time::ZERO);
     let (from, to) = totals
         .map_or((Time::ZERO, end), |totals| (totals.start, totals.start + totals.tested.since(Time::ZERO)));
+    let rate = parts.plan.and_then(|plan| PlanView::new(plan).requests_per_second()).unwrap_or(0);
+    let availability = Availability::new(operations, spans, from, to, rate);
     html! {
         section #availability {
             h2 { "Availability during each fault" }
             p.lead {
-                "Operations count by their start. An outage is a time during which no operation succeeded."
+                "Operations count by their start. An outage is a time during which no operation succeeded; each fault "
+                "that it overlaps shows its whole length. Recovery is the time from the end of the last active fault until "
+                "operations keep succeeding. ≥ marks a time whose end was not observed."
+            }
+            @if let Some(measurement) = parts.verdict.and_then(|verdict| verdict.measurement.as_ref()) {
+                dl.statistics {
+                    @for (metric, reading) in &measurement.readings {
+                        div { dt { (metric.label()) } dd { (metric.show(*reading)) } }
+                    }
+                }
             }
             @if spans.is_empty() { p.empty { "No fault is on record." } }
             @if end > Time::ZERO {
@@ -141,11 +153,11 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Opera
                                 th { "fault" } th.number { "from" } th.number { "to" } th { "target" }
                                 th { "effect" } th.number { "ok" } th.number { "fail" }
                                 th.number { "info" } th { "share" } th.number { "ok/s" }
-                                th.number { "longest outage" }
+                                th.number { "outage" } th.number { "recovery" }
                             }
                         }
                         tbody {
-                            @let healthy = availability.without_fault(spans, from, to);
+                            @let healthy = availability.without_fault(from, to);
                             tr.healthy {
                                 td { "no fault" }
                                 td.number colspan="2" { (describe::span(Duration::from_nanos(healthy.length))) " in all" }
@@ -184,9 +196,9 @@ fn row(parts: &Parts<'_>, span: &FaultSpan, availability: &Availability, end: Ti
                     @else { span.warn { "did not take effect" } }
                     (notes(span))
                 }
-                (counts(&availability.during(span.from, to)))
+                (counts(&availability.of_fault(span.from, span.to, end)))
             } @else {
-                td colspan="9" {
+                td colspan="10" {
                     @match span.state {
                         ScheduleEvent::Skipped => "skipped: no node to target",
                         ScheduleEvent::Failed => span.warn { "could not be injected" },
@@ -219,7 +231,9 @@ fn counts(period: &Period) -> Markup {
             }
         }
         td.number { (format!("{:.0}", period.ok_rate())) }
-        td.number { (describe::span(Duration::from_nanos(period.longest_outage))) }
+        @for time in [period.outage, period.recovery] {
+            td.number { @if let Some(time) = time { (Metric::Outage.show(time)) } }
+        }
     }
 }
 
@@ -266,22 +280,26 @@ mod tests {
     use super::super::data::Operation;
     use super::*;
 
+    const MS: u64 = 1_000_000;
+
     fn operation(from: u64, to: Option<u64>, outcome: Outcome) -> Operation {
-        Operation { invoke: 0, completion: None, from, to, outcome }
+        Operation { invoke: 0, completion: None, from: from * MS, to: to.map(|to| to * MS), outcome }
     }
 
     #[test]
-    fn operations_count_by_their_start_and_outages_are_between_successes() {
-        let availability = Availability::new(&Operations(vec![
+    fn operations_count_by_their_start_and_outages_are_whole() {
+        let operations = Operations(vec![
             operation(0, Some(10), Outcome::Ok),
             operation(20, Some(25), Outcome::Ok),
             operation(30, Some(31), Outcome::Fail),
             operation(40, None, Outcome::Info),
             operation(90, Some(95), Outcome::Ok),
-        ]));
-        let period = availability.during(Time(15), Time(90));
-        assert_eq!(period, Period { counts: [1, 1, 1], length: 75, longest_outage: 65 });
-        assert_eq!(availability.during(Time(0), Time(100)).counts, [3, 1, 1]);
-        assert_eq!(availability.during(Time(100), Time(200)).longest_outage, 100);
+        ]);
+        let end = Time(100 * MS);
+        let availability = Availability::new(&operations, &[], Time::ZERO, end, 0);
+        let [outage, recovery] = [70.0, 45.0].map(Reading::exact).map(Some);
+        let period = availability.of_fault(Time(30 * MS), Some(Time(50 * MS)), end);
+        assert_eq!(period, Period { counts: [0, 1, 1], length: 20 * MS, outage, recovery });
+        assert_eq!(availability.during(Time::ZERO, end).counts, [3, 1, 1]);
     }
 }

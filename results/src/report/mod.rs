@@ -19,7 +19,7 @@ mod transactions;
 
 mod anomaly;
 
-pub(crate) mod availability;
+mod availability;
 mod charts;
 mod levels;
 mod network;
@@ -28,5 +28,6 @@ mod state;
 
 mod page;
 
+pub(crate) use page::{POLICY, STYLE};
 pub use page::{render, render_parts};
 pub use parts::{NodeLog, Parts};

@@ -13,7 +13,7 @@ use crate::plan::PlanView;
 use crate::store::{RunFolder, StoreError, document};
 use crate::{RunVerdict, SeenControl, Totals, describe, faults};
 
-const STYLE: &str = include_str!("page.css");
+pub(crate) const STYLE: &str = include_str!("page.css");
 const SCRIPTS: [&str; 7] = [
     include_str!("base.js"),
     include_str!("state.js"),
@@ -25,7 +25,7 @@ const SCRIPTS: [&str; 7] = [
 ];
 
 /// The page loads nothing, even if text from outside should contain markup.
-const POLICY: &str =
+pub(crate) const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
 
 /// The most problems and notes that are listed.

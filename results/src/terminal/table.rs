@@ -20,7 +20,7 @@ pub enum Align {
 /// The last column gets the remaining width, and its text is wrapped. If that takes many lines, the text goes below the row.
 #[derive(Clone, Debug)]
 pub struct Table {
-    head: Vec<(&'static str, Align)>,
+    head: Vec<(String, Align)>,
     rows: Vec<Row>,
 }
 
@@ -36,8 +36,11 @@ enum Row {
 
 impl Table {
     /// A table without rows.
-    pub fn new(head: &[(&'static str, Align)]) -> Table {
-        Table { head: head.to_vec(), rows: Vec::new() }
+    pub fn new(head: &[(&str, Align)]) -> Table {
+        Table {
+            head: head.iter().map(|(name, align)| ((*name).to_owned(), *align)).collect(),
+            rows: Vec::new(),
+        }
     }
 
     /// Adds a heading for the next rows.
@@ -76,7 +79,7 @@ impl Table {
             })
         };
         let widest = |column: usize| {
-            let cells = cells(column).chain([self.head[column].0]);
+            let cells = cells(column).chain([self.head[column].0.as_str()]);
             cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
         };
         let last = self.head.len() - 1;
@@ -114,7 +117,7 @@ impl Table {
             lines.into_iter().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>()
         };
 
-        let head: Vec<&str> = self.head.iter().map(|(name, _)| *name).collect();
+        let head: Vec<&str> = self.head.iter().map(|(name, _)| name.as_str()).collect();
         let mut lines: Vec<String> = row(&head).iter().map(|line| paint.faint(line)).collect();
         for line in &self.rows {
             match line {

@@ -3,10 +3,12 @@
 use clap::Command;
 
 /// Each heading with its flags. Several commands share most flags, but declare them in different structs.
-const HEADINGS: [(&str, &[&str]); 7] = [
+const HEADINGS: [(&str, &[&str]); 9] = [
     ("System", &["nodes", "bug", "black-box", "control", "option", "set"]),
     ("Workload", &["workload", "input", "isolation", "time-limit", "rate", "concurrency"]),
     ("Faults", &["nemesis", "nemesis-interval", "scenario", "liveness", "failover", "fabric"]),
+    ("Trials", &["target", "steady-time", "fault-time", "vary", "sim"]),
+    ("Limits", &["max-outage", "max-recovery", "max-p99"]),
     ("Repeating a run", &["seed", "plan", "replay", "schedule"]),
     (
         "How much to run",

@@ -1,5 +1,6 @@
 //! The command line as clap reads it; `commands` turns it into validated types.
 
+mod compare;
 mod headings;
 mod history;
 mod maelstrom;
@@ -14,6 +15,7 @@ use rashomon_results::Shard;
 use rashomon_run::FabricKind;
 use rashomon_run::regression::FailureRate;
 
+pub(crate) use compare::{CompareArguments, LimitArguments};
 use history::per_mille;
 pub(crate) use history::{CheckArguments, ConvertArguments, EventOrder, GenerateArguments, Nil};
 pub(crate) use maelstrom::{
@@ -110,12 +112,14 @@ pub(crate) struct TestArguments {
     pub(crate) pcap: bool,
     #[command(flatten)]
     pub(crate) after: AfterArguments,
+    #[command(flatten)]
+    pub(crate) limits: LimitArguments,
     /// Repeat this run: its plan, with the faults that were really injected. Flags override it.
     #[arg(long, value_name = "RUN", conflicts_with = "plan")]
     pub(crate) replay: Option<PathBuf>,
     /// Inject the faults of a shrunk run at their times. The fates of single messages and the exact operations of such a
     /// run exist in virtual time only: here the clients send requests at the rate of the run that was shrunk.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["plan", "replay", "seeds"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["plan", "replay", "seeds", "LimitArguments"])]
     pub(crate) schedule: Option<PathBuf>,
     /// Run this many different seeds, from --seed on, or else from 0.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
@@ -193,33 +197,6 @@ pub(crate) struct BisectArguments {
     /// The command that builds the program, run in the top folder of each commit.
     #[arg(last = true, required = true, value_name = "BUILD")]
     pub(crate) build: Vec<String>,
-}
-
-/// Run several systems one after the other under the same load and faults, and compare them.
-///
-/// The first system's faults are drawn from the seed; the others get the same ones, at the same times and nodes.
-/// `comparison.html`, `.json` and `.csv` in the folder of the runs have verdicts, latencies before, during and after each kind
-/// of fault, outages, and times to recover. Two versions or configurations of a program are two system files.
-#[derive(Clone, Debug, Args)]
-#[command(after_help = "\
-Examples:
-  rashomon compare raft paxos primary_backup
-  rashomon compare raft etcd --workload register --nodes 3 --nemesis kill,partition --seed 1
-  rashomon compare old.toml new.toml")]
-pub(crate) struct CompareArguments {
-    #[command(flatten)]
-    pub(crate) plan: PlanArguments,
-    /// The other systems.
-    pub(crate) others: Vec<String>,
-    /// How the nodes are connected [default: as `rashomon test` does it; if that differs, `tun` for all].
-    #[arg(long, value_name = "FABRIC")]
-    pub(crate) fabric: Option<FabricKind>,
-    /// The folder for the runs and the comparison.
-    #[arg(long, value_name = "DIR", default_value = "runs")]
-    pub(crate) out: PathBuf,
-    /// Print the results as JSON.
-    #[arg(long)]
-    pub(crate) json: bool,
 }
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.

@@ -121,6 +121,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         both_sides: false,
         black_box: false,
         keys: None,
+        measure: None,
         input: None,
         scenarios: Vec::new(),
         options: Map::new(),

@@ -53,6 +53,7 @@ impl Request {
             both_sides: None,
             black_box: arguments.black_box,
             keys: None,
+            measure: None,
             seed: arguments.seed,
             fabric: None,
             bugs: arguments.bug.clone(),
@@ -80,6 +81,23 @@ impl Request {
     /// The same request for this fabric, if the flags name one.
     pub(super) fn on(self, fabric: Option<FabricKind>) -> Request {
         Request { flags: PlanFile { fabric, ..self.flags }, ..self }
+    }
+
+    /// The same request with these measurements and limits.
+    pub(super) fn measuring(self, measure: Option<plan::Measure>) -> Request {
+        Request { flags: PlanFile { measure, ..self.flags }, ..self }
+    }
+
+    /// The same request with this nemesis, whatever flags and file say.
+    pub(super) fn under(self, nemesis: plan::Nemesis) -> Request {
+        let faults = plan::Faults { kinds: None, interval: None, ..self.faults };
+        Request { flags: PlanFile { nemesis: Some(nemesis), ..self.flags }, faults, ..self }
+    }
+
+    /// Whether the flags or the file say when faults happen.
+    pub(super) fn times_faults(&self) -> bool {
+        let has_nemesis = self.file.as_ref().is_some_and(|(file, ..)| file.nemesis.is_some());
+        self.faults.interval.is_some() || has_nemesis && self.faults.kinds.is_none()
     }
 
     /// The plan of a seed. `base` is used for what flags and file leave open.

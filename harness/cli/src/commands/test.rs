@@ -200,7 +200,8 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
         return Ok(repeated(arguments, plan, &format!("{} test --schedule {file}{fabric}", plan::program())));
     }
     let request = Request::read(&arguments.plan, arguments.replay.as_deref(), Environment::Processes)?
-        .on(arguments.fabric);
+        .on(arguments.fabric)
+        .measuring(arguments.limits.measure());
     let command = |plan: &Plan, more: &str| {
         let replay = arguments.replay.as_deref();
         plan::command(
@@ -208,7 +209,7 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
             plan.system.argument(),
             &arguments.plan,
             replay,
-            &format!("--seed {}{fabric}{more}", plan.seed),
+            &format!("--seed {}{fabric}{}{more}", plan.seed, arguments.limits.flags()),
         )
     };
     // Some runs may be without a verdict.

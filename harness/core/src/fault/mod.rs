@@ -4,6 +4,7 @@
 //! resolves to at the moment of injection, with concrete nodes and links) and *how* ([`crate::World::inject`]).
 //! So a schedule can be stored, replayed and shrunk. The [`crate::FaultRecord`] keeps what is active and what it did.
 
+mod cluster;
 mod disruption;
 mod kind;
 mod resolve;
@@ -13,9 +14,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{NodeId, Skew};
+pub use cluster::Cluster;
 pub use disruption::{Disruption, Impact};
 pub use kind::FaultKind;
-pub use resolve::Cluster;
 
 /// Which nodes a fault targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +33,8 @@ pub enum Target {
     All,
     /// The running node that reported the highest term as leader; one at random if there is none.
     Leader,
+    /// One other running node of the role of the leader.
+    Follower,
     /// The node whose probe triggered the fault.
     Source,
     /// All clients: the links between them and every node. Only for faults of the network.
@@ -61,6 +64,8 @@ pub enum Shape {
     Bridge,
     /// The leader alone.
     Leader,
+    /// One follower apart from the others.
+    Follower,
     /// One node receives and cannot send, or sends and cannot receive.
     OneWay,
     /// The nodes of this role are separated from all others.

@@ -4,24 +4,9 @@ use std::time::Duration;
 
 use rand::seq::{IndexedRandom, SliceRandom};
 
-use super::{Direction, Disruption, Fault, FaultKind, Reconfiguration, Shape, Target};
+use super::{Cluster, Direction, Disruption, Fault, FaultKind, Reconfiguration, Shape, Target};
 use crate::switch::LinkRule;
-use crate::{Link, NodeId, Rng, Roles};
-
-/// What the nemesis knows when it resolves a fault.
-#[derive(Clone, Debug)]
-pub struct Cluster<'a> {
-    /// Every node.
-    pub nodes: &'a [NodeId],
-    /// The roles of the nodes.
-    pub roles: &'a Roles,
-    /// The nodes that run.
-    pub running: &'a [NodeId],
-    /// The running node that reported the highest term as leader.
-    pub leader: Option<NodeId>,
-    /// The node whose probe triggered the fault.
-    pub source: Option<NodeId>,
-}
+use crate::{Link, NodeId, Rng};
 
 impl Fault {
     /// The nodes that it targets. A partition has a shape instead, and a change of the membership its steps.
@@ -59,6 +44,7 @@ impl Fault {
     pub fn target(&self) -> Option<Target> {
         match self {
             Fault::Partition { shape: Shape::Leader } => Some(Target::Leader),
+            Fault::Partition { shape: Shape::Follower } => Some(Target::Follower),
             other => other.clone().target_mut().cloned(),
         }
     }
@@ -266,6 +252,7 @@ impl Target {
             Target::Majority => some(majority, rng),
             Target::All => candidates,
             Target::Leader => among(cluster.leader.as_slice()),
+            Target::Follower => among(cluster.follower(rng).as_slice()),
             Target::Source => cluster.source.filter(|source| from.contains(source)).into_iter().collect(),
             Target::Clients => among(&[NodeId::CLIENTS]),
             Target::Role(role) => among(cluster.roles.nodes(role)),
@@ -288,6 +275,7 @@ impl Shape {
         match self {
             Shape::One => alone(shuffled[0]),
             Shape::Leader => cluster.leader.map(alone).unwrap_or_default(),
+            Shape::Follower => cluster.follower(rng).map(alone).unwrap_or_default(),
             Shape::Halves => outside(nodes, &[nodes[..half].to_vec(), nodes[half..].to_vec()]),
             Shape::RandomHalves => outside(nodes, &[shuffled[..half].to_vec(), shuffled[half..].to_vec()]),
             Shape::Minority => {
@@ -343,6 +331,7 @@ fn outside(nodes: &[NodeId], groups: &[Vec<NodeId>]) -> Vec<Link> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Roles;
     use crate::{RoleInfo, Seed};
 
     fn cut(shape: &Shape, count: u16, leader: Option<u16>) -> Vec<Link> {

@@ -13,17 +13,28 @@ pub struct Stagger<G, A> {
     inner: G,
     mean: Duration,
     due: Option<Time>,
+    catches_up: bool,
     _action: PhantomData<fn() -> A>,
 }
 
 impl<G, A> Stagger<G, A> {
     pub(super) fn new(inner: G, mean: Duration) -> Self {
-        Stagger { inner, mean, due: None, _action: PhantomData }
+        Stagger { inner, mean, due: None, catches_up: false, _action: PhantomData }
     }
 
     /// Changes the mean interval, from now on.
     pub fn set_mean(&mut self, mean: Duration) {
-        (self.mean, self.due) = (mean, None);
+        (self.mean, self.due, self.catches_up) = (mean, None, false);
+    }
+
+    /// Skips no action that was due while all threads were busy, until the mean changes.
+    pub fn catch_up(&mut self) {
+        self.catches_up = !self.mean.is_zero();
+    }
+
+    /// When the next action is or was due; `None` if it is due as soon as it is possible.
+    pub fn due(&self) -> Option<Time> {
+        self.due.filter(|_| self.catches_up)
     }
 
     /// The generator without the intervals.
@@ -46,9 +57,15 @@ impl<A, G: Generator<A>> Generator<A> for Stagger<G, A> {
         let next = self.inner.next(context);
         if matches!(next, Next::Do(..)) {
             // The interval is uniform between zero and twice the mean. It begins when this action was due, so that a late
-            // poll does not lower the rate. But a long stall is not followed by a burst.
+            // poll does not lower the rate. By default, a long stall is not followed by a burst.
             let interval = context.rng.random_range(0..=2 * self.mean.as_nanos() as u64);
-            self.due = Some((due + Duration::from_nanos(interval)).max(context.now - 10 * self.mean));
+            let earliest = if self.catches_up { due } else { context.now - 10 * self.mean };
+            self.due = Some((due + Duration::from_nanos(interval)).max(earliest));
+        } else if self.catches_up
+            && (matches!(next, Next::Wait(Some(_))) || context.free.len() == context.threads)
+        {
+            // The generator pauses by itself, so nothing is late.
+            self.due = None;
         }
         next
     }

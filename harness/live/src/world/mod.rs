@@ -3,6 +3,7 @@
 mod faults;
 mod host;
 mod processes;
+mod usage;
 
 mod commands;
 mod deployment;
@@ -408,6 +409,10 @@ impl World for LiveWorld {
         // The end of the run reports an error of the counters.
         let links = self.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
         links.map(|(link, counts)| (link, counts.delivered)).collect()
+    }
+
+    fn usage(&mut self) -> rashomon_core::Usage {
+        self.read_usage()
     }
 
     fn last_output(&self, node: NodeId) -> String {

@@ -1,15 +1,12 @@
 //! The way of an operation: from its invocation to a request, and from the outcome to its completion.
 
-use std::time::Duration;
-
 use rashomon_core::generator::{Generator, Invocation};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Call, Fallback, Kind, NodeId, Op, Outcome, Process, Value};
+use rashomon_results::measurement::stall;
 
 use super::{Completed, Interpreter, InterpreterError, Open, Thread};
 
-/// A longer time without a success is an outage, unless the rate is very low.
-const OUTAGE: Duration = Duration::from_millis(500);
 /// The field of a reply that a process sends back with its next request for the same key.
 const CONTEXT: &str = "context";
 /// For how many keys a process keeps it. Workloads use far fewer at a time.
@@ -45,6 +42,9 @@ impl Interpreter<'_> {
         let is_recorded = self.is_recording;
         let op = if is_recorded { self.write(op)? } else { op };
         self.clients.update(thread, &op);
+        if let Some(meter) = self.meter.as_mut().filter(|_| thread < self.clients_at_a_time) {
+            meter.sent(process, op.time, self.clients.inner().is_write(&invocation));
+        }
         let call = Call {
             process,
             sequence,
@@ -136,13 +136,16 @@ impl Interpreter<'_> {
         }
         self.observe_write(&open, &op, is_success);
         self.observe_op(&open, &op, answered)?;
+        if let Some(meter) = &mut self.meter {
+            meter.ended(process, &op);
+        }
         if let Some(service) = &mut self.service {
             let is_read = self.clients.inner().request(&open.invocation).read_only;
             service.observe(open.invoked, open.first, is_read, &op);
         }
         if let (Kind::Ok, Some(last)) = (op.kind, self.last_ok) {
             self.last_ok = Some(op.time);
-            if op.time.since(last) <= OUTAGE.max(4 * self.mean_interval()) {
+            if op.time.since(last) <= stall(self.plan.rate) {
                 self.record.totals.served = self.record.totals.served + op.time.since(last);
             }
         }

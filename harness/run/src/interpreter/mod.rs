@@ -18,6 +18,8 @@ mod ending;
 mod final_reads;
 mod health;
 
+mod limits;
+mod measure;
 mod record;
 mod state;
 
@@ -44,6 +46,7 @@ pub(crate) use ending::{Clients, RECOVERY, after, names};
 pub use faults::Faults;
 use health::Writes;
 pub(crate) use health::{Failure, Halt, Step};
+pub use measure::STEADY_MARGIN;
 pub use record::{Files, Record, Sink};
 pub use state::StateRecorder;
 
@@ -105,6 +108,8 @@ pub struct Interpreter<'a> {
     last_ok: Option<Time>,
     /// Measures whether the machine is starved, in real time.
     monitor: Option<Monitor>,
+    /// Observes requests and faults, while the run is measured.
+    meter: Option<measure::Meter>,
     /// Observes whether clients are served, during a scenario.
     pub(crate) service: Option<Service>,
     /// What the next kill of a failover waits for.
@@ -189,6 +194,7 @@ impl<'a> Interpreter<'a> {
             is_exhausted: false,
             last_ok: None,
             monitor: None,
+            meter: None,
             service: None,
             trigger: None,
             last_requests: BTreeMap::new(),
@@ -259,6 +265,7 @@ impl<'a> Interpreter<'a> {
 
     /// Runs the workload under the faults of the plan.
     fn run_workload(&mut self) -> Step {
+        let usage = self.prepare_measurement()?;
         let start = self.world.now();
         self.observer.event(&Event::Tick(start));
         self.observer.event(&Event::Phase(Phase::Main));
@@ -268,7 +275,10 @@ impl<'a> Interpreter<'a> {
         }
         self.clients.set_mean(self.mean_interval());
         (self.record.totals.start, self.last_ok) = (start, Some(start));
-        let result = self.run_clients_until(self.plan.time_limit, &Self::has_no_faults_left);
+        let result = match usage {
+            Some(usage) => self.run_measured(start, usage),
+            None => self.run_clients_until(self.plan.time_limit, &Self::has_no_faults_left),
+        };
         self.report_observations();
         (self.record.totals.tested, self.last_ok) = (Time::ZERO + self.world.now().since(start), None);
         if result.is_ok() && self.faults.waits_for_leader() {
@@ -313,6 +323,9 @@ impl<'a> Interpreter<'a> {
             let mut wake = end.min(now + TICK);
             while !self.free.is_empty() {
                 let now = self.world.now();
+                if let Some(meter) = &mut self.meter {
+                    meter.due = self.clients.due();
+                }
                 let threads = self.clients_at_a_time;
                 let mut context = GeneratorContext { now, free: &self.free, threads, rng: &mut self.rng };
                 match self.clients.next(&mut context) {
@@ -417,7 +430,12 @@ impl<'a> Interpreter<'a> {
     }
 
     pub(crate) fn carry_out(&mut self, command: FaultCommand) -> Result<(), InterpreterError> {
-        for op in self.faults.carry_out(command, self.world, self.sink, self.observer, &mut self.record)? {
+        let measured = self.meter.is_some().then(|| command.clone());
+        let ops = self.faults.carry_out(command, self.world, self.sink, self.observer, &mut self.record)?;
+        if let (Some(meter), Some(command)) = (&mut self.meter, measured) {
+            meter.fault(&command, &ops);
+        }
+        for op in ops {
             self.write(op)?;
         }
         Ok(())
@@ -446,6 +464,9 @@ impl<'a> Interpreter<'a> {
             WorldEvent::Probe { at, node, probe } => {
                 let now = self.world.now();
                 self.faults.observe(now, node, &probe);
+                if let Some(meter) = &mut self.meter {
+                    meter.count_leaders(at, self.faults.leader_changes());
+                }
                 if let Some(trigger) = &mut self.trigger {
                     trigger.observe(node, &probe);
                 }

@@ -6,6 +6,7 @@ use rashomon_core::{
     Anomaly, AnyProbe, Class, FaultKind, Kind, NodeId, Op, Problem, Process, Time, Validity, Value, Verdict,
     Violation,
 };
+use rashomon_results::measurement::Measurement;
 use rashomon_results::{
     Coverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, ScheduleEntry, ScheduleWriter, SeenControl,
     StoreError, Totals,
@@ -61,6 +62,8 @@ pub struct Record {
     pub(crate) closing_load: Option<crate::starvation::Load>,
     /// Its statistics.
     pub totals: Totals,
+    /// What was measured, if the plan asks for that.
+    pub measurement: Option<Box<Measurement>>,
     /// What each requested kind of fault did.
     pub coverage: BTreeMap<FaultKind, Coverage>,
     /// The violated invariants, each with the time of the probe that violated it.
@@ -91,6 +94,7 @@ impl Record {
     pub(crate) fn new(requested: BTreeSet<FaultKind>) -> Record {
         Record {
             totals: Totals::default(),
+            measurement: None,
             coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
             violations: Vec::new(),
             controls: Vec::new(),

@@ -92,7 +92,9 @@ impl ScriptedFaults {
                 }
                 State::Armed { source, .. }
                     if cluster.leader.is_none()
-                        && step.fault.iter().any(|fault| fault.target() == Some(Target::Leader)) =>
+                        && step.fault.iter().any(|fault| {
+                            matches!(fault.target(), Some(Target::Leader | Target::Follower))
+                        }) =>
                 {
                     self.without_leader.extend((!step.repeat).then_some(position));
                     self.steps[position].1 = State::Armed { at: now + LEADER_POLL, source };

@@ -121,6 +121,9 @@ fn unresolvable(fault: &Fault, system: &SystemInfo, has_probe: bool) -> Option<(
             "leader",
             format!("{} does not report its leader. Use `one`, or name each node in turn", system.name),
         )),
+        Target::Follower if system.leads.is_none() && !system.recovery.black_box => {
+            Some(("follower", format!("{} does not report its leader", system.name)))
+        }
         Target::Source if !has_probe => Some(("source", "the step waits for no probe (`on`)".to_owned())),
         _ => None,
     }
@@ -327,6 +330,7 @@ fn names_exist(fault: &Fault, system: &SystemInfo, nodes: u16) -> Result<(), Str
         | Target::Majority
         | Target::All
         | Target::Leader
+        | Target::Follower
         | Target::Source
         | Target::Clients => Ok(()),
     };

@@ -52,6 +52,9 @@ pub struct PlanFile {
     /// The sizes of the workload's keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeySizes>,
+    /// What is measured, and its limits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measure: Option<super::Measure>,
     /// The seed of all random decisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
@@ -266,7 +269,7 @@ impl From<Nemesis> for NemesisFile {
 }
 
 /// One fault of a script.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ScriptStep {
     /// The name by which other steps refer to it.

@@ -9,6 +9,7 @@ mod check;
 mod file;
 mod input;
 mod kinds;
+mod measure;
 mod programs;
 mod timetable;
 
@@ -39,6 +40,7 @@ pub use input::Input;
 use kinds::default_kinds;
 pub(crate) use kinds::{is_possible, makes_sense};
 pub use kinds::{parse_kinds, parse_kinds_with};
+pub use measure::Measure;
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
 
 /// The default faults. A short run uses only the first of them.
@@ -183,6 +185,8 @@ pub struct Plan {
     pub black_box: bool,
     /// The sizes of the workload's keys, if they are not the usual ones.
     pub keys: Option<KeySizes>,
+    /// What is measured, and its limits.
+    pub measure: Option<Measure>,
     /// The seed of all random decisions.
     pub seed: Seed,
     /// How real processes are connected.
@@ -221,6 +225,7 @@ fn overlay(base: PlanFile, over: PlanFile) -> PlanFile {
         both_sides: over.both_sides.or(base.both_sides),
         black_box: over.black_box || base.black_box,
         keys: over.keys.or(base.keys),
+        measure: over.measure.map(|over| over.or(base.measure)).or(base.measure),
         seed: over.seed.or(base.seed),
         fabric: over.fabric.or(base.fabric),
         bugs: if over.bugs.is_empty() { base.bugs } else { over.bugs },
@@ -444,6 +449,7 @@ impl Plan {
             both_sides: asked.both_sides.unwrap_or(nemesis.closed_loop().is_some()),
             black_box: asked.black_box,
             keys,
+            measure: asked.measure,
             seed: Seed(asked.seed.unwrap_or(fresh_seed)),
             fabric,
             bugs: asked.bugs.clone(),
@@ -503,6 +509,7 @@ impl Plan {
             both_sides: Some(self.both_sides).filter(|both| *both || self.nemesis.closed_loop().is_some()),
             black_box: self.black_box,
             keys: self.keys,
+            measure: self.measure,
             seed: Some(self.seed.0),
             // What a run of a program does by default depends on the machine.
             fabric: Some(self.fabric)

@@ -401,6 +401,7 @@ fn conclude(
     let verdict = RunVerdict::new(verdicts, coverage, record.problems, record.totals, record.ended);
     RunVerdict {
         controls: record.controls,
+        measurement: record.measurement,
         notes: record.notes,
         errors: record.errors.commonest(),
         ..verdict

@@ -15,7 +15,7 @@ use rashomon_core::erased::{AnyEffect, AnySystem, AnyValue};
 use rashomon_core::switch::{LinkCounts, Switch};
 use rashomon_core::{
     AnyProbe, Call, Disruption, Event, FaultId, FaultRecord, Impact, Link, NodeId, Seed, Setup, Time, Trace,
-    World, WorldError,
+    Usage, World, WorldError,
 };
 
 use crate::config::Config;
@@ -252,6 +252,15 @@ impl World for SimWorld {
             Some((*at, host.node, trace::text(request)))
         };
         self.hosts.iter().filter_map(of_host).min()
+    }
+
+    fn usage(&mut self) -> Usage {
+        let links = self.switch.counts().into_iter().filter(|(link, _)| !link.is_of_clients());
+        Usage {
+            messages: Some(links.map(|(_, counts)| counts.sent).sum()),
+            syncs: Some(self.hosts.iter().map(|host| host.counters.syncs).sum()),
+            ..Usage::default()
+        }
     }
 
     fn records_written(&self) -> u64 {

@@ -1,0 +1,33 @@
+"""Checks a comparison of known.toml, with faults of 2 s, against what the program is built to do and what it has logged."""
+
+import json, pathlib, re, statistics, sys
+
+out = pathlib.Path(sys.argv[1])
+trials = json.loads((out / "comparison.json").read_text())["trials"]
+assert trials
+
+
+def check(metric, least, most):
+    reading = trial["measurement"][metric]
+    print(f"  {metric} {reading['value']}, expected {least:.1f} to {most:.1f}")
+    assert least <= reading["value"] <= most and not reading["lower_bound"]
+
+
+for trial in trials:
+    report = out / trial["report"]
+    log = re.findall(r"answered (\S+) (\S+)", (report.parent / "nodes/n1/stderr.log").read_text())
+    times = sorted(1000 * float(at) for at, _ in log)
+    outage, last = max((after - before, before) for before, after in zip(times, times[1:]))
+    latency = statistics.median(1000 * float(took) for at, took in log if last - 2000 < 1000 * float(at) < last)
+    recovery = 1000 * float(trial["value"] or 0)
+    print(f"{trial['fault']}: the program logged an outage of {outage:.0f} ms and a latency of {latency:.1f} ms")
+    check("outage_ms", outage - 400, outage + 400)
+    check("recovery_ms", recovery, outage - 2000 + 400)
+    check("p99_ms", 1500 + recovery, outage + 1000)
+    check("steady_median_ms", 100, latency + 80)
+    check("syncs_per_op", 1, 1.5)
+    check("cpu_ms_per_op", 5, 12)
+    check("peak_memory_bytes", 60e6, 110e6)
+    # The table of faults in the run's report is computed from the history.
+    shown = re.findall(r">([0-9.]+) s</td>", report.read_text())
+    assert any(abs(1000 * float(time) - trial["measurement"]["outage_ms"]["value"]) < 6 for time in shown), shown

@@ -1,0 +1,141 @@
+//! From the arguments to a valid plan for every system, value and fault. All are checked before the first one runs.
+
+use rashomon_results::comparison::Condition;
+use rashomon_results::counted;
+use rashomon_run::plan::{Environment, Measure};
+use rashomon_run::{FabricKind, Plan, PlanError};
+
+use super::faults::{Treatment, time, treatments};
+use super::vary::{Variant, named_once};
+use super::wrong;
+use crate::args::{CompareArguments, PlanArguments};
+use crate::commands::plan::{self, Request};
+
+/// The trials of one seed. There is at least one.
+pub(super) struct Design {
+    pub(super) trials: Vec<Planned>,
+    /// What they have in common.
+    pub(super) setup: String,
+}
+
+/// A trial with the first seed.
+pub(super) struct Planned {
+    pub(super) condition: Condition,
+    pub(super) plan: Plan,
+    /// The command that runs it alone, without the seed.
+    pub(super) command: String,
+    facts: Vec<String>,
+}
+
+impl Design {
+    pub(super) fn new(arguments: &CompareArguments) -> Result<Design, PlanError> {
+        let systems: Vec<&String> = arguments.plan.system.iter().chain(&arguments.others).collect();
+        let first = systems.first().ok_or_else(|| {
+            wrong("command line", "name the systems, such as `rashomon compare raft paxos`")
+        })?;
+        named_once("command line", &systems)?;
+        let mut trials = Vec::new();
+        for mut variant in Variant::all(arguments)? {
+            let request = read(&variant.arguments, &variant.flags(first))?;
+            let plans = equalize(&mut variant, &systems, &request)?;
+            for treatment in treatments(&variant, &request, &plans)? {
+                for system in &systems {
+                    trials.push(Planned::new(&variant, system, &treatment, &plans[0])?);
+                }
+            }
+        }
+        let mut facts = trials[0].facts.clone();
+        facts.retain(|fact| trials.iter().all(|trial| trial.facts.contains(fact)));
+        Ok(Design {
+            setup: format!("{}, {}.", facts.join(", "), counted(arguments.seeds, "seed", "seeds")),
+            trials,
+        })
+    }
+}
+
+fn read(arguments: &CompareArguments, flags: &PlanArguments) -> Result<Request, PlanError> {
+    let environment = if arguments.sim { Environment::Simulation } else { Environment::Processes };
+    Ok(Request::read(flags, None, environment)?.on(arguments.fabric))
+}
+
+/// Gives all systems the size and load of the first, and one fabric. Returns the plans that `test` would then run.
+fn equalize(variant: &mut Variant, systems: &[&String], request: &Request) -> Result<Vec<Plan>, PlanError> {
+    let seed = request.seed().unwrap_or(0);
+    let plans = |variant: &Variant, systems: &[&String], has_faults: bool| -> Result<Vec<Plan>, PlanError> {
+        let plan = |system: &&String| {
+            let mut flags = variant.flags(system);
+            // A short run has only some of the default faults, but here each has its own run.
+            flags.time_limit = flags.time_limit.filter(|_| request.times_faults());
+            flags.nemesis = if has_faults { flags.nemesis } else { Some("none".to_owned()) };
+            read(&variant.arguments, &flags)?.plan(None, seed)
+        };
+        systems.iter().map(plan).collect()
+    };
+    let first = &plans(variant, &systems[..1], false)?[0];
+    let flags = &mut variant.arguments.plan;
+    (flags.workload, flags.nodes) = (Some(first.workload.to_owned()), Some(first.nodes));
+    (flags.rate, flags.concurrency) = (Some(first.rate), Some(first.concurrency));
+    for plan in plans(variant, systems, false)? {
+        if variant.arguments.sim && plan.system.file.is_some() {
+            return Err(wrong(
+                "--sim",
+                format!("{} is a program; only reference systems can be simulated", plan.system.name),
+            ));
+        }
+        if plan.fabric == FabricKind::Tun {
+            variant.arguments.fabric = Some(FabricKind::Tun);
+        }
+    }
+    plans(variant, systems, true)
+}
+
+impl Planned {
+    fn new(
+        variant: &Variant,
+        system: &str,
+        treatment: &Treatment,
+        first: &Plan,
+    ) -> Result<Planned, PlanError> {
+        let arguments = &variant.arguments;
+        let flags = PlanArguments {
+            time_limit: Some(treatment.time_limit),
+            nemesis: treatment.kinds.clone(),
+            ..variant.flags(system)
+        };
+        let measure = Measure { steady: treatment.steady, ..arguments.limits.measure().unwrap_or_default() };
+        let plan = read(arguments, &flags)?
+            .under(treatment.nemesis.clone())
+            .measuring(Some(measure))
+            .plan(None, first.seed.0)?;
+        let (world, flag) = if arguments.sim {
+            ("simulated".to_owned(), "--sim".to_owned())
+        } else {
+            (format!("fabric {}", plan.fabric), format!("--fabric {}", plan.fabric))
+        };
+        let more = [&treatment.flags[..], &[flag]].concat().join(" ") + &arguments.limits.flags();
+        let mut facts = vec![
+            format!("Workload {}", plan.workload),
+            counted(plan.nodes.into(), "node", "nodes"),
+            counted(plan.concurrency as u64, "client", "clients"),
+            if plan.rate == 0 {
+                "unlimited rate".to_owned()
+            } else {
+                format!("{} requests per second", plan.rate)
+            },
+            world,
+        ];
+        facts.extend(treatment.steady.map(|steady| format!("steady state for {}", time(steady))));
+        facts.extend(treatment.fault_time.map(|lasts| format!("each fault for {}", time(lasts))));
+        Ok(Planned {
+            condition: Condition {
+                system: system.to_owned(),
+                value: variant.value.clone(),
+                fault: treatment.name.clone(),
+                rate: plan.rate,
+            },
+            command: plan::command("compare", plan.system.argument(), &flags, None, &more),
+            plan,
+            facts,
+        })
+    }
+}

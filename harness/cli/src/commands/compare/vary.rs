@@ -1,0 +1,78 @@
+//! The values of `--vary`, applied to the other arguments.
+
+use std::fmt::Display;
+use std::str::FromStr;
+
+use rashomon_core::{Map, Value};
+use rashomon_run::{PlanError, registry};
+
+use super::wrong;
+use crate::args::{CompareArguments, PlanArguments};
+
+/// The arguments for one value of each list.
+pub(super) struct Variant {
+    /// The value of the first list.
+    pub(super) value: Option<String>,
+    pub(super) arguments: CompareArguments,
+    /// Fields of the fault.
+    pub(super) parameters: Map<String, Value>,
+    /// Options or settings, as `NAME=VALUE`.
+    own: Vec<String>,
+}
+
+impl Variant {
+    /// One for each value, or a single one if nothing is varied.
+    pub(super) fn all(arguments: &CompareArguments) -> Result<Vec<Variant>, PlanError> {
+        let first = arguments.vary.first().map_or(&[][..], |(_, values)| values);
+        if arguments.vary.iter().any(|(_, values)| values.len() != first.len()) {
+            return Err(wrong("--vary", "the lists advance together, so they need the same length"));
+        }
+        named_once("--vary", first)?;
+        named_once("--vary", &arguments.vary.iter().map(|(name, _)| name).collect::<Vec<_>>())?;
+        let variant = |position: usize| {
+            let value = first.get(position).cloned();
+            let mut variant =
+                Variant { value, arguments: arguments.clone(), parameters: Map::new(), own: Vec::new() };
+            arguments.vary.iter().try_for_each(|(name, values)| variant.set(name, &values[position]))?;
+            Ok(variant)
+        };
+        (0..first.len().max(1)).map(variant).collect()
+    }
+
+    fn set(&mut self, name: &str, value: &str) -> Result<(), PlanError> {
+        match name {
+            "nodes" => self.arguments.plan.nodes = Some(parse(name, value)?),
+            "rate" => self.arguments.plan.rate = Some(parse(name, value)?),
+            "concurrency" => self.arguments.plan.concurrency = Some(parse(name, value)?),
+            "fault-time" => {
+                self.arguments.fault_time = Some(parse::<humantime::Duration>(name, value)?.into())
+            }
+            _ if let Some(field) = name.strip_prefix("fault.") => {
+                self.parameters
+                    .insert(field.to_owned(), serde_json::from_str(value).unwrap_or_else(|_| value.into()));
+            }
+            _ => self.own.push(format!("{name}={value}")),
+        }
+        Ok(())
+    }
+
+    /// The flags of the plan of one system.
+    pub(super) fn flags(&self, system: &str) -> PlanArguments {
+        let mut flags = PlanArguments { system: Some(system.to_owned()), ..self.arguments.plan.clone() };
+        let own = if registry::is_program(system) { &mut flags.set } else { &mut flags.options };
+        own.extend_from_slice(&self.own);
+        flags
+    }
+}
+
+fn parse<T: FromStr<Err: Display>>(name: &str, value: &str) -> Result<T, PlanError> {
+    value.parse().map_err(|error| wrong("--vary", format!("`{value}` is no value of {name}: {error}")))
+}
+
+/// Trials are grouped by these names, so the same one twice would count a seed twice.
+pub(super) fn named_once<T: PartialEq + Display>(flag: &str, names: &[T]) -> Result<(), PlanError> {
+    match names.iter().enumerate().find(|(position, name)| names[..*position].contains(name)) {
+        Some((_, name)) => Err(wrong(flag, format!("`{name}` is named twice"))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,31 @@
+//! The state of a cluster, by which targets are resolved.
+
+use rand::seq::IndexedRandom;
+
+use crate::{NodeId, Rng, Roles};
+
+/// What the nemesis knows when it resolves a fault.
+#[derive(Clone, Debug)]
+pub struct Cluster<'a> {
+    /// Every node.
+    pub nodes: &'a [NodeId],
+    /// The roles of the nodes.
+    pub roles: &'a Roles,
+    /// The nodes that run.
+    pub running: &'a [NodeId],
+    /// The running node that reported the highest term as leader.
+    pub leader: Option<NodeId>,
+    /// The node whose probe triggered the fault.
+    pub source: Option<NodeId>,
+}
+
+impl Cluster<'_> {
+    /// Another running node of the role of the leader.
+    pub(super) fn follower(&self, rng: &mut Rng) -> Option<NodeId> {
+        let leader = self.leader?;
+        let role = |node| self.roles.of(node).map(|role| role.name);
+        let mut followers = self.running.to_vec();
+        followers.retain(|node| *node != leader && role(*node) == role(leader));
+        followers.choose(rng).copied()
+    }
+}

@@ -1,0 +1,44 @@
+//! Checks a measurement against the limits of the plan. Each limit is a row of the verdict.
+
+use rashomon_core::{Class, Verdict};
+use rashomon_results::measurement::{Measurement, Metric, Observations, Reading, Recovery};
+
+use super::{Failure, Interpreter, InterpreterError};
+
+impl Interpreter<'_> {
+    pub(super) fn check_limits(
+        &mut self,
+        seen: &Observations,
+        measurement: &Measurement,
+    ) -> Result<(), InterpreterError> {
+        for (name, metric, limit) in self.plan.measure.unwrap_or_default().limits() {
+            let undecided =
+                |reason: String| Verdict { class: Class::Liveness, ..Verdict::vacuous(name, &reason) };
+            let Some(reading) = measurement.readings.get(&metric).copied() else {
+                self.record.checks.push(undecided(format!("the run had no {} to measure", metric.label())));
+                continue;
+            };
+            let (found, allowed) =
+                (format!("{} {}", metric.label(), metric.show(reading)), metric.show(Reading::time(limit)));
+            // A recovery that the next fault cut short is in time if service returned despite that fault.
+            let is_in_time = |recovery: &Recovery| recovery.served_after.is_some_and(|time| time <= limit);
+            if reading.value > Reading::time(limit).value {
+                let text = format!("{found}, above the limit of {allowed}");
+                self.halted(
+                    name,
+                    Failure::liveness("limit-exceeded", seen.end.since(seen.start), &text).into(),
+                )?;
+            } else if !reading.lower_bound
+                || metric == Metric::Recovery && seen.recoveries().iter().all(is_in_time)
+            {
+                self.conclude(name, Ok(format!("{found}, within the limit of {allowed}")))?;
+            } else {
+                self.record.checks.push(undecided(format!(
+                    "{found} may be above the limit of {allowed}: the next fault or the end of the run came first. \
+                     Try a longer --nemesis-interval or --time-limit"
+                )));
+            }
+        }
+        Ok(())
+    }
+}

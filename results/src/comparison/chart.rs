@@ -1,0 +1,105 @@
+//! Axes, and the frame of a plot.
+
+use maud::{Markup, html};
+
+/// The room around a plot for its labels, in pixels.
+const LEFT: f64 = 58.0;
+const RIGHT: f64 = 14.0;
+const TOP: f64 = 8.0;
+const BOTTOM: f64 = 22.0;
+
+#[derive(Clone)]
+pub(super) struct Axis {
+    from: f64,
+    to: f64,
+    is_logarithmic: bool,
+    ticks: Vec<(f64, String)>,
+}
+
+impl Axis {
+    /// An axis with at most `steps` intervals between round numbers.
+    pub(super) fn linear(from: f64, to: f64, steps: f64, label: impl Fn(f64) -> String) -> Axis {
+        let to = if to > from { to } else { from + 1.0 };
+        let least = (to - from) / steps;
+        let power = 10_f64.powf(least.log10().floor());
+        let step = power * [1.0, 2.0, 5.0].into_iter().find(|times| times * power >= least).unwrap_or(10.0);
+        let numbers = (from / step).ceil() as i64..=(to / step).floor() as i64;
+        let ticks =
+            numbers.map(|number| (number as f64 * step * 1e6).round() / 1e6).map(|tick| (tick, label(tick)));
+        Axis { from, to, is_logarithmic: false, ticks: ticks.collect() }
+    }
+
+    /// An axis from 1 to the next power of ten.
+    pub(super) fn logarithmic(highest: f64, label: impl Fn(f64) -> String) -> Axis {
+        let to = highest.max(10.0).log10().ceil();
+        let ticks = (0..=to as i32).map(|power| 10_f64.powi(power)).map(|tick| (tick, label(tick)));
+        Axis { from: 0.0, to, is_logarithmic: true, ticks: ticks.collect() }
+    }
+
+    /// An axis with these names at 0, 1, 2 and so on.
+    pub(super) fn named(names: impl Iterator<Item = String>) -> Axis {
+        let ticks: Vec<_> = names.enumerate().map(|(position, name)| (position as f64, name)).collect();
+        Axis { from: -0.5, to: ticks.len() as f64 - 0.5, is_logarithmic: false, ticks }
+    }
+
+    fn share(&self, value: f64) -> f64 {
+        let value = if self.is_logarithmic { value.log10() } else { value };
+        ((value - self.from) / (self.to - self.from)).clamp(0.0, 1.0)
+    }
+}
+
+/// A plot. Values beyond an axis are drawn at its end.
+pub(super) struct Chart {
+    pub(super) width: f64,
+    pub(super) height: f64,
+    pub(super) x: Axis,
+    pub(super) y: Axis,
+}
+
+impl Chart {
+    pub(super) fn x(&self, value: f64) -> f64 {
+        rounded(LEFT + self.x.share(value) * (self.width - LEFT - RIGHT))
+    }
+
+    pub(super) fn y(&self, value: f64) -> f64 {
+        rounded(TOP + (1.0 - self.y.share(value)) * (self.height - TOP - BOTTOM))
+    }
+
+    /// A line through points, which has a gap where a value is missing.
+    pub(super) fn line(&self, class: &str, points: impl IntoIterator<Item = (f64, Option<f64>)>) -> Markup {
+        let mut is_joined = false;
+        let steps = points.into_iter().filter_map(|(x, y)| {
+            let joins = std::mem::replace(&mut is_joined, y.is_some());
+            let (x, y) = (self.x(x), self.y(y?));
+            Some(if joins { format!("L{x} {y}") } else { format!("M{x} {y}h0") })
+        });
+        html! { path class=(class) d=(steps.collect::<String>()) {} }
+    }
+
+    /// A band over the whole height.
+    pub(super) fn band(&self, class: &str, (from, to): (f64, f64), tip: Option<String>) -> Markup {
+        let width = rounded(self.x(to) - self.x(from)).max(0.5);
+        html! { rect class=(class) x=(self.x(from)) y=(TOP) width=(width) height=(self.height - TOP - BOTTOM) data-tip=[tip] {} }
+    }
+
+    pub(super) fn draw(&self, label: &str, content: &Markup) -> Markup {
+        let floor = self.height - BOTTOM;
+        html! {
+            svg viewBox={ "0 0 " (self.width) " " (self.height) } role="img" aria-label=(label) {
+                @for (tick, label) in &self.y.ticks {
+                    path.grid d={ "M" (LEFT) " " (self.y(*tick)) "H" (self.width - RIGHT) } {}
+                    text x=(LEFT - 6.0) y=(self.y(*tick)) dy="4" text-anchor="end" { (label) }
+                }
+                @for (tick, label) in &self.x.ticks {
+                    path.grid d={ "M" (self.x(*tick)) " " (floor) "v5" } {}
+                    text x=(self.x(*tick)) y=(floor + 16.0) text-anchor="middle" { (label) }
+                }
+                (content)
+            }
+        }
+    }
+}
+
+fn rounded(pixels: f64) -> f64 {
+    (pixels * 10.0).round() / 10.0
+}

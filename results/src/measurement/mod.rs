@@ -1,0 +1,18 @@
+//! How well a system serves its clients: outages, recoveries, latencies and costs.
+//!
+//! Reports, limits and comparisons all use these definitions. An outage is never cut at the border of a fault. A time whose end
+//! was not observed is a lower bound, and so is every statistic that depends on it.
+
+mod metric;
+mod observations;
+mod reading;
+mod service;
+
+pub use metric::Metric;
+pub(crate) use observations::Bucket;
+pub use observations::{Measurement, Observations, Request};
+pub use reading::Reading;
+pub use service::{Recovery, Service, stall};
+
+#[cfg(test)]
+mod tests;

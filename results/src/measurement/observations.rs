@@ -1,0 +1,206 @@
+//! From the requests and faults of a run to its measurement.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rashomon_core::{Time, Usage};
+use serde::{Deserialize, Serialize};
+
+use super::{Metric, Reading, Recovery, Service, stall};
+
+/// The most buckets of a curve, and the step of their width.
+const MAX_BUCKETS: u64 = 400;
+const BUCKET: Duration = Duration::from_millis(100);
+/// The most requests that count as due and never sent. An impossible rate must not exhaust the memory.
+const MAX_UNSENT: u32 = 1_000_000;
+
+/// A request that was sent.
+#[derive(Clone, Copy, Debug)]
+pub struct Request {
+    /// When the rate of the plan asked for it.
+    pub due: Time,
+    /// When a client was free and sent it.
+    pub sent: Time,
+    /// When it ended, if it did.
+    pub ended: Option<Time>,
+    /// Whether it succeeded.
+    pub is_ok: bool,
+    /// Whether it can have an effect.
+    pub is_write: bool,
+}
+
+/// What was observed while clients ran.
+#[derive(Debug, Default)]
+pub struct Observations {
+    /// When that began.
+    pub start: Time,
+    /// When it ended.
+    pub end: Time,
+    /// Requests that were due per second; 0 if clients sent as many as they could.
+    pub rate: u32,
+    /// The requests.
+    pub requests: Vec<Request>,
+    /// When the first request was due that was not sent.
+    pub unsent: Option<Time>,
+    /// When each fault began, and when it was healed.
+    pub faults: Vec<(Time, Option<Time>)>,
+    /// When new leaders reported themselves, if the first fault targeted the leader.
+    pub leaders: Option<Vec<Time>>,
+    /// The end of the steady state, and the usage before and after it.
+    pub steady: Option<(Time, Usage, Usage)>,
+    /// The peak memory at the end.
+    pub memory: Option<u64>,
+}
+
+/// The measured values of a run.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Measurement {
+    /// What could not be measured is missing.
+    pub readings: BTreeMap<Metric, Reading>,
+    #[serde(skip)]
+    pub(crate) curve: Curve,
+}
+
+/// A run over time, in seconds since its first fault began.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Curve {
+    pub(crate) buckets: Vec<Bucket>,
+    pub(crate) faults: Vec<(f64, f64)>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Bucket {
+    /// Its middle.
+    pub(crate) at: f64,
+    /// Successes per second.
+    pub(crate) rate: f64,
+    /// The highest latency of the requests that were due in it.
+    pub(crate) due: Option<Reading>,
+    /// The highest latency of the successful requests that were sent in it.
+    pub(crate) sent: Option<Reading>,
+}
+
+impl Observations {
+    /// The successful requests with their ends.
+    fn successes(&self) -> impl Iterator<Item = (&Request, Time)> {
+        self.requests
+            .iter()
+            .filter(|request| request.is_ok)
+            .filter_map(|request| Some((request, request.ended?)))
+    }
+
+    fn service(&self, only_writes: bool) -> Service {
+        let successes = self.successes().filter(|(request, _)| request.is_write || !only_writes);
+        Service::new(successes.map(|(_, end)| end), self.start, self.end, self.rate)
+    }
+
+    /// The recovery after each fault that left no other one active.
+    pub fn recoveries(&self) -> Vec<Recovery> {
+        let service = self.service(false);
+        self.faults.iter().filter_map(|(_, healed)| service.recovery((*healed)?, &self.faults)).collect()
+    }
+
+    /// When each request was due, and its latency since then. One that did not succeed counts until the next success of another.
+    fn latencies(&self, service: &Service) -> Vec<(Time, Reading)> {
+        let served = |request: &Request| {
+            if request.is_ok { request.ended } else { service.next_success(request.ended?) }
+        };
+        let first = self.unsent.unwrap_or(self.end);
+        let backlog = self.end.since(first);
+        let count = ((backlog.as_secs_f64() * f64::from(self.rate)) as u32).min(MAX_UNSENT);
+        let unsent = (0..count).map(|number| (first + backlog * number / count, None));
+        let latency = |(due, served): (Time, Option<Time>)| match served {
+            Some(served) => Some((due, Reading::time(served.since(due)))),
+            // Every run ends with some requests that have only just begun.
+            None => (self.end.since(due) > stall(self.rate))
+                .then(|| (due, Reading::at_least(self.end.since(due)))),
+        };
+        self.requests
+            .iter()
+            .map(|request| (request.due, served(request)))
+            .chain(unsent)
+            .filter_map(latency)
+            .collect()
+    }
+
+    /// Computes every metric that these observations allow.
+    pub fn measure(&self) -> Measurement {
+        let service = self.service(false);
+        let latencies = self.latencies(&service);
+        let sent = self.successes().map(|(request, end)| Reading::time(end.since(request.sent)));
+        let errors = self.requests.iter().filter(|request| request.ended.is_some() && !request.is_ok).count();
+        let has_writes = self.requests.iter().any(|request| request.is_write);
+        // A trial is about its fault, so a pause in its steady state does not count.
+        let from = self.steady.and(self.faults.first()).map_or(self.start, |(from, _)| *from);
+        let readings = [
+            (Metric::Outage, service.outage(from, self.end)),
+            (Metric::WriteOutage, self.service(true).outage(from, self.end).filter(|_| has_writes)),
+            (Metric::Election, self.election()),
+            (Metric::Recovery, Reading::ranked(self.recoveries().iter().map(|recovery| recovery.time)).pop()),
+            (Metric::P99, Reading::percentile(latencies.iter().map(|(_, latency)| *latency), 99)),
+            (Metric::P99Sent, Reading::percentile(sent, 99)),
+            (Metric::Errors, Some(Reading::exact(errors as f64))),
+        ];
+        let readings = readings.into_iter().chain(self.steady_state(&latencies).into_iter().flatten());
+        Measurement {
+            readings: readings.filter_map(|(metric, reading)| Some((metric, reading?))).collect(),
+            curve: self.curve(&latencies),
+        }
+    }
+
+    fn election(&self) -> Option<Reading> {
+        let (from, healed) = *self.faults.first()?;
+        Some(match self.leaders.as_ref()?.first() {
+            Some(elected) => Reading::time(elected.since(from)),
+            None => Reading::at_least(healed.unwrap_or(self.end).since(from)),
+        })
+    }
+
+    fn steady_state(&self, latencies: &[(Time, Reading)]) -> Option<[(Metric, Option<Reading>); 8]> {
+        let (until, before, after) = self.steady.filter(|(until, ..)| *until > self.start)?;
+        let ok = self.successes().filter(|(_, end)| *end <= until).count() as f64;
+        // Reading the usage delays the requests that are open then. So the last tenth is left out.
+        let last_due = until - until.since(self.start) / 10;
+        let latencies = || latencies.iter().filter(|(due, _)| *due < last_due).map(|(_, latency)| *latency);
+        let cost = |used: fn(Usage) -> Option<u64>, unit: f64| {
+            let used = used(after)?.checked_sub(used(before)?)?;
+            (ok > 0.0).then(|| Reading::exact(used as f64 / unit / ok))
+        };
+        Some([
+            (Metric::Throughput, Some(Reading::exact(ok / until.since(self.start).as_secs_f64()))),
+            (Metric::SteadyMedian, Reading::percentile(latencies(), 50)),
+            (Metric::SteadyP99, Reading::percentile(latencies(), 99)),
+            (Metric::Messages, cost(|usage| usage.messages, 1.0)),
+            (Metric::Bytes, cost(|usage| usage.bytes, 1.0)),
+            (Metric::Syncs, cost(|usage| usage.syncs, 1.0)),
+            (Metric::Cpu, cost(|usage| usage.cpu, 1e6)),
+            (Metric::Memory, after.memory.max(self.memory).map(|bytes| Reading::exact(bytes as f64))),
+        ])
+    }
+
+    fn curve(&self, latencies: &[(Time, Reading)]) -> Curve {
+        let origin = self.faults.first().map_or(self.start, |(from, _)| *from);
+        let seconds = |time: Time| time.as_secs_f64() - origin.as_secs_f64();
+        let steps = self.end.since(self.start).div_duration_f64(BUCKET) as u64 / MAX_BUCKETS + 1;
+        let width = BUCKET.as_secs_f64() * steps as f64;
+        let number = |time: Time| (seconds(time) / width).floor() as i64;
+        // The first and the last bucket are incomplete.
+        let mut buckets: BTreeMap<i64, Bucket> = (number(self.start) + 1..number(self.end))
+            .map(|number| (number, Bucket { at: (number as f64 + 0.5) * width, ..Bucket::default() }))
+            .collect();
+        let raise = |highest: &mut Option<Reading>, new: Reading| {
+            *highest = highest.filter(|old| old.value > new.value).or(Some(new))
+        };
+        for (request, end) in self.successes() {
+            buckets.entry(number(end)).and_modify(|bucket| bucket.rate += 1.0 / width);
+            let latency = Reading::time(end.since(request.sent));
+            buckets.entry(number(request.sent)).and_modify(|bucket| raise(&mut bucket.sent, latency));
+        }
+        for (due, latency) in latencies {
+            buckets.entry(number(*due)).and_modify(|bucket| raise(&mut bucket.due, *latency));
+        }
+        let faults = self.faults.iter().map(|(from, to)| (seconds(*from), seconds(to.unwrap_or(self.end))));
+        Curve { buckets: buckets.into_values().collect(), faults: faults.collect() }
+    }
+}

@@ -1,0 +1,48 @@
+//! Measured values, some of which are only lower bounds.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// A measured value. Times are in milliseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Reading {
+    /// The value.
+    pub value: f64,
+    /// Whether the true value may be higher, because the observation ended first.
+    pub lower_bound: bool,
+}
+
+impl Reading {
+    /// A value that was observed, to three decimals.
+    pub(crate) fn exact(value: f64) -> Reading {
+        Reading { value: (value * 1e3).round() / 1e3, lower_bound: false }
+    }
+
+    /// A time that was observed to its end.
+    pub fn time(time: Duration) -> Reading {
+        Reading::exact(time.as_secs_f64() * 1e3)
+    }
+
+    /// A time that had not ended.
+    pub(crate) fn at_least(time: Duration) -> Reading {
+        Reading { lower_bound: true, ..Reading::time(time) }
+    }
+
+    /// The smallest reading, the second smallest, and so on. A lower bound may belong further up, so all after it are bounds too.
+    pub(crate) fn ranked(readings: impl IntoIterator<Item = Reading>) -> Vec<Reading> {
+        let mut ranked: Vec<Reading> = readings.into_iter().collect();
+        ranked.sort_unstable_by(|a, b| a.value.total_cmp(&b.value).then(a.lower_bound.cmp(&b.lower_bound)));
+        ranked
+            .iter_mut()
+            .skip_while(|reading| !reading.lower_bound)
+            .for_each(|reading| reading.lower_bound = true);
+        ranked
+    }
+
+    /// The percentile by nearest rank.
+    pub(crate) fn percentile(readings: impl IntoIterator<Item = Reading>, percent: usize) -> Option<Reading> {
+        let ranked = Reading::ranked(readings);
+        ranked.get((ranked.len() * percent).div_ceil(100).checked_sub(1)?).copied()
+    }
+}

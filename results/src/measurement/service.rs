@@ -1,0 +1,97 @@
+//! Outages and recoveries, from the times at which operations succeeded.
+
+use std::time::Duration;
+
+use rashomon_core::Time;
+
+use super::Reading;
+
+/// A recovery is complete when operations have succeeded for this long without a stall.
+const LASTING: Duration = Duration::from_secs(2);
+
+/// The time without a success after which a system has stalled, at this rate of requests.
+pub fn stall(rate: u32) -> Duration {
+    Duration::from_secs(4).checked_div(rate).unwrap_or_default().max(Duration::from_millis(500))
+}
+
+/// When operations succeeded, during the time in which clients ran.
+#[derive(Debug)]
+pub struct Service {
+    /// The start, the end of each successful operation, and the end.
+    times: Vec<Time>,
+    end: Time,
+    stall: Duration,
+}
+
+/// The time from the end of a fault until operations keep succeeding.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Recovery {
+    /// A lower bound if the next fault or the end of the run came first.
+    pub time: Reading,
+    /// When service returned, even under a later fault.
+    pub served_after: Option<Duration>,
+}
+
+impl Service {
+    pub(crate) fn new(successes: impl Iterator<Item = Time>, start: Time, end: Time, rate: u32) -> Service {
+        let mut times: Vec<Time> =
+            successes.filter(|time| (start..=end).contains(time)).chain([start, end]).collect();
+        times.sort_unstable();
+        Service { times, end, stall: stall(rate) }
+    }
+
+    /// The gaps between successes that end after `time`. The last one is open: no success ends it.
+    fn gaps(&self, time: Time) -> impl Iterator<Item = (Time, Time, bool)> {
+        let first = self.times.partition_point(|other| *other <= time).max(1);
+        (first..self.times.len())
+            .map(|next| (self.times[next - 1], self.times[next], next + 1 == self.times.len()))
+    }
+
+    /// The whole length of the longest outage that overlaps this period.
+    pub(crate) fn outage(&self, from: Time, to: Time) -> Option<Reading> {
+        self.longest(self.gaps(from).take_while(|(begin, ..)| *begin < to))
+    }
+
+    /// The longest outage that begins and ends in this period.
+    pub(crate) fn outage_within(&self, from: Time, to: Time) -> Option<Reading> {
+        self.longest(
+            self.gaps(from).skip_while(|(begin, ..)| *begin < from).take_while(|(_, end, _)| *end <= to),
+        )
+    }
+
+    fn longest(&self, gaps: impl Iterator<Item = (Time, Time, bool)>) -> Option<Reading> {
+        let (mut longest, mut lower_bound) = (None, false);
+        for (begin, end, is_open) in gaps {
+            let length = end.since(begin);
+            lower_bound = is_open && (length > self.stall || Some(length) > longest);
+            longest = longest.max(Some(length));
+        }
+        longest.map(|length| Reading { lower_bound, ..Reading::time(length) })
+    }
+
+    /// The recovery from a fault that ended at `healed`. `None` if one of the `faults` was still active, or clients had stopped.
+    pub(crate) fn recovery(&self, healed: Time, faults: &[(Time, Option<Time>)]) -> Option<Recovery> {
+        let others = faults.iter().filter(|(_, to)| to.is_none_or(|to| to > healed));
+        let until = others.map(|(from, _)| *from).fold(self.end, Time::min);
+        let mut gaps = self.gaps(healed);
+        let (_, mut served, mut is_open) = gaps.next().filter(|_| until > healed)?;
+        for (begin, end, open) in gaps {
+            if begin >= until.min(served + LASTING) {
+                break;
+            }
+            if end.min(until).since(begin) > self.stall {
+                (served, is_open) = (end, open);
+            }
+        }
+        let time = Reading {
+            lower_bound: is_open || served > until,
+            ..Reading::time(served.min(until).since(healed))
+        };
+        Some(Recovery { time, served_after: (!is_open).then(|| served.since(healed)) })
+    }
+
+    /// The first success after `time`.
+    pub(crate) fn next_success(&self, time: Time) -> Option<Time> {
+        self.gaps(time).next().and_then(|(_, end, is_open)| (!is_open).then_some(end))
+    }
+}
