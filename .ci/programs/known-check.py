@@ -26,8 +26,8 @@ for trial in trials:
     check("p99_ms", 1500 + recovery, outage + 1000)
     check("steady_median_ms", 100, latency + 80)
     check("syncs_per_op", 1, 1.5)
-    check("cpu_ms_per_op", 5, 12)
-    check("peak_memory_bytes", 60e6, 110e6)
+    check("cpu_ms_per_op", 1, 4)
+    check("peak_memory_bytes", 30e6, 80e6)
     # The table of faults in the run's report is computed from the history.
     shown = re.findall(r">([0-9.]+) s</td>", report.read_text())
     assert any(abs(1000 * float(time) - trial["measurement"]["outage_ms"]["value"]) < 6 for time in shown), shown

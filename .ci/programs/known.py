@@ -1,6 +1,6 @@
 """A key-value store with a known latency, cost and outage.
 
-Each request takes 100 ms, one sync and 5 ms of CPU time. The store holds 60 MB. After a restart it refuses requests for the seconds
+Each request takes 100 ms, one sync and 1 ms of CPU time. The store holds 30 MB. After a restart it refuses requests for the seconds
 that its last argument names. It prints when it answered each request and how long that took, since a busy machine adds to both.
 """
 
@@ -11,7 +11,7 @@ address, path, recovery = sys.argv[1], sys.argv[2] + "/log", float(sys.argv[3])
 serves_from = time.monotonic() + (recovery if os.path.exists(path) else 0)
 log, lock = open(path, "ab", buffering=0), threading.Lock()
 values = dict(line.split(b" ", 1) for line in open(path, "rb"))
-ballast = b"x" * 60_000_000
+ballast = b"x" * 30_000_000
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -30,7 +30,7 @@ class Handler(BaseHTTPRequestHandler):
             value = values.get(key, b"null")
         # This returns at once, however busy the disk is.
         os.fsync(memory)
-        while time.thread_time() < cpu + 0.005:
+        while time.thread_time() < cpu + 0.001:
             pass
         time.sleep(max(0, begun + 0.1 - time.monotonic()))
         self.answer(200, value)

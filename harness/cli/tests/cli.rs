@@ -339,8 +339,9 @@ fn an_interrupted_comparison_starts_no_further_system() {
     let output = child.wait_with_output().unwrap();
     let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
     assert_eq!(output.status.code(), Some(2), "{stdout}{stderr}");
-    assert!(stderr.contains("interrupted; not run: paxos"), "{stderr}");
+    assert!(stderr.contains("interrupted after 1 of 2 trials"), "{stderr}");
     assert!(stdout.contains("raft") && !stdout.contains("paxos"), "{stdout}");
+    assert!(folder.path().join("runs/comparison.csv").exists());
 }
 
 #[test]

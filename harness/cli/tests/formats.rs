@@ -178,3 +178,10 @@ fn junit_files_carry_the_identity_of_each_case() {
         assert!(xml.contains("rashomon sim raft --time-limit 2s --seed 5"), "{xml}");
     }
 }
+
+#[test]
+fn a_comparison_has_the_documented_fields() {
+    let folder = tempfile::tempdir().unwrap();
+    let comparison = json(folder.path(), "compare raft --sim --nemesis kill --rate 20 --seeds 2 --json");
+    document(&comparison, &fields("Comparison"), "comparison");
+}

@@ -54,12 +54,12 @@ pub(super) fn render(comparison: &Comparison) -> String {
                     @for (number, (fault, trials)) in faults.iter().enumerate() {
                         section id={ "fault-" (number) } {
                             h2 { (fault) }
-                            div.over-time { (plots::over_time(comparison, trials)) }
                             (distributions(comparison, trials, &Metric::FAULT))
+                            div.over-time { (plots::over_time(comparison, trials)) }
                         }
                     }
                     @if has_steady_state {
-                        section #steady { h2 { (STEADY) } (distributions(comparison, &complete, &Metric::STEADY)) }
+                        section #steady { h2 { (STEADY) } (distributions(comparison, &faults[0].1, &Metric::STEADY)) }
                     }
                     (trials(comparison))
                 }

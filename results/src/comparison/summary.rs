@@ -107,8 +107,8 @@ impl Comparison {
 
 impl<'a> Summary<'a> {
     fn new(title: String, columns: Vec<(String, Vec<&'a Trial>)>) -> Summary<'a> {
-        let rows = |metrics: &[Metric], fault: Option<&str>| -> Vec<Row> {
-            let fits = |trial: &&Trial| fault.is_none_or(|fault| trial.condition.fault == fault);
+        let rows = |metrics: &[Metric], fault: &str| -> Vec<Row> {
+            let fits = |trial: &&Trial| trial.condition.fault == fault;
             let columns: Vec<Vec<&Trial>> =
                 columns.iter().map(|(_, trials)| trials.iter().copied().filter(fits).collect()).collect();
             metrics.iter().filter_map(|metric| row(*metric, &columns)).collect()
@@ -116,8 +116,9 @@ impl<'a> Summary<'a> {
         let faults = grouped(columns.iter().flat_map(|(_, trials)| trials).copied(), |condition| {
             condition.fault.as_str()
         });
-        let mut sections = vec![(STEADY, rows(&Metric::STEADY, None))];
-        sections.extend(faults.into_iter().map(|(fault, _)| (fault, rows(&Metric::FAULT, Some(fault)))));
+        // The trials of one seed have the same steady state in a simulation, so only those of one fault are independent.
+        let mut sections = vec![(STEADY, rows(&Metric::STEADY, faults[0].0))];
+        sections.extend(faults.into_iter().map(|(fault, _)| (fault, rows(&Metric::FAULT, fault))));
         sections.retain(|(_, rows)| !rows.is_empty());
         Summary { title, columns, sections }
     }

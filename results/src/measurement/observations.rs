@@ -150,7 +150,7 @@ impl Observations {
     }
 
     fn election(&self) -> Option<Reading> {
-        let (from, healed) = *self.faults.first()?;
+        let [(from, healed)] = self.faults[..] else { return None };
         Some(match self.leaders.as_ref()?.first() {
             Some(elected) => Reading::time(elected.since(from)),
             None => Reading::at_least(healed.unwrap_or(self.end).since(from)),

@@ -28,10 +28,13 @@ impl Interpreter<'_> {
                     name,
                     Failure::liveness("limit-exceeded", seen.end.since(seen.start), &text).into(),
                 )?;
-            } else if !reading.lower_bound
-                || metric == Metric::Recovery && seen.recoveries().iter().all(is_in_time)
-            {
+            } else if !reading.lower_bound {
                 self.conclude(name, Ok(format!("{found}, within the limit of {allowed}")))?;
+            } else if metric == Metric::Recovery && seen.recoveries().iter().all(is_in_time) {
+                self.conclude(
+                    name,
+                    Ok(format!("service returned within {allowed} of each fault, despite later ones")),
+                )?;
             } else {
                 self.record.checks.push(undecided(format!(
                     "{found} may be above the limit of {allowed}: the next fault or the end of the run came first. \

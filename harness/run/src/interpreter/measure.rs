@@ -12,7 +12,6 @@ use rashomon_results::measurement::{Observations, Request, stall};
 
 use super::{Halt, Interpreter, Step, TICK};
 use crate::nemesis::FaultCommand;
-use crate::progress::{Event, Phase};
 
 /// For how long a system must serve clients, with all nodes ready, before the measurement ends.
 const CALM: Duration = Duration::from_secs(1);
@@ -95,7 +94,6 @@ impl Interpreter<'_> {
     /// Warms the system up, and returns its usage so far. `None` if the run is not measured: listed operations have no rate.
     pub(super) fn prepare_measurement(&mut self) -> Step<Option<Usage>> {
         let Some(measure) = self.plan.measure.filter(|_| !self.is_exhausted) else { return Ok(None) };
-        self.observer.event(&Event::Phase(Phase::WarmingUp));
         self.clients.set_mean(self.mean_interval());
         let warm = self
             .run_clients_until(self.plan.system.recovery.timeout, &|run| run.record.totals.ok > 0)
@@ -117,13 +115,20 @@ impl Interpreter<'_> {
         // An inferred leader is noticed too late to time its election.
         let leader_changes = self.plan.system.leads.and(self.faults.leader_changes());
         self.meter = Some(Meter { seen, leader_changes, ..Meter::default() });
-        let result = match self.plan.measure.and_then(|measure| measure.steady) {
+        let steady = self.plan.measure.and_then(|measure| measure.steady);
+        let is_all_steady = steady.is_some() && self.plan.kinds().is_empty();
+        let result = match steady {
+            Some(_) if is_all_steady => self
+                .run_clients(self.plan.time_limit)
+                .and_then(|()| self.await_calm(start, self.world.now() + CALM, false)),
             Some(steady) => self.run_trial(start, steady, usage),
             None => self.run_and_recover(),
         };
         let (end, unsent) = (self.world.now(), self.clients.due());
         let seen = self.meter.take().unwrap_or_default().seen;
-        let seen = Observations { end, unsent, memory: self.world.usage().memory, ..seen };
+        let used = self.world.usage();
+        let steady = if is_all_steady { Some((end, usage, used)) } else { seen.steady };
+        let seen = Observations { end, unsent, steady, memory: used.memory, ..seen };
         self.clients.set_mean(self.mean_interval());
         let measurement = seen.measure();
         self.check_limits(&seen, &measurement)?;
@@ -139,9 +144,6 @@ impl Interpreter<'_> {
         let keeps_up = self.backlog() < steady / 4;
         let steady = Some((self.world.now(), before, self.world.usage()));
         self.meter.iter_mut().for_each(|meter| meter.seen.steady = steady);
-        if self.plan.kinds().is_empty() {
-            return self.run_until_recovered(self.world.now() + 2 * CALM, false);
-        }
         let is_over = |run: &Self| run.faults.next_due().is_none() && run.faults.active().is_empty();
         self.run_clients_until(end.since(self.world.now()), &is_over)?;
         self.run_until_recovered(end, keeps_up)
@@ -154,14 +156,22 @@ impl Interpreter<'_> {
         for id in self.faults.active() {
             self.carry_out(FaultCommand::Heal { id })?;
         }
-        self.run_until_recovered(self.world.now() + self.plan.system.recovery.timeout, true)
+        // Limits on outage and recovery alone need not wait for the late requests.
+        let must_catch_up = self
+            .plan
+            .measure
+            .is_some_and(|measure| measure.max_p99.is_some() || measure.limits().next().is_none());
+        self.run_until_recovered(self.world.now() + self.plan.system.recovery.timeout, must_catch_up)
     }
 
     fn run_until_recovered(&mut self, end: Time, must_catch_up: bool) -> Step {
         self.run_clients_until(end.since(self.world.now()), &|run| run.world.ready() == run.world.running())?;
-        let ready = self.calm_from();
+        self.await_calm(self.calm_from(), end, must_catch_up)
+    }
+
+    fn await_calm(&mut self, since: Time, end: Time, must_catch_up: bool) -> Step {
         self.run_clients_until(end.since(self.world.now()), &|run| {
-            run.meter.as_ref().is_some_and(|meter| meter.is_calm(ready, run.world.now()))
+            run.meter.as_ref().is_some_and(|meter| meter.is_calm(since, run.world.now()))
                 && (!must_catch_up || run.backlog() < TICK)
         })
     }

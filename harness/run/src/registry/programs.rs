@@ -59,7 +59,9 @@ pub fn programs() -> Vec<SystemEntry> {
 
 /// The program that the nodes of a system run, if it is an external one.
 pub fn program_of(system: &SystemInfo) -> Option<&'static Program> {
-    known(system.file?)?.program
+    // A file that was read with different settings has an entry for each, and a system borrows the name of its own.
+    let programs = system.file.map(|_| PROGRAMS.lock().unwrap_or_else(PoisonError::into_inner))?;
+    programs.iter().find(|entry| std::ptr::eq(entry.info.name, system.name))?.program
 }
 
 /// The program of that name or file among those that were read.
@@ -82,7 +84,7 @@ pub fn program_with(name: &str, settings: &BTreeMap<String, String>) -> Result<S
 
 /// The version of an external program, as it says itself.
 pub fn version(system: &SystemInfo) -> Option<String> {
-    known(system.name)?.program?.installed().ok()?.map(str::to_owned)
+    program_of(system)?.installed().ok()?.map(str::to_owned)
 }
 
 /// Reads a system file, unless it was read before. Later changes to the file have no effect on this process.
@@ -110,7 +112,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
     if systems().iter().any(|entry| entry.info.name == name) {
         return Err(wrong(format!("Rashomon has a system `{name}` already; choose another name")));
     }
-    if let Some(other) = known(name) {
+    if let Some(other) = known(name).filter(|other| other.info.file != Some(file)) {
         let other = other.info.file.unwrap_or_default();
         return Err(wrong(format!("{other} describes a system `{name}` as well; choose another name")));
     }

@@ -34,11 +34,12 @@ pub fn live(
     };
     let outcome = execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |folder| {
         let entry = registry::system(plan.system.name).expect("a plan names a system that exists");
+        let program = registry::program_of(&plan.system);
         let run = fresh_id(plan);
         let (name, folder) = (plan.system.name, folder.to_owned());
         let config = Config::named(name, entry.parse_probe, plan.nodes, plan.seed, run, folder);
         let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
-        let (policy, ready_timeout) = entry.program.map_or((policy, config.ready_timeout), |program| {
+        let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {
             let attempt = program.timeout;
             (Policy { deadline: attempt, attempt, ..policy }, program.start_timeout)
         });
@@ -46,8 +47,8 @@ pub fn live(
             custom_workload,
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
-            program: entry.program,
-            own_disks: entry.program.is_some() && plan.kinds().into_iter().any(needs_own_disk),
+            program,
+            own_disks: program.is_some() && plan.kinds().into_iter().any(needs_own_disk),
             policy,
             ready_timeout,
             fabric: plan.fabric,

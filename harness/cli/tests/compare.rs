@@ -1,0 +1,89 @@
+//! Comparisons and limits in virtual time, where outages and latencies are known exactly.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+/// The exit code, the trials and the standard error of a comparison. A message of a client takes 10 ms, and a boot 700 ms.
+fn compare(arguments: &str) -> (i32, Vec<Value>, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let exactly = |time| json!({ "at-least": time, "at-most": time });
+    let plan = json!({ "version": 1, "rate": 100, "simulation": { "timing": { "client": exactly("10ms"), "boot": exactly("700ms") } } });
+    std::fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
+    let arguments = format!("compare {arguments} --sim --json --plan plan.json");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
+    let output = command.args(arguments.split(' ')).current_dir(folder.path()).output().unwrap();
+    let comparison: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let trials = comparison["trials"].as_array().cloned().unwrap_or_default();
+    (output.status.code().unwrap(), trials, String::from_utf8(output.stderr).unwrap())
+}
+
+#[track_caller]
+fn assert_within(trial: &Value, metric: &str, least: f64, most: f64) {
+    let reading = &trial["measurement"][metric];
+    assert!(
+        (least..=most).contains(&reading["value"].as_f64().unwrap()) && reading["lower_bound"] == false,
+        "{metric}: {trial}"
+    );
+}
+
+const ECHO: &str = "echo --nodes 1 --concurrency 8 --nemesis kill";
+
+#[test]
+fn a_known_outage_and_latency_are_measured() {
+    let (code, trials, stderr) = compare(&format!("{ECHO} --vary fault-time=1s,3s"));
+    assert_eq!((code, trials.len()), (0, 2), "{stderr}");
+    for (trial, outage) in trials.iter().zip([1700.0, 3700.0]) {
+        assert_within(trial, "steady_median_ms", 20.0, 20.0);
+        assert_within(trial, "outage_ms", outage, outage + 60.0);
+        assert_within(trial, "recovery_ms", 700.0, 750.0);
+        assert_within(trial, "p99_ms", outage - 150.0, outage + 60.0);
+        assert_within(trial, "p99_sent_ms", 20.0, 1000.0);
+    }
+}
+
+#[test]
+fn a_limit_is_kept_exceeded_or_undecided() {
+    for (limits, code) in [
+        ("--max-outage 1800ms --max-recovery 800ms --max-p99 1800ms", 0),
+        ("--max-outage 1600ms", 1),
+        ("--max-recovery 600ms", 1),
+        ("--max-p99 1500ms", 1),
+        // These end 250 ms after the fault.
+        ("--time-limit 2500ms --max-recovery 800ms", 2),
+        ("--time-limit 2500ms --max-outage 1800ms", 2),
+        ("--time-limit 2500ms --max-recovery 200ms", 1),
+    ] {
+        assert_eq!(compare(&format!("{ECHO} --steady-time 1s --fault-time 1s {limits}")).0, code, "{limits}");
+    }
+}
+
+#[test]
+fn only_a_fault_at_the_leader_causes_an_outage() {
+    let (code, trials, _) = compare(
+        "raft --nodes 3 --concurrency 20 --nemesis kill,partition --target leader,follower --seeds 5 -t 4s",
+    );
+    assert_eq!((code, trials.len()), (0, 20));
+    for pair in trials.chunks(2) {
+        assert_within(&pair[0], "new_leader_ms", 250.0, 1500.0);
+        assert_within(&pair[0], "outage_ms", 250.0, 1500.0);
+        assert_within(&pair[1], "outage_ms", 0.0, 150.0);
+    }
+}
+
+#[test]
+fn mistakes_are_refused_before_the_first_trial() {
+    for (arguments, reason) in [
+        ("raft raft", "named twice"),
+        ("raft --vary nodes=3,many", "`many` is no value of nodes"),
+        ("raft --vary nodes=3,5 --vary rate=10", "the same length"),
+        ("raft --vary heartbeet=10,20", "heartbeat"),
+        ("raft --nemesis kill --vary fault.percent=1,2", "unknown field `percent`"),
+        ("raft --fault-time 9s --time-limit 5s", "within --time-limit"),
+        ("raft --nemesis-interval 1s --target leader", "trials of one fault"),
+        ("echo --target follower", "does not report its leader"),
+    ] {
+        let (code, trials, stderr) = compare(arguments);
+        assert!(code == 254 && trials.is_empty() && stderr.contains(reason), "{arguments}: {stderr}");
+    }
+}
