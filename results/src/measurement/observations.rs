@@ -92,7 +92,11 @@ impl Observations {
 
     fn service(&self, only_writes: bool) -> Service {
         let successes = self.successes().filter(|(request, _)| request.is_write || !only_writes);
-        Service::new(successes.map(|(_, end)| end), self.start, self.end, self.rate)
+        // If the last write succeeded, the time after it is no outage of writes.
+        let last =
+            self.requests.iter().rfind(|request| request.is_write).filter(|last| only_writes && last.is_ok);
+        let end = last.and_then(|last| last.ended).unwrap_or(self.end);
+        Service::new(successes.map(|(_, end)| end), self.start, end, self.rate)
     }
 
     /// The recovery after each fault that left no other one active.

@@ -30,6 +30,8 @@ pub(super) struct Meter {
     leader_changes: Option<u64>,
     /// The first and the last success since the last stall.
     served: (Time, Time),
+    /// Whether the last write that ended has not succeeded.
+    writes_fail: bool,
 }
 
 impl Meter {
@@ -43,6 +45,9 @@ impl Meter {
         let Some(position) = self.open.remove(&process) else { return };
         let request = &mut self.seen.requests[position];
         (request.ended, request.is_ok) = (Some(op.time), op.kind == Kind::Ok);
+        if request.is_write {
+            self.writes_fail = !request.is_ok;
+        }
         if request.is_ok {
             let (first, last) = self.served;
             self.served =
@@ -79,12 +84,13 @@ impl Meter {
         }
     }
 
-    /// Whether operations have succeeded for a while after `since` and until just now, and none is stuck.
+    /// Whether reads and writes have succeeded for a while after `since` and until just now, and none is stuck.
     fn is_calm(&self, since: Time, now: Time) -> bool {
         let (first, last) = self.served;
         let is_recent =
             |position: &usize| now.since(self.seen.requests[*position].sent) < stall(self.seen.rate);
         last.since(first.max(since)) >= CALM
+            && !self.writes_fail
             && now.since(last) < Duration::from_millis(1)
             && self.open.values().all(is_recent)
     }
@@ -125,6 +131,8 @@ impl Interpreter<'_> {
             None => self.run_and_recover(),
         };
         let (end, unsent) = (self.world.now(), self.clients.due());
+        // The latencies of open requests count too.
+        self.drain()?;
         let seen = self.meter.take().unwrap_or_default().seen;
         let used = self.world.usage();
         let steady = if is_all_steady { Some((end, usage, used)) } else { seen.steady };
