@@ -194,7 +194,7 @@ impl Observations {
             .map(|number| (number, Bucket { at: (number as f64 + 0.5) * width, ..Bucket::default() }))
             .collect();
         let raise = |highest: &mut Option<Reading>, new: Reading| {
-            *highest = highest.filter(|old| old.value > new.value).or(Some(new))
+            *highest = highest.filter(|old| old.value > new.value).or(Some(new));
         };
         for (request, end) in self.successes() {
             buckets.entry(number(end)).and_modify(|bucket| bucket.rate += 1.0 / width);

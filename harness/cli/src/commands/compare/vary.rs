@@ -45,7 +45,7 @@ impl Variant {
             "rate" => self.arguments.plan.rate = Some(parse(name, value)?),
             "concurrency" => self.arguments.plan.concurrency = Some(parse(name, value)?),
             "fault-time" => {
-                self.arguments.fault_time = Some(parse::<humantime::Duration>(name, value)?.into())
+                self.arguments.fault_time = Some(parse::<humantime::Duration>(name, value)?.into());
             }
             _ if let Some(field) = name.strip_prefix("fault.") => {
                 self.parameters
