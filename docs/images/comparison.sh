@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares five systems, and renews comparison.png and the table in guide/compare.md. Takes about eight minutes.
+# Compares five systems, and renews comparison.png and the table in guide/compare.md. Takes eight to ten minutes.
 # Needs root, etcd, ZooKeeper, and `rashomon` and `chromium` in the PATH. An argument names a folder in which the runs are kept.
 set -euo pipefail
 images=$(realpath "$(dirname "$0")")
@@ -30,5 +30,5 @@ cat "$runs/comparison.html" - >"$work/picture.html" <<'END'
 </style>
 END
 chromium --headless --no-sandbox --disable-gpu --no-first-run --disable-background-networking --disable-component-update \
-    --hide-scrollbars --user-data-dir="$work/profile" --window-size=1180,1370 --force-device-scale-factor=1.25 \
+    --hide-scrollbars --user-data-dir="$work/profile" --window-size=1180,1370 \
     --screenshot="$images/comparison.png" "file://$work/picture.html" 2>/dev/null

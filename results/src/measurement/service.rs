@@ -7,7 +7,7 @@ use rashomon_core::Time;
 use super::Reading;
 
 /// A recovery is complete when operations have succeeded for this long without a stall.
-const LASTING: Duration = Duration::from_secs(2);
+const LASTING: Duration = Duration::from_secs(3);
 
 /// The time without a success after which a system has stalled, at this rate of requests.
 pub fn stall(rate: u32) -> Duration {

@@ -13,8 +13,12 @@ use rashomon_results::measurement::{Observations, Request, stall};
 use super::{Halt, Interpreter, Step, TICK};
 use crate::nemesis::FaultCommand;
 
+/// The longest time under load before the steady state.
+const MAX_WARM_UP: Duration = Duration::from_secs(10);
 /// For how long a system must serve clients, with all nodes ready, before the measurement ends.
 const CALM: Duration = Duration::from_secs(1);
+/// How much longer it lasts after a fault of links. A node may disturb the others only when its connections work again.
+const RECONNECT: Duration = Duration::from_secs(2);
 /// The time between the steady state and the first fault of a trial, in which the costs are read.
 pub const STEADY_MARGIN: Duration = Duration::from_millis(250);
 
@@ -103,9 +107,7 @@ impl Interpreter<'_> {
         self.clients.set_mean(self.mean_interval());
         let warm = self
             .run_clients_until(self.plan.system.recovery.timeout, &|run| run.record.totals.ok > 0)
-            .and_then(|()| {
-                self.run_clients(measure.steady.unwrap_or_default().min(self.plan.time_limit) / 2)
-            });
+            .and_then(|()| self.run_clients(MAX_WARM_UP.min(measure.steady.unwrap_or_default() / 2)));
         // The limits must say that nothing was left to measure.
         if !matches!(warm, Err(Halt::Ended(Ended::Complete))) {
             warm?;
@@ -174,7 +176,9 @@ impl Interpreter<'_> {
 
     fn run_until_recovered(&mut self, end: Time, must_catch_up: bool) -> Step {
         self.run_clients_until(end.since(self.world.now()), &|run| run.world.ready() == run.world.running())?;
-        self.await_calm(self.calm_from(), end, must_catch_up)
+        let reconnect =
+            if self.plan.kinds().iter().any(|kind| kind.is_link()) { RECONNECT } else { Duration::ZERO };
+        self.await_calm(self.calm_from() + reconnect, end, must_catch_up)
     }
 
     fn await_calm(&mut self, since: Time, end: Time, must_catch_up: bool) -> Step {
