@@ -7,6 +7,7 @@ use rashomon_core::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::measurement::Measurement;
 use crate::{ErrorCount, describe};
 
 /// The verdict on a run: the worst of its checkers' verdicts, and no better than `unknown` if the run itself has
@@ -44,6 +45,9 @@ pub struct RunVerdict {
     pub assertions: Vec<Assertion>,
     /// Its statistics.
     pub totals: Totals,
+    /// Outage, recovery, latency and cost, if the plan asks for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measurement: Option<Box<Measurement>>,
     /// Why it ended.
     pub ended: Ended,
     /// Which run it is about.
@@ -422,6 +426,7 @@ impl RunVerdict {
             problems,
             controls: Vec::new(),
             assertions: Vec::new(),
+            measurement: None,
             totals,
             ended,
             info: RunInfo::default(),

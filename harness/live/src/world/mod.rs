@@ -3,6 +3,7 @@
 mod faults;
 mod host;
 mod processes;
+mod usage;
 
 mod commands;
 mod deployment;
@@ -418,6 +419,10 @@ impl World for LiveWorld {
         for node in self.nodes.clone() {
             self.ask_for_syncs(node);
         }
+    }
+
+    fn usage(&mut self) -> rashomon_core::Usage {
+        self.read_usage()
     }
 
     fn last_output(&self, node: NodeId) -> String {

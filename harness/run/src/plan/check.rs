@@ -121,6 +121,9 @@ fn unresolvable(fault: &Fault, system: &SystemInfo, has_probe: bool) -> Option<(
             "leader",
             format!("{} does not report its leader. Use `one`, or name each node in turn", system.name),
         )),
+        Target::Follower if system.leads.is_none() && !system.recovery.black_box => {
+            Some(("follower", format!("{} does not report its leader", system.name)))
+        }
         Target::Source if !has_probe => Some(("source", "the step waits for no probe (`on`)".to_owned())),
         _ => None,
     }
@@ -292,7 +295,7 @@ fn never_empty(steps: &[Vec<NodeId>]) -> Result<(), String> {
 /// Checks that a step waits for a probe that the system's nodes emit, with fields that it has.
 fn probe_exists(on: &ProbeMatch, system: &SystemInfo) -> Result<(), String> {
     let entry = registry::system(system.name)?;
-    let probes = match entry.program.map(registry::Program::probes) {
+    let probes = match registry::program_of(system).map(registry::Program::probes) {
         // Only the run shows which events an SDK sends, so the interpreter checks the others.
         Some(events) if events.iter().all(|event| event.name != on.probe) => return Ok(()),
         Some(events) => events,
@@ -333,6 +336,7 @@ fn names_exist(fault: &Fault, system: &SystemInfo, nodes: u16) -> Result<(), Str
         | Target::Majority
         | Target::All
         | Target::Leader
+        | Target::Follower
         | Target::Source
         | Target::Clients => Ok(()),
     };

@@ -406,6 +406,7 @@ fn conclude(
     RunVerdict {
         assertions: record.assertions,
         controls: record.controls,
+        measurement: record.measurement,
         notes: record.notes,
         errors: record.errors.commonest(),
         ..verdict

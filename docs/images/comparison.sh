@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# Compares five systems, and renews comparison.png and the table in guide/compare.md. Takes eight to ten minutes.
+# Needs root, etcd, ZooKeeper, and `rashomon` and `chromium` in the PATH. An argument names a folder in which the runs are kept.
+set -euo pipefail
+images=$(realpath "$(dirname "$0")")
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+runs=${1:-$work/runs}
+
+systems=(raft paxos zab etcd zookeeper --workload register --nodes 3 --rate 100)
+trials=(--nemesis kill,partition --target leader --steady-time 1s --fault-time 4s --time-limit 12s --seeds 5)
+rashomon compare "${systems[@]}" "${trials[@]}" --out "$runs"
+
+cat - "$runs/comparison.md" >"$work/table" <<END
+
+\`\`\`sh
+rashomon compare ${systems[*]} \\
+    ${trials[*]}
+\`\`\`
+
+Measured on $(nproc) cores, at a load average of $(cut -d ' ' -f 2 /proc/loadavg).
+END
+echo >>"$work/table"
+sed -i -e "/^<!-- begin/r $work/table" -e '/^<!-- begin/,/^<!-- end/{/^<!--/!d}' "$images/../guide/compare.md"
+
+cat "$runs/comparison.html" - >"$work/picture.html" <<'END'
+<style>
+  .top, footer, main > :not([id^=fault]), .distributions, #fault-0 .legend { display: none }
+  section { margin: 14px 0 }
+</style>
+END
+chromium --headless --no-sandbox --disable-gpu --no-first-run --disable-background-networking --disable-component-update \
+    --hide-scrollbars --user-data-dir="$work/profile" --window-size=1180,1370 \
+    --screenshot="$images/comparison.png" "file://$work/picture.html" 2>/dev/null
