@@ -65,6 +65,7 @@ fn dispatch(command: Command) -> Exit {
         Command::Explore(arguments) => commands::explore::run(&arguments),
         Command::Compare(arguments) => commands::compare::run(&arguments),
         Command::Bisect(arguments) => commands::bisect::run(&arguments),
+        Command::Shrink(arguments) => commands::shrink_live::run(&arguments),
         Command::Sim(arguments) => commands::sim::run(&arguments),
         Command::Zoo(arguments) => commands::zoo::run(&arguments),
         Command::Maelstrom(arguments) => match arguments.command {

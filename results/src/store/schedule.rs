@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::BufRead;
 use std::path::Path;
 
-use rashomon_core::{Disruption, Fault, FaultId, Impact, Time};
+use rashomon_core::{Disruption, Fault, FaultId, Impact, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::StoreError;
@@ -48,6 +48,9 @@ pub struct ScheduleEntry {
     /// The nodes and links that it resolved to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disruption: Option<Disruption>,
+    /// The leader at the time of an intent, if it is known and runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader: Option<NodeId>,
     /// Its impact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impact: Option<Impact>,
@@ -59,7 +62,16 @@ pub struct ScheduleEntry {
 impl ScheduleEntry {
     /// An entry without its optional fields.
     pub fn new(time: Time, id: FaultId, event: ScheduleEvent) -> ScheduleEntry {
-        ScheduleEntry { time, id, event, fault: None, disruption: None, impact: None, note: None }
+        ScheduleEntry {
+            time,
+            id,
+            event,
+            fault: None,
+            disruption: None,
+            leader: None,
+            impact: None,
+            note: None,
+        }
     }
 }
 

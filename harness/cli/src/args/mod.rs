@@ -21,6 +21,7 @@ pub(crate) use maelstrom::{
 };
 pub(crate) use programs::{
     AfterArguments, ExecArguments, ExploreArguments, HealArguments, NewArguments, NodeArguments,
+    ShrinkArguments,
 };
 
 /// Published binaries name their commit as well: see `cargo xtask dist`.
@@ -60,6 +61,7 @@ impl Arguments {
 pub(crate) enum Command {
     Test(TestArguments),
     Explore(ExploreArguments),
+    Shrink(ShrinkArguments),
     New(NewArguments),
     /// Print the JSON Schema of system files, with which an editor completes their keys.
     Schema,

@@ -113,3 +113,36 @@ pub(crate) struct ExploreArguments {
     #[command(flatten)]
     pub(crate) output: OutputArguments,
 }
+
+/// Reduce a failed run of real processes to a small plan, and measure how often that fails.
+///
+/// This removes faults, time and clients while the same checker still finds the same kind of anomaly. Ctrl-C keeps the best plan
+/// so far. Exits 0 if the plan failed again in fresh runs, and 2 if not, or if the failure did not repeat.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon shrink runs/latest
+  rashomon shrink runs/latest --budget 30m --jobs 2 --tries 5")]
+pub(crate) struct ShrinkArguments {
+    /// The folder of an invalid run.
+    #[arg(default_value = "runs/latest")]
+    pub(crate) run: PathBuf,
+    /// The time for search and measurement. Runs in progress may end later.
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
+    pub(crate) budget: Duration,
+    /// Runs at a time. Each has processes of its own, and they compete for the cores.
+    #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: u16,
+    /// Reject a set of faults after this many runs without the failure. A rare failure needs more.
+    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) tries: u16,
+    /// Measure the result on this many fresh runs.
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) times: u16,
+    /// The folder for `shrunk-plan.json` and one failed run of it [default: RUN/shrunk].
+    #[arg(long, value_name = "DIR")]
+    pub(crate) out: Option<PathBuf>,
+    /// Print the result as JSON; see docs/reference/formats.md.
+    #[arg(long)]
+    pub(crate) json: bool,
+}

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{NodeId, Skew};
+use crate::{Link, NodeId, Skew};
 pub use disruption::{Disruption, Impact};
 pub use kind::FaultKind;
 pub use resolve::Cluster;
@@ -68,6 +68,8 @@ pub enum Shape {
     /// Nodes reach each other only within a group. A node in several groups connects them. Clients reach every node,
     /// unless a group names them.
     Groups(Vec<Vec<NodeId>>),
+    /// Exactly these links, each in one direction.
+    Links(Vec<Link>),
 }
 
 impl Shape {

@@ -324,6 +324,7 @@ impl Shape {
                 let clients = groups.iter().flatten().find(|node| **node == NodeId::CLIENTS);
                 outside(&cluster.nodes.iter().chain(clients).copied().collect::<Vec<_>>(), groups)
             }
+            Shape::Links(links) => links.clone(),
             Shape::Role(role) => {
                 let (inside, others): (Vec<NodeId>, Vec<NodeId>) =
                     cluster.nodes.iter().partition(|node| cluster.roles.nodes(role).contains(node));

@@ -278,6 +278,7 @@ impl Faults {
                 let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Intent);
                 entry.fault = Some(fault);
                 entry.disruption = Some(disruption.clone());
+                entry.leader = self.leader(&self.nodes).filter(|leader| world.running().contains(leader));
                 sink.schedule(&entry)?;
                 let description = disruption::resolved(&disruption, &self.all);
                 let begun = op(world.now(), "start", &disruption, &description);

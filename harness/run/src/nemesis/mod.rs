@@ -7,6 +7,7 @@ mod bag;
 mod choices;
 mod closed_loop;
 mod cycles;
+mod names;
 mod random;
 mod recorded;
 mod script;

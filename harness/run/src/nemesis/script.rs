@@ -6,6 +6,7 @@ use std::time::Duration;
 use rashomon_core::{AnyProbe, Cluster, FaultId, NodeId, ProbeRecord, Rng, Target, Time};
 
 use super::FaultCommand;
+use super::names::Names;
 use crate::plan::{ProbeMatch, Script, ScriptStep};
 
 /// How often a step that targets the leader looks for one.
@@ -18,6 +19,7 @@ pub(super) struct ScriptedFaults {
     injected: BTreeSet<String>,
     /// The positions of the steps that are due and wait for a leader.
     pub(super) without_leader: BTreeSet<usize>,
+    names: Names,
     next_id: u32,
 }
 
@@ -36,8 +38,13 @@ enum State {
 impl ScriptedFaults {
     pub(super) fn new(script: &Script) -> ScriptedFaults {
         let steps = script.steps.iter().map(|step| (step.clone(), State::Waiting)).collect();
-        let mut faults =
-            ScriptedFaults { steps, injected: BTreeSet::new(), without_leader: BTreeSet::new(), next_id: 0 };
+        let mut faults = ScriptedFaults {
+            steps,
+            injected: BTreeSet::new(),
+            without_leader: BTreeSet::new(),
+            names: Names::default(),
+            next_id: 0,
+        };
         faults.arm(Time::ZERO);
         faults
     }
@@ -92,7 +99,8 @@ impl ScriptedFaults {
                 }
                 State::Armed { source, .. }
                     if cluster.leader.is_none()
-                        && step.fault.iter().any(|fault| fault.target() == Some(Target::Leader)) =>
+                        && (step.leader_as.is_some()
+                            || step.fault.iter().any(|fault| fault.target() == Some(Target::Leader))) =>
                 {
                     self.without_leader.extend((!step.repeat).then_some(position));
                     self.steps[position].1 = State::Armed { at: now + LEADER_POLL, source };
@@ -140,7 +148,11 @@ impl ScriptedFaults {
                 *state = State::Done;
             }
         }
+        if let Some(name) = step.leader_as {
+            self.names.name_leader(name, cluster);
+        }
         let Some(fault) = step.fault.clone() else { return State::Done };
+        let fault = self.names.resolve(fault);
         let id = FaultId(self.next_id);
         self.next_id += 1;
         if let Some(disruption) = fault.resolve(&Cluster { source, ..cluster.clone() }, rng) {

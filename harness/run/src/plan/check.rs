@@ -93,6 +93,15 @@ pub(super) fn nemesis(
                     probe_exists(on, system).map_err(wrong)?;
                     on.node.iter().try_for_each(|node| exists(*node, nodes)).map_err(wrong)?;
                 }
+                if let Some(name) = step.leader_as {
+                    exists(name, nodes).map_err(wrong)?;
+                    if system.leads.is_none() && !system.recovery.black_box {
+                        return Err(wrong(format!(
+                            "`leader-as` needs a leader, and {} reports none",
+                            system.name
+                        )));
+                    }
+                }
                 if step.repeat && (step.on.is_none() || step.lasts.is_none()) {
                     return Err(wrong("`repeat` needs a probe to wait for (`on`) and an end (`for`)".into()));
                 }
@@ -339,6 +348,12 @@ fn names_exist(fault: &Fault, system: &SystemInfo, nodes: u16) -> Result<(), Str
     };
     match fault {
         Fault::Partition { shape: Shape::Groups(groups) } => groups.iter().flatten().try_for_each(exists),
+        Fault::Partition { shape: Shape::Links(links) } => links.iter().try_for_each(|link| {
+            if link.from == link.to {
+                return Err(format!("{} has no link to itself", link.from));
+            }
+            self::exists(link.from, nodes).and(self::exists(link.to, nodes))
+        }),
         Fault::Partition { shape: Shape::Role(name) } => role_exists(name),
         Fault::Membership { change: Reconfiguration::Members(steps) } => {
             never_empty(steps)?;

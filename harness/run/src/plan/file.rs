@@ -266,7 +266,7 @@ impl From<Nemesis> for NemesisFile {
 }
 
 /// One fault of a script.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ScriptStep {
     /// The name by which other steps refer to it.
@@ -284,6 +284,9 @@ pub struct ScriptStep {
     /// Makes it wait until all these steps have been injected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub once_after: Vec<String>,
+    /// Waits for a leader, and gives it this name in the faults of this step and of later ones. It swaps names with that node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader_as: Option<NodeId>,
     /// The fault to inject.
     #[serde(default, rename = "do", skip_serializing_if = "Option::is_none")]
     pub fault: Option<Fault>,

@@ -7,7 +7,10 @@
 //!
 //! The result depends only on the run and the number of attempts. Attempts run in parallel, but the first one in
 //! order that fails is used, whichever ends first. The time limit is real time, so a faster machine shrinks further.
+//!
+//! All this needs a simulation. [`live`] shrinks runs of real processes.
 
+pub mod live;
 mod minimize;
 mod passes;
 mod search;

@@ -1,0 +1,200 @@
+//! `rashomon shrink`: makes a small plan of a failed run of real processes.
+
+mod runner;
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rashomon_results::counted;
+use rashomon_run::check::Limits;
+use rashomon_run::shrink::live::{Budget, Original, Reduction, Runner, sentence, shrink};
+use rashomon_run::{Afterwards, FabricKind, Nemesis, Plan, Settings, acquire_tun, registry};
+use serde_json::{Value, json};
+
+use super::plan::{program, quoted, resolved};
+use super::results::{interruption, print_paragraph};
+use crate::args::ShrinkArguments;
+use crate::exit::{Exit, fail};
+use runner::LiveRunner;
+
+pub(crate) fn run(arguments: &ShrinkArguments) -> Exit {
+    let run = resolved(&arguments.run);
+    let original = match Original::read(&run) {
+        Ok(original) => original,
+        Err(error) => return fail(Exit::Usage, &error),
+    };
+    let system = &original.plan.system;
+    if arguments.jobs > 1 && registry::program_of(system).is_some_and(registry::Program::has_hosts) {
+        return fail(Exit::Usage, &"runs side by side would share the `hosts` of this system; use --jobs 1");
+    }
+    // This must come before anything that starts a thread.
+    if original.plan.fabric == FabricKind::Tun
+        && let Err(error) = acquire_tun()
+    {
+        return fail(
+            Exit::Harness,
+            &format!("the run needs the tun fabric, which does not work here: {error}"),
+        );
+    }
+    let interrupted = match interruption() {
+        Ok(interrupted) => interrupted,
+        Err(error) => return fail(Exit::Harness, &error),
+    };
+    let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
+    let file = out.join("shrunk-plan.json");
+    let settings = Settings {
+        out,
+        executable: PathBuf::from("/proc/self/exe"),
+        command: command(&file),
+        system_version: registry::version(system).unwrap_or_else(|| env!("CARGO_PKG_VERSION").to_owned()),
+        keep_packets: false,
+        keep_going: false,
+        limits: Limits::default(),
+        afterwards: Afterwards::CleanUp,
+    };
+    let budget = Budget {
+        time: arguments.budget,
+        jobs: arguments.jobs.into(),
+        tries: arguments.tries.into(),
+        times: arguments.times.into(),
+    };
+    let before =
+        Size { faults: original.faults(), time: original.duration, clients: original.plan.concurrency };
+    errln!(
+        "shrinking {} ({before}) within {}: {}",
+        system.name,
+        humantime::format_duration(budget.time),
+        original.finding
+    );
+
+    let mut runner = LiveRunner::new(&original, settings, &file, &interrupted);
+    let reduction = shrink(&original, budget, &mut runner);
+    let took = runner.elapsed();
+    let (example, error) = runner.finish();
+    let summary = Summary { original, before, reduction, file, example, took };
+    if arguments.json {
+        outln!("{:#}", summary.json());
+    } else if let Some(plan) = &summary.reduction.plan {
+        summary.print(plan);
+    } else if error.is_none() {
+        summary.print_not_repeated();
+    }
+    match error {
+        Some(error) => fail(Exit::Harness, &error),
+        None if summary.reduction.measured.failed > 0 => Exit::Valid,
+        None => Exit::Unknown,
+    }
+}
+
+fn command(file: &Path) -> String {
+    format!("{} test --plan {}", program(), quoted(&file.display().to_string()))
+}
+
+struct Size {
+    faults: usize,
+    time: Duration,
+    clients: usize,
+}
+
+impl Size {
+    fn of(plan: &Plan) -> Size {
+        let faults = if let Nemesis::Script(script) = &plan.nemesis { script.steps.len() } else { 0 };
+        Size { faults, time: plan.time_limit, clients: plan.concurrency }
+    }
+
+    fn json(&self) -> Value {
+        json!({ "faults": self.faults, "time_ms": self.time.as_millis() as u64, "clients": self.clients })
+    }
+}
+
+impl fmt::Display for Size {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let faults = counted(self.faults as u64, "fault", "faults");
+        write!(
+            f,
+            "{faults}, {:.1} s, {}",
+            self.time.as_secs_f64(),
+            counted(self.clients as u64, "client", "clients")
+        )
+    }
+}
+
+struct Summary {
+    original: Original,
+    before: Size,
+    reduction: Reduction,
+    file: PathBuf,
+    example: Option<PathBuf>,
+    took: Duration,
+}
+
+impl Summary {
+    fn print(&self, plan: &Plan) {
+        let Reduction { searched, measured, unfinished, .. } = self.reduction;
+        let rate = match measured.runs {
+            0 => "not measured".to_owned(),
+            runs => format!("{} of {runs}", measured.failed),
+        };
+        outln!("{}  {}: {rate}", if measured.failed > 0 { "SHRUNK" } else { "UNCONFIRMED" }, sentence(plan));
+        outln!("  failure {}", self.original.finding);
+        outln!("  from    {}", self.before);
+        outln!("  to      {}", Size::of(plan));
+        outln!(
+            "  runs    {} to search and {} to measure, in {} s",
+            searched.runs,
+            measured.runs,
+            self.took.as_secs()
+        );
+        outln!("  repeat  {} --times 10", command(&self.file));
+        if let Some(example) = &self.example {
+            outln!("  report  {}", example.join("report.html").display());
+        }
+        if measured.other > 0 {
+            print_paragraph(
+                "note: ",
+                &format!("{} of the measured runs had another anomaly or no verdict", measured.other),
+            );
+        }
+        if unfinished {
+            print_paragraph("note: ", "the search ended early, so a smaller plan may exist");
+        }
+    }
+
+    fn print_not_repeated(&self) {
+        let Reduction { searched, unfinished, .. } = self.reduction;
+        outln!("NOT REPEATED  no plan failed twice with {}", self.original.finding);
+        outln!(
+            "  runs    {}: {} with that failure, {} with another or without a verdict",
+            searched.runs,
+            searched.failed,
+            searched.other
+        );
+        let advice = if unfinished {
+            "The search ended early; see --budget"
+        } else {
+            "A rare failure needs more --tries"
+        };
+        print_paragraph(
+            "note: ",
+            &format!("no plan was written, and the original run is still invalid. {advice}"),
+        );
+    }
+
+    fn json(&self) -> Value {
+        let plan = self.reduction.plan.as_ref();
+        json!({
+            "version": 1,
+            "finding": self.original.finding,
+            "plan": plan.map(|_| self.file.display().to_string()),
+            "sentence": plan.map(sentence),
+            "run": self.example.as_ref().map(|run| run.display().to_string()),
+            "before": self.before.json(),
+            "after": plan.map(|plan| Size::of(plan).json()),
+            "searched": self.reduction.searched,
+            "measured": self.reduction.measured,
+            "unfinished": self.reduction.unfinished,
+            "took_ms": self.took.as_millis() as u64,
+        })
+    }
+}

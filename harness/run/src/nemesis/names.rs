@@ -1,0 +1,44 @@
+//! The names of nodes in a script, which `leader-as` changes.
+
+use std::collections::BTreeMap;
+
+use rashomon_core::{Cluster, Fault, Link, NodeId, Reconfiguration, Shape, Target};
+
+/// The node that each name means. No two names mean the same node.
+#[derive(Debug, Default)]
+pub(super) struct Names(BTreeMap<NodeId, NodeId>);
+
+impl Names {
+    fn node(&self, name: NodeId) -> NodeId {
+        self.0.get(&name).copied().unwrap_or(name)
+    }
+
+    /// Swaps `name` with the name of the leader, if both have the same role.
+    pub(super) fn name_leader(&mut self, name: NodeId, cluster: &Cluster<'_>) {
+        let role = |node| cluster.roles.of(node).map(|role| role.name);
+        let old = cluster.nodes.iter().copied().find(|old| Some(self.node(*old)) == cluster.leader);
+        if let Some(old) = old.filter(|old| role(*old) == role(name)) {
+            self.0.extend([(name, self.node(old)), (old, self.node(name))]);
+        }
+    }
+
+    /// The same fault, with nodes in place of their names.
+    pub(super) fn resolve(&self, mut fault: Fault) -> Fault {
+        if let Some(Target::Nodes(names)) = fault.target() {
+            return fault.at(Target::Nodes(names.into_iter().map(|name| self.node(name)).collect()));
+        }
+        match &mut fault {
+            Fault::Partition { shape: Shape::Groups(lists) }
+            | Fault::Membership { change: Reconfiguration::Members(lists) } => {
+                lists.iter_mut().flatten().for_each(|name| *name = self.node(*name));
+            }
+            Fault::Partition { shape: Shape::Links(links) } => {
+                for link in links {
+                    *link = Link { from: self.node(link.from), to: self.node(link.to) };
+                }
+            }
+            _ => {}
+        }
+        fault
+    }
+}

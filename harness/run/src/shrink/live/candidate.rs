@@ -1,0 +1,75 @@
+//! What the search changes: faults, times and the number of clients.
+
+use std::time::Duration;
+
+use rashomon_core::{Fault, NodeId};
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Candidate {
+    /// In order of their start.
+    pub(super) faults: Vec<TimedFault>,
+    pub(super) end: Duration,
+    pub(super) clients: usize,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct TimedFault {
+    pub(super) at: Duration,
+    pub(super) until: Duration,
+    /// The fault, with the nodes of the original run.
+    pub(super) fault: Fault,
+    /// The leader of that run when the fault began.
+    pub(super) leader: Option<NodeId>,
+    /// Its position in order of distance from the anomaly; 0 is the nearest.
+    pub(super) rank: usize,
+}
+
+/// A time in which no fault begins or ends.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Period {
+    end: Duration,
+    pub(super) length: Duration,
+    pub(super) is_idle: bool,
+}
+
+impl Candidate {
+    /// The same with only the faults of some ranks.
+    pub(super) fn keeping(&self, keeps: impl Fn(usize) -> bool) -> Candidate {
+        Candidate { faults: self.faults.iter().filter(|fault| keeps(fault.rank)).cloned().collect(), ..*self }
+    }
+
+    /// The same on the nodes of the original run, whichever leads.
+    pub(super) fn without_leaders(mut self) -> Candidate {
+        self.faults.iter_mut().for_each(|fault| fault.leader = None);
+        self
+    }
+
+    /// Its periods, in order of time.
+    pub(super) fn periods(&self) -> Vec<Period> {
+        let mut times = vec![Duration::ZERO, self.end];
+        times.extend(self.faults.iter().flat_map(|fault| [fault.at, fault.until]));
+        times.sort_unstable();
+        times.dedup();
+        let period = |pair: &[Duration]| Period {
+            end: pair[1],
+            length: pair[1].saturating_sub(pair[0]),
+            is_idle: !self.faults.iter().any(|fault| (fault.at..fault.until).contains(&pair[0])),
+        };
+        times.windows(2).map(period).collect()
+    }
+
+    /// Cuts a period to at most `length`. All that follows moves with it, so faults overlap as before.
+    pub(super) fn shortened(mut self, period: Period, length: Duration) -> Candidate {
+        let times = self.faults.iter_mut().flat_map(|fault| [&mut fault.at, &mut fault.until]);
+        for time in times.chain([&mut self.end]).filter(|time| **time >= period.end) {
+            *time = time.saturating_sub(period.length.saturating_sub(length));
+        }
+        self
+    }
+
+    /// Cuts each period without a fault to at most `length`.
+    pub(super) fn idle_at_most(self, length: Duration) -> Candidate {
+        let idle = self.periods().into_iter().rev().filter(|period| period.is_idle);
+        idle.fold(self, |candidate, period| candidate.shortened(period, length))
+    }
+}

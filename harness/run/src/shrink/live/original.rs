@@ -1,0 +1,133 @@
+//! Reads what really happened in a failed run.
+
+use std::cmp::Reverse;
+use std::path::Path;
+use std::time::Duration;
+
+use rashomon_core::{History, Time, Validity};
+use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, StoreError};
+
+use super::Trial;
+use super::candidate::{Candidate, TimedFault};
+use super::script::Layout;
+use crate::check::{HistoryFile, Limits};
+use crate::plan::{self, Environment, Faults, Plan, PlanError};
+use crate::replay::recorded;
+use crate::shrink::search::found_at;
+
+/// How much later the violation may come that ended a run.
+const MARGIN: Duration = Duration::from_secs(2);
+/// The precision of times in a plan.
+const PRECISION: Duration = Duration::from_millis(10);
+
+/// A failed run.
+#[derive(Clone, Debug)]
+pub struct Original {
+    /// Its plan.
+    pub plan: Plan,
+    /// How it failed.
+    pub finding: Finding,
+    /// For how long its clients ran.
+    pub duration: Duration,
+    pub(super) whole: Candidate,
+}
+
+impl Original {
+    /// Reads the folder of an invalid run.
+    pub fn read(run: &Path) -> Result<Original, PlanError> {
+        let wrong = |reason: &str| PlanError {
+            origin: run.display().to_string(),
+            line: None,
+            reason: reason.to_owned(),
+        };
+        let unreadable = |error: StoreError| wrong(&error.to_string());
+        let folder = RunFolder::open(run).map_err(unreadable)?;
+        let verdict = folder.verdict().map_err(unreadable)?.ok_or_else(|| wrong("the run has no verdict"))?;
+        if verdict.valid != Validity::Invalid {
+            return Err(wrong(&format!("the run is {}; only an invalid run can be shrunk", verdict.valid)));
+        }
+        let schedule =
+            folder.schedule().map_err(unreadable)?.ok_or_else(|| wrong("the run has no schedule"))?;
+        let (file, _) = plan::read(&folder.plan_file())?;
+        let faults = Faults { environment: Environment::Processes, ..Faults::default() };
+        let plan = Plan::assemble(file, None, None, faults, 0).map_err(|error| wrong(&error.reason))?;
+        // The history only decides which faults are tried first.
+        let history = match HistoryFile::longer_than(Limits::default().in_memory, folder.history_file()) {
+            Some(_) => None,
+            None => folder.history().map_err(unreadable)?,
+        };
+        Original::new(plan, &verdict, &schedule.entries, &history.unwrap_or_default())
+            .ok_or_else(|| wrong("its verdict names no anomaly to search for"))
+    }
+
+    pub(super) fn new(
+        plan: Plan,
+        verdict: &RunVerdict,
+        entries: &[ScheduleEntry],
+        history: &History,
+    ) -> Option<Original> {
+        let finding = Finding::first(&verdict.checkers)?;
+        let start = verdict.totals.start.since(Time::ZERO);
+        let duration = verdict.totals.tested.since(Time::ZERO);
+        let is_cut_short = matches!(verdict.ended, Ended::Violation | Ended::Crashed);
+        let end = rounded(if is_cut_short { duration + MARGIN } else { duration }).max(PRECISION);
+        let during_workload =
+            |time: Duration| Some(time.saturating_sub(start)).filter(|time| *time < duration).map(rounded);
+        let layout = Layout::of(&plan);
+        // Later faults belong to scenarios, which the plan repeats by itself.
+        let faults = recorded(entries).into_iter().filter_map(|fault| {
+            Some(TimedFault {
+                at: during_workload(fault.at)?,
+                until: fault.until.and_then(during_workload).unwrap_or(end),
+                leader: entries
+                    .iter()
+                    .find_map(|entry| entry.leader.filter(|_| Some(entry.id.0) == fault.id)),
+                fault: layout.pinned(fault.fault, &fault.disruption),
+                rank: 0,
+            })
+        });
+        let mut faults: Vec<TimedFault> = faults.collect();
+        faults.sort_by_key(|fault| fault.at);
+
+        let since_start = |time: Time| time.since(verdict.totals.start);
+        let found =
+            found_at(&finding, verdict, history).filter(|time| *time > Time::ZERO).map_or(end, since_start);
+        // A final read shows that a write is lost, but the cause is near the write.
+        let events = finding.among(&verdict.checkers).take(1).flat_map(|anomaly| &anomaly.events);
+        let times = events
+            .filter_map(|index| Some(since_start(history.ops().get(usize::try_from(*index).ok()?)?.time)));
+        let moment = times.filter(|time| *time < duration).max().unwrap_or(found).min(found);
+        let mut nearest: Vec<&mut TimedFault> = faults.iter_mut().collect();
+        nearest.sort_by_key(|fault| {
+            let distance = fault.at.saturating_sub(moment).max(moment.saturating_sub(fault.until));
+            (fault.at > found, distance, Reverse(fault.at))
+        });
+        for (rank, fault) in nearest.into_iter().enumerate() {
+            fault.rank = rank;
+        }
+        Some(Original {
+            whole: Candidate { faults, end, clients: plan.concurrency },
+            plan,
+            finding,
+            duration,
+        })
+    }
+
+    /// The number of its faults.
+    pub fn faults(&self) -> usize {
+        self.whole.faults.len()
+    }
+
+    /// Compares the verdict of another run with that of this one.
+    pub fn compare(&self, verdict: &RunVerdict) -> Trial {
+        match verdict.valid {
+            Validity::Valid => Trial::Valid,
+            Validity::Invalid if self.finding.among(&verdict.checkers).next().is_some() => Trial::Failed,
+            Validity::Invalid | Validity::Unknown => Trial::Other,
+        }
+    }
+}
+
+fn rounded(time: Duration) -> Duration {
+    PRECISION * (time.as_millis() / PRECISION.as_millis()) as u32
+}

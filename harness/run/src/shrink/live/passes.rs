@@ -1,0 +1,115 @@
+//! The candidates, in the order in which they are tried.
+
+use std::cell::RefCell;
+use std::cmp::Reverse;
+use std::iter::successors;
+use std::time::Duration;
+
+use super::candidate::{Candidate, Period};
+use super::script::on_leader_only;
+use super::search::{Search, Threshold};
+use crate::plan::Plan;
+use crate::shrink::minimize::minimize;
+
+/// How many of the faults nearest to the anomaly are tried alone at first.
+const SINGLE_GUESSES: usize = 3;
+/// The least idle time that stays in place of removed faults.
+const MIN_RECOVERY: Duration = Duration::from_secs(3);
+/// A shorter period saves little, since the start of a cluster takes longer.
+const MIN_PERIOD: Duration = Duration::from_secs(1);
+
+/// The smallest candidate that fails repeatedly.
+pub(super) fn all(search: &mut Search<'_>, whole: &Candidate) -> Option<Candidate> {
+    // The system never had more time to recover than this.
+    let idle = whole.periods().into_iter().filter(|period| period.is_idle);
+    let recovery = idle.map(|period| period.length).fold(MIN_RECOVERY, Duration::max);
+    let mut best = reproduce(search, whole, recovery)?;
+    best = fewer_faults(search, &best, recovery);
+    // The failure may need the time that the faults took, and not the faults.
+    best = fewer_faults(search, &best, Duration::MAX);
+
+    // The other passes gain less, so they must not make the failure much rarer.
+    let threshold = Threshold { failures: 3, misses: search.tally(&best).misses() + 1 };
+    let passes: [(&str, Pass); 3] =
+        [("simpler targets", simpler_targets), ("less time", less_time), ("fewer clients", fewer_clients)];
+    for (phase, pass) in passes {
+        pass(search.base, &mut best, &mut |best, candidate| {
+            let is_better = candidate != *best
+                && search.accept(phase, std::slice::from_ref(&candidate), threshold).is_some();
+            if is_better {
+                *best = candidate;
+            }
+            is_better
+        });
+    }
+    Some(best)
+}
+
+type Pass = fn(&Plan, &mut Candidate, Attempt<'_>);
+/// Replaces the best candidate if the other one fails often enough, and says whether it did.
+type Attempt<'a> = &'a mut dyn FnMut(&mut Candidate, Candidate) -> bool;
+
+/// Tries short guesses around the anomaly and then the whole run, with one more miss allowed in each round.
+fn reproduce(search: &mut Search<'_>, whole: &Candidate, recovery: Duration) -> Option<Candidate> {
+    let count = whole.faults.len();
+    let singles = (0..count.min(SINGLE_GUESSES)).map(|only| whole.keeping(|rank| rank == only));
+    let sizes = successors(Some(2), |size| Some(size * 2)).take_while(|size| *size < count);
+    let nearest = sizes.map(|size| whole.keeping(|rank| rank < size));
+    let mut guesses: Vec<Candidate> =
+        singles.chain(nearest).map(|guess| guess.idle_at_most(recovery)).collect();
+    guesses.extend([whole.clone(), whole.clone().without_leaders()]);
+    for misses in 1..=search.budget.tries * 2 {
+        if misses > search.budget.tries {
+            guesses.retain(|guess| guess.faults.len() == count || search.tally(guess).failed > 0);
+        }
+        if let Some(found) = search.accept("reproducing", &guesses, Threshold { failures: 2, misses }) {
+            return Some(guesses.swap_remove(found));
+        }
+    }
+    None
+}
+
+/// Removes faults, first those far from the anomaly. At most `idle` stays between the others.
+fn fewer_faults(search: &mut Search<'_>, from: &Candidate, idle: Duration) -> Candidate {
+    let threshold =
+        Threshold { failures: 2, misses: search.budget.tries.max(search.tally(from).misses() + 1) };
+    let mut ranks: Vec<usize> = from.faults.iter().map(|fault| fault.rank).collect();
+    ranks.sort_by_key(|rank| Reverse(*rank));
+    let with = |ranks: &[usize]| from.keeping(|rank| ranks.contains(&rank)).idle_at_most(idle);
+    let search = RefCell::new(search);
+    let left = minimize(ranks, &|count, ranks| {
+        let candidates: Vec<Candidate> = (0..count).map(|number| with(&ranks(number))).collect();
+        search.borrow_mut().accept("fewer faults", &candidates, threshold)
+    });
+    if left.len() == from.faults.len() { from.clone() } else { with(&left) }
+}
+
+fn simpler_targets(base: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
+    for position in 0..best.faults.len() {
+        if let Some(fault) = on_leader_only(base, &best.faults[position]) {
+            let mut candidate = best.clone();
+            candidate.faults[position].fault = fault;
+            attempt(best, candidate);
+        }
+    }
+}
+
+/// Cuts all idle time at once, and then halves each period to whole seconds, the longest first.
+fn less_time(_: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
+    attempt(best, best.clone().idle_at_most(MIN_PERIOD));
+    let mut periods: Vec<(usize, Period)> = best.periods().into_iter().enumerate().collect();
+    periods.sort_by_key(|(_, period)| Reverse(period.length));
+    for (position, _) in periods {
+        loop {
+            let period = best.periods()[position];
+            let half = Duration::from_secs(period.length.as_secs().div_ceil(2)).max(MIN_PERIOD);
+            if !attempt(best, best.clone().shortened(period, half)) {
+                break;
+            }
+        }
+    }
+}
+
+fn fewer_clients(_: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
+    while attempt(best, Candidate { clients: best.clients.div_ceil(2), ..best.clone() }) {}
+}

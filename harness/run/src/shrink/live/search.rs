@@ -1,0 +1,143 @@
+//! Runs candidates until it is decided whether they fail often enough, within the budget.
+
+use std::iter::repeat_n;
+use std::time::Duration;
+
+use super::candidate::Candidate;
+use super::{Budget, Reduction, Runner, Tally, Trial, script};
+use crate::plan::Plan;
+
+/// A candidate is accepted if it has so many failures before so many misses.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Threshold {
+    pub(super) failures: usize,
+    pub(super) misses: usize,
+}
+
+/// The runs of one plan.
+struct Record {
+    plan: Plan,
+    tally: Tally,
+    took: Duration,
+}
+
+pub(super) struct Search<'a> {
+    pub(super) base: &'a Plan,
+    pub(super) budget: Budget,
+    runner: &'a mut dyn Runner,
+    records: Vec<Record>,
+    searched: Tally,
+    /// The part of the budget that the measurement of the best plan needs.
+    reserve: Duration,
+    unfinished: bool,
+    stopped: bool,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(base: &'a Plan, budget: Budget, runner: &'a mut dyn Runner) -> Search<'a> {
+        let budget = Budget { jobs: budget.jobs.max(1), ..budget };
+        Search {
+            base,
+            budget,
+            runner,
+            records: Vec::new(),
+            searched: Tally::default(),
+            reserve: Duration::ZERO,
+            unfinished: false,
+            stopped: false,
+        }
+    }
+
+    /// The position of a candidate's record. Passes propose some plans more than once, and their earlier runs count.
+    fn record(&mut self, candidate: &Candidate) -> usize {
+        let plan = script::plan(self.base, candidate);
+        let is_same = |Record { plan: known, .. }: &Record| {
+            (known.time_limit, known.concurrency, &known.nemesis)
+                == (plan.time_limit, plan.concurrency, &plan.nemesis)
+        };
+        self.records.iter().position(is_same).unwrap_or_else(|| {
+            self.records.push(Record { plan, tally: Tally::default(), took: Duration::ZERO });
+            self.records.len() - 1
+        })
+    }
+
+    pub(super) fn tally(&mut self, candidate: &Candidate) -> Tally {
+        let record = self.record(candidate);
+        self.records[record].tally
+    }
+
+    /// Finds a candidate that reaches the threshold, and reports it as the best one. Earlier candidates run first.
+    pub(super) fn accept(
+        &mut self,
+        phase: &str,
+        candidates: &[Candidate],
+        threshold: Threshold,
+    ) -> Option<usize> {
+        let records: Vec<usize> = candidates.iter().map(|candidate| self.record(candidate)).collect();
+        loop {
+            let mut batch = Vec::new();
+            for (position, record) in records.iter().enumerate() {
+                let Record { plan, tally, took } = &self.records[*record];
+                let misses_left = threshold.misses.saturating_sub(tally.misses());
+                let needed = threshold.failures.saturating_sub(tally.failed);
+                if misses_left == 0 || batch.contains(record) {
+                    continue;
+                }
+                if needed == 0 {
+                    let batches = self.budget.times.div_ceil(self.budget.jobs) as u32;
+                    self.reserve = (*took / tally.runs as u32 * (batches + 1)).min(self.budget.time / 2);
+                    self.runner.improved(plan);
+                    return Some(position);
+                }
+                // Most candidates never fail, so a new one gets only the runs that reject it, while others wait.
+                let is_likely = tally.failed > 0 || position + 1 == records.len();
+                batch.extend(repeat_n(*record, if is_likely { needed } else { needed.min(misses_left) }));
+            }
+            batch.truncate(self.budget.jobs);
+            if batch.is_empty() {
+                return None;
+            }
+            if self.try_batch(phase, &batch).is_none() {
+                self.unfinished = true;
+                return None;
+            }
+        }
+    }
+
+    fn try_batch(&mut self, phase: &str, batch: &[usize]) -> Option<()> {
+        let begun = self.runner.elapsed();
+        if begun + self.reserve >= self.budget.time {
+            return None;
+        }
+        let plans: Vec<Plan> = batch.iter().map(|record| self.records[*record].plan.clone()).collect();
+        for (record, trial) in batch.iter().zip(self.run(phase, &plans)?) {
+            self.searched.add(trial);
+            self.records[*record].tally.add(trial);
+            self.records[*record].took += self.runner.elapsed().saturating_sub(begun);
+        }
+        Some(())
+    }
+
+    fn run(&mut self, phase: &str, plans: &[Plan]) -> Option<Vec<Trial>> {
+        let trials = if self.stopped { None } else { self.runner.run(phase, plans) };
+        self.stopped = trials.is_none();
+        trials
+    }
+
+    /// Measures the result on fresh runs. One batch runs even if the budget is used up.
+    pub(super) fn measure(mut self, best: Option<&Candidate>) -> Reduction {
+        let plan = best.map(|best| script::plan(self.base, best));
+        let mut measured = Tally::default();
+        while let Some(plan) = &plan
+            && measured.runs < self.budget.times
+            && (measured.runs == 0 || self.runner.elapsed() < self.budget.time)
+        {
+            let count = self.budget.jobs.min(self.budget.times - measured.runs);
+            let Some(trials) = self.run("measuring", &vec![plan.clone(); count]) else { break };
+            for trial in trials {
+                measured.add(trial);
+            }
+        }
+        Reduction { plan, searched: self.searched, measured, unfinished: self.unfinished }
+    }
+}

@@ -1,0 +1,63 @@
+//! A script in words.
+
+use std::time::Duration;
+
+use rashomon_core::{Fault, FaultKind, NodeId, Shape, Target};
+
+use crate::plan::{Nemesis, Plan};
+
+/// The faults of a shrunk plan, such as `partition the leader for 6 s`.
+pub fn sentence(plan: &Plan) -> String {
+    let steps = if let Nemesis::Script(script) = &plan.nemesis { &script.steps[..] } else { &[] };
+    let mut parts = Vec::new();
+    let mut active_until = Duration::ZERO;
+    for step in steps {
+        let (Some(fault), Some(at), Some(lasts)) = (&step.fault, step.at, step.lasts) else { continue };
+        let link = match (parts.is_empty(), at < active_until) {
+            (true, _) => "",
+            (false, true) => "meanwhile ",
+            (false, false) => "then ",
+        };
+        let leader = step.leader_as.map(|name| format!(" ({name} leads)")).unwrap_or_default();
+        parts.push(format!("{link}{}{leader} for {} s", action(fault), seconds(lasts)));
+        active_until = active_until.max(at + lasts);
+    }
+    if parts.is_empty() { format!("no fault for {} s", seconds(plan.time_limit)) } else { parts.join(", ") }
+}
+
+fn seconds(time: Duration) -> f64 {
+    time.as_millis() as f64 / 1000.0
+}
+
+fn action(fault: &Fault) -> String {
+    let names = |nodes: &Vec<NodeId>| crate::interpreter::names(nodes);
+    let object = match (fault, fault.target()) {
+        (Fault::Membership { .. }, _) => return "change the membership".to_owned(),
+        (Fault::Partition { shape: Shape::Links(links) }, _) => {
+            let links: Vec<String> = links.iter().map(|link| format!("{}>{}", link.from, link.to)).collect();
+            return format!("cut the links {}", links.join(" "));
+        }
+        (Fault::Partition { shape: Shape::Groups(groups) }, _) => {
+            groups.iter().map(names).collect::<Vec<_>>().join(" | ")
+        }
+        (Fault::Partition { shape: Shape::Role(role) }, _) => format!("every {role}"),
+        (_, Some(Target::Role(role))) => format!("every {role}"),
+        (_, Some(Target::Nodes(nodes))) => names(&nodes),
+        (_, Some(Target::Leader)) => "the leader".to_owned(),
+        (_, Some(Target::All)) => "all nodes".to_owned(),
+        (_, Some(Target::Clients)) => "the clients".to_owned(),
+        _ => "some nodes".to_owned(),
+    };
+    match fault.kind() {
+        FaultKind::PowerOff => format!("power off {object}"),
+        FaultKind::Clock => format!("skew the clock of {object}"),
+        kind @ (FaultKind::Partition
+        | FaultKind::Isolate
+        | FaultKind::Kill
+        | FaultKind::Pause
+        | FaultKind::Restart
+        | FaultKind::Stop
+        | FaultKind::Wipe) => format!("{kind} {object}"),
+        kind => format!("{kind} on {object}"),
+    }
+}
