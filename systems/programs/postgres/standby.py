@@ -38,10 +38,10 @@ def own_term():
 
 
 def begin_term(term):
-    """Records that this node is the primary. Its data is durable before that record is."""
+    """Records durably that this node is the primary."""
     draft = PRIMARY.with_suffix(".new")
     draft.write_text(f"{term} {own}")
-    subprocess.run(["sync", "--file-system", DATA], check=True)
+    subprocess.run(["sync", draft], check=True)
     draft.replace(PRIMARY)
     subprocess.run(["sync", DATA], check=True)
 
@@ -50,8 +50,7 @@ def copy_primary():
     if not succeeds("pg_isready", "--quiet", "--timeout=2", "--host", other):
         return False
     shutil.rmtree(DATA, ignore_errors=True)
-    # The server syncs the copy when it starts.
-    return succeeds("pg_basebackup", "-d", SOURCE, "-D", DATA, "--write-recovery-conf", "--checkpoint=fast", "--no-sync")
+    return succeeds("pg_basebackup", "-d", SOURCE, "-D", DATA, "--write-recovery-conf", "--checkpoint=fast")
 
 
 def join():
