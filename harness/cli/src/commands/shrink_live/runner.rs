@@ -91,7 +91,7 @@ impl<'a> LiveRunner<'a> {
                     }
                     _ => self.error = Some(error.to_string()),
                 }
-                return (Trial::Other, "did not start".to_owned());
+                return (Trial::NotStarted, error.to_string().lines().take(1).collect());
             }
         };
         self.failed_starts = 0;
@@ -107,7 +107,9 @@ impl<'a> LiveRunner<'a> {
         let result = match trial {
             Trial::Failed => self.original.finding.anomaly.clone(),
             Trial::Valid => "valid".to_owned(),
-            Trial::Other => format!("{} ({})", outcome.verdict.valid, outcome.verdict.summary),
+            Trial::Other | Trial::NotStarted => {
+                format!("{} ({})", outcome.verdict.valid, outcome.verdict.summary)
+            }
         };
         (trial, result)
     }

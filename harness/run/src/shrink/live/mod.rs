@@ -40,12 +40,14 @@ pub enum Trial {
     Valid,
     /// It had only other anomalies, or no verdict.
     Other,
+    /// The system did not start. That says nothing about the plan, so it runs again, until the runner ends the search.
+    NotStarted,
 }
 
 /// How several runs ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Tally {
-    /// All runs.
+    /// All runs that started.
     pub runs: usize,
     /// See [`Trial::Failed`].
     pub failed: usize,
@@ -55,7 +57,7 @@ pub struct Tally {
 
 impl Tally {
     fn add(&mut self, trial: Trial) {
-        self.runs += 1;
+        self.runs += usize::from(trial != Trial::NotStarted);
         self.failed += usize::from(trial == Trial::Failed);
         self.other += usize::from(trial == Trial::Other);
     }

@@ -11,7 +11,7 @@ use serde_json::{from_value, json};
 use super::script::Layout;
 use super::*;
 use crate::nemesis::{FaultCommand, FaultScheduler};
-use crate::plan::{Faults, PlanFile};
+use crate::plan::Faults;
 
 const BUDGET: Budget = Budget { time: Duration::from_hours(9), jobs: 1, tries: 3, times: 10 };
 
@@ -102,7 +102,7 @@ struct FakeRunner {
     rng: Rng,
     interrupted_after: usize,
     runs: Vec<Plan>,
-    best: Option<PlanFile>,
+    best: Option<Value>,
     elapsed: Duration,
 }
 
@@ -143,7 +143,7 @@ impl Runner for FakeRunner {
     }
 
     fn improved(&mut self, plan: &Plan) {
-        self.best = Some(plan.to_file());
+        self.best = Some(json!(plan.to_file()));
     }
 }
 
@@ -157,7 +157,7 @@ fn faults_time_and_clients_shrink_and_the_rest_of_the_plan_stays() {
         assert_eq!(sentence(&plan), "partition the leader for 4 s");
         let expected =
             Plan { time_limit: Duration::from_secs(6), concurrency: 3, nemesis: plan.nemesis, ..base() };
-        assert_eq!(runner.best, Some(expected.to_file()));
+        assert_eq!(runner.best, Some(json!(expected.to_file())));
         assert_eq!((result.measured.failed, result.measured.runs, result.unfinished), (10, 10, false));
         assert_eq!(runner.runs[0].kinds(), [FaultKind::Partition].into(), "the nearest fault comes first");
     }
@@ -208,7 +208,7 @@ fn a_failure_that_does_not_repeat_has_no_plan() {
 fn an_interruption_keeps_the_best_plan() {
     let mut runner = FakeRunner { interrupted_after: 3, ..failover() };
     let result = shrink(&original(), BUDGET, &mut runner);
-    assert_eq!(Some(result.plan.unwrap().to_file()), runner.best);
+    assert_eq!(Some(json!(result.plan.unwrap().to_file())), runner.best);
     assert_eq!((result.unfinished, result.measured.runs), (true, 0));
 }
 
