@@ -106,7 +106,10 @@ impl<'a> Search<'a> {
 
     fn try_batch(&mut self, phase: &str, batch: &[usize]) -> Option<()> {
         let begun = self.runner.elapsed();
-        if begun + self.reserve >= self.budget.time {
+        // A candidate that has always failed is probably the next best one, and then cheaper to measure.
+        let first = self.records[batch[0]].tally;
+        let reserve = if first.failed > 0 && first.misses() == 0 { Duration::ZERO } else { self.reserve };
+        if begun + reserve >= self.budget.time {
             return None;
         }
         let plans: Vec<Plan> = batch.iter().map(|record| self.records[*record].plan.clone()).collect();
