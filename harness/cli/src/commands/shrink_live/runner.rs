@@ -87,7 +87,7 @@ impl<'a> LiveRunner<'a> {
                         if self.failed_starts != MAX_FAILED_STARTS
                             || self.interrupted.load(Ordering::Relaxed) =>
                     {
-                        delete(folder)
+                        delete(folder);
                     }
                     _ => self.error = Some(error.to_string()),
                 }
