@@ -31,6 +31,9 @@ impl Interpreter<'_> {
     pub(super) fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
         let now = self.world.now();
         self.faults.observe(now, node, probe);
+        if let Some(meter) = &mut self.meter {
+            meter.count_leaders(at, self.faults.leader_changes());
+        }
         if let Some(trigger) = &mut self.trigger {
             trigger.observe(node, probe);
         }
@@ -57,6 +60,10 @@ impl Interpreter<'_> {
             return;
         }
         self.faults.observe(self.world.now(), node, probe);
+        // An inferred leader is noticed too late to time its election.
+        if let Some(meter) = self.meter.as_mut().filter(|_| self.plan.system.leads.is_some()) {
+            meter.count_leaders(at, self.faults.leader_changes());
+        }
         let fields = self.events.entry(event.probe.clone()).or_default();
         fields.extend(event.fields.keys().take(MAX_FIELDS - fields.len()).cloned());
     }

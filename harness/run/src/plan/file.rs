@@ -287,6 +287,9 @@ pub struct ScriptStep {
     /// Makes it wait until all these steps have been injected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub once_after: Vec<String>,
+    /// Waits for a leader, and gives it this name in the faults of this step and of later ones. It swaps names with that node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader_as: Option<NodeId>,
     /// The fault to inject.
     #[serde(default, rename = "do", skip_serializing_if = "Option::is_none")]
     pub fault: Option<Fault>,
