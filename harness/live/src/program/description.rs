@@ -24,8 +24,12 @@ impl Program {
             RoleInfo {
                 at_least,
                 at_most,
-                serves: if role.clients { Serves::Everything } else { Serves::Nothing },
-                faults: is_started,
+                serves: match &role.serves {
+                    Some(types) => Serves::Only(Vec::leak(types.iter().map(String::as_str).collect())),
+                    None if role.clients => Serves::Everything,
+                    None => Serves::Nothing,
+                },
+                faults: is_started && role.faults,
                 survives_wipes: if is_started { role.survives_wipes } else { 0 },
                 operations: Vec::leak(builtin.chain(custom).chain(membership).collect()),
                 ..RoleInfo::new(

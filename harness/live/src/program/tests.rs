@@ -251,6 +251,14 @@ fn roles_have_their_own_commands_and_files() {
 }
 
 #[test]
+fn a_role_can_serve_some_requests_and_be_spared_by_faults() {
+    let shop = parse(&SHOP.replace("clients = false", "serves = ['buy']\nfaults = false")).unwrap();
+    let roles = Box::leak(Box::new(shop)).role_infos();
+    assert_eq!((roles[0].serves, roles[0].faults), (rashomon_core::Serves::Only(&["buy"]), false));
+    assert_eq!((roles[1].serves, roles[1].faults), (rashomon_core::Serves::Everything, true));
+}
+
+#[test]
 fn variants_and_settings_override_single_keys() {
     let with = |variant: &str, setting: &str| {
         select(
@@ -285,6 +293,10 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
             "kv.toml:5: `../other`: it must be a relative path",
         ),
         ("clients = false", "hosts = ['a']", "kv.toml:6: `command`: a role with `hosts`"),
+        ("clients = false", "serves = ['by']", "kv.toml:5: `serves`: unknown request `by`"),
+        ("init =", "serves = ['buy']\ninit =", "kv.toml:4: `db`: it has both `serves` and"),
+        ("count =", "serves = []\ncount =", "kv.toml:4: `db`: no role serves the request `buy`"),
+        ("ready =", "faults = false\nready =", "kv.toml:4: `db`: `faults = false` leaves no node"),
         ("endfor", "end", "kv.toml:8: `conf`: syntax error"),
         ("db://", "{url}", "kv.toml:14: `command`: the setting `url` contains itself"),
         ("{node}", "{env.NO_SUCH}", "kv.toml:23: `Via`: the variable NO_SUCH is not set"),

@@ -130,7 +130,8 @@ impl Interpreter<'_> {
             (reader.due, reader.failed) = (Some(now + RETRY), Some(op));
             if reader.fallback == Fallback::Always {
                 // Not every failure makes a client go on to the next node.
-                reader.node = NodeId::starting_at(reader.node, &self.servers())[1 % self.servers().len()];
+                let servers = self.serving(&self.clients.inner().request(&invocation).body);
+                reader.node = NodeId::starting_at(reader.node, &servers)[1 % servers.len()];
             }
         }
         is_ok && is_done

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Anomaly, Cause, Class, Kind, Map, NodeId, Op, Value, Verdict};
+use rashomon_core::{Anomaly, Cause, Class, Kind, Map, NodeId, Op, Serves, Value, Verdict};
 use rashomon_results::Ended;
 
 use super::{Interpreter, InterpreterError, Open, names};
@@ -188,9 +188,13 @@ impl Interpreter<'_> {
         )
     }
 
-    /// The nodes that may serve clients. A role of a program serves all requests or none.
+    /// The nodes that may serve clients.
     pub(super) fn servers(&self) -> Vec<NodeId> {
-        if self.plan.system.file.is_some() { self.roles.serving("") } else { self.nodes.clone() }
+        let serving = self
+            .roles
+            .iter()
+            .filter(|(role, _)| self.plan.system.file.is_none() || role.serves != Serves::Nothing);
+        serving.flat_map(|(_, nodes)| nodes).copied().collect()
     }
 
     /// Counts an operation if it is a write. One that found another value than it expected is `ok`, but no success.

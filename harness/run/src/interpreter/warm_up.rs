@@ -62,9 +62,10 @@ impl Interpreter<'_> {
 
     /// Sends a read to each node alone, to see whether it serves the read itself, refers to another node, or does neither.
     fn learn_fallbacks(&mut self) -> Step {
-        let servers = self.servers();
         let reads = self.clients.inner().final_reads();
         let read = reads.iter().find(|read| self.writes.keys.contains(&read.key)).or(reads.first());
+        let servers =
+            read.map(|read| self.serving(&self.clients.inner().request(read).body)).unwrap_or_default();
         let Some(read) = read.filter(|_| servers.len() > 1) else { return Ok(()) };
         let mut others = self.unserved(read, &servers, Fallback::Never)?;
         for _ in 1..TRIES {

@@ -101,7 +101,7 @@ fn parse_variant(
         let wrong = |reason| listed.as_ref().unwrap_or(&client_field).error(format!("`{name}`: {reason}"));
         requests.iter().try_for_each(|example| client.expresses(example)).map_err(wrong)?;
     }
-    let roles = roles::read(&mut file, folder, &client)?;
+    let roles = roles::read(&mut file, folder, &client, &workloads)?;
     let missing =
         roles.iter().flat_map(roles::Role::commands).find_map(|command| command.missing.clone()).or(missing);
     let (setup, setup_timeout) = file.read("cluster", read_cluster)?.unwrap_or_default();

@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_adapters::{ClientProtocol, Template};
-use rashomon_core::unknown;
+use rashomon_core::{Value, unknown};
 
 use super::Folder;
 use super::commands::{CommandTemplate, Pattern, Sign};
 use crate::address::MAX_NODES;
-use crate::program::Restart;
 use crate::program::templates::FileTemplate;
 use crate::program::user::User;
+use crate::program::{Restart, WorkloadRequests};
 
 /// The keys that every role can have.
-pub(in crate::program) const KEYS: [&str; 9] =
-    ["hosts", "count", "clients", "after", "env", "peer", "ready", "timeout", "leader"];
+pub(in crate::program) const KEYS: [&str; 10] =
+    ["hosts", "count", "clients", "serves", "after", "env", "peer", "ready", "timeout", "leader"];
 /// The keys of a role whose nodes the harness starts.
-pub(in crate::program) const PROCESS_KEYS: [&str; 15] = [
+pub(in crate::program) const PROCESS_KEYS: [&str; 16] = [
     "command",
     "first-command",
     "restart-command",
@@ -31,6 +31,7 @@ pub(in crate::program) const PROCESS_KEYS: [&str; 15] = [
     "stop-timeout",
     "join",
     "leave",
+    "faults",
     "survives-wipes",
     "data-files",
 ];
@@ -51,6 +52,9 @@ pub(crate) struct Role {
     /// Where its nodes run already. Empty if it has a command.
     pub(crate) hosts: Vec<String>,
     pub(crate) clients: bool,
+    /// The types of the requests that it gets, unless it gets all.
+    pub(crate) serves: Option<Vec<String>>,
+    pub(crate) faults: bool,
     /// The positions of the roles that must be ready before it starts.
     pub(crate) after: Vec<usize>,
     pub(crate) user: Option<User>,
@@ -87,6 +91,7 @@ pub(super) fn read(
     file: &mut Table,
     folder: &Folder,
     client: &ClientProtocol,
+    workloads: &[WorkloadRequests<'_>],
 ) -> Result<Vec<Role>, ProgramError> {
     let mut fields = file.entries("roles")?;
     let is_short = fields.is_empty();
@@ -104,6 +109,7 @@ pub(super) fn read(
     };
     let (mut roles, mut orders, mut sum) = (Vec::new(), Vec::new(), 0);
     let names: Vec<&str> = fields.iter().map(|field| field.name.as_str()).collect();
+    let requests = request_types(workloads);
     for field in &fields {
         let name = super::plain_name(field, &field.name)?;
         if name.contains('.') || name == "env" {
@@ -113,7 +119,11 @@ pub(super) fn read(
             field.table(if is_short { "[node]".to_owned() } else { format!("[roles.{name}]") })?;
         let order = table.read("after", Field::list)?.unwrap_or_default();
         let after = order.iter().map(|role| position(role, &names)).collect::<Result<_, _>>()?;
-        let role = Role { name, after, ..Role::read(table, &common, folder, client)? };
+        let serves = table.read("serves", |field| served(field, &requests))?;
+        let role = Role { name, after, serves, ..Role::read(table, &common, folder, client)? };
+        if !role.clients && role.serves.is_some() {
+            return Err(field.error("it has both `serves` and `clients = false`"));
+        }
         sum += role.count;
         if sum > MAX_NODES {
             return Err(field.error(format!("the roles have more than {MAX_NODES} nodes")));
@@ -133,7 +143,28 @@ pub(super) fn read(
     if !roles.iter().any(|role| role.clients) {
         return Err(fields[0].error("every role has `clients = false`, so no node gets a request"));
     }
+    if let Some(request) = requests.iter().find(|request| !roles.iter().any(|role| role.gets(request))) {
+        return Err(fields[0].error(format!("no role serves the request `{request}`")));
+    }
+    if roles.iter().any(|role| !role.faults) && !roles.iter().any(|role| role.faults && role.hosts.is_empty())
+    {
+        return Err(fields[0].error("`faults = false` leaves no node for faults"));
+    }
     Ok(roles)
+}
+
+fn request_types(workloads: &[WorkloadRequests<'_>]) -> Vec<String> {
+    let examples = workloads.iter().flat_map(|workload| workload.requests);
+    let requests = examples.filter_map(|example| example.request.parse::<Value>().ok());
+    requests.filter_map(|request| request["type"].as_str().map(str::to_owned)).collect()
+}
+
+fn served(field: &Field, requests: &[String]) -> Result<Vec<String>, ProgramError> {
+    let request = |element: &Field| match element.text()? {
+        name if requests.contains(&name) => Ok(name),
+        name => Err(element.error(unknown("request", &name, requests.iter().map(String::as_str)))),
+    };
+    field.list()?.iter().map(request).collect()
 }
 
 /// Roles of which each waits for the next. The last is the first again.
@@ -192,6 +223,8 @@ impl Role {
         let role = Role {
             name: String::new(),
             after: Vec::new(),
+            serves: None,
+            faults: table.read("faults", Field::flag)?.unwrap_or(true),
             clients: table.read("clients", Field::flag)?.unwrap_or(true),
             user: table.read("user", User::read)?,
             env: table.entries("env")?.iter().map(variable).collect::<Result<_, _>>()?,
@@ -229,6 +262,10 @@ impl Role {
             hosts,
         };
         table.end(&[&KEYS[..], &PROCESS_KEYS].concat()).map(|()| role)
+    }
+
+    fn gets(&self, request: &String) -> bool {
+        self.clients && self.serves.as_ref().is_none_or(|types| types.contains(request))
     }
 
     /// The commands that start its nodes, unless it looks for them in a `PATH` of its own.
