@@ -6,7 +6,7 @@ trap 'rm -rf "$work"' EXIT
 trap 'echo "FAILED: $0, line $LINENO: $BASH_COMMAND"' ERR
 # The Debian packages of the programs in systems/programs.
 program_packages=(postgresql redis-server redis-sentinel etcd-server zookeeper libslf4j-java default-jre-headless python3-pip)
-deployment_packages=(mariadb-server python3-pymysql python3-psycopg2 openssh-server nftables iproute2 openssl curl procps)
+deployment_packages=(mariadb-server python3-pymysql python3-psycopg2 openssh-server nftables iproute2 openssl curl procps haproxy nginx)
 # Tools that are no Debian packages are kept here.
 tools=$PWD/target/tools
 

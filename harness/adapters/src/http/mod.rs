@@ -273,7 +273,9 @@ struct HttpReply<'a> {
 fn classify(expressed: &HttpRequest, fail: &[u16], received: &HttpReply<'_>) -> Result<Attempt, Attempt> {
     let HttpRequest { expect, reply, fields, .. } = expressed;
     let HttpReply { request, status, body, is_framed } = *received;
-    let text = || format!("{request}: status {}: {}", status.as_u16(), beginning(body).trim_end());
+    let text = || {
+        format!("{request}: status {}: {}", status.as_u16(), beginning(body).trim_end().replace("\r\n", "\n"))
+    };
     if [StatusCode::NOT_FOUND, StatusCode::NO_CONTENT].contains(&status)
         && fields.keys().filter(|name| *name != RECEIPT).eq(["value"])
     {
