@@ -1,0 +1,197 @@
+//! What a profile means for a system that is observed from outside.
+//!
+//! A real run takes as long as a thousand simulated ones. So it has more kinds of fault, and a closed loop times them.
+
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rashomon_core::FaultKind::{
+    self, Bandwidth, Clock, Corrupt, Delay, Duplicate, FsyncError, FullDisk, Isolate, Jitter, Kill, Loss,
+    Membership, Partition, Pause, PowerOff, Reorder, Restart, RollingRestart, RollingUpgrade, SlowDisk,
+    SlowNode, Stop,
+};
+use rashomon_core::generator::KeySizes;
+
+use super::{Feature, Profile, draw};
+use crate::plan::{Capabilities, Environment, Nemesis, Plan, PlanFile, Random, is_possible};
+use crate::registry;
+
+/// A run has at most one kind of each family. Faults that destroy data are left out, since few systems promise to survive them.
+const FAMILIES: [&[FaultKind]; 8] = [
+    &[Partition],
+    &[Kill],
+    &[Pause],
+    &[PowerOff],
+    &[Clock],
+    &[Delay, Jitter, Loss, Duplicate, Reorder, Corrupt, Bandwidth],
+    &[SlowDisk, FullDisk, FsyncError, SlowNode, Isolate],
+    &[Restart, Stop, RollingRestart, RollingUpgrade, Membership],
+];
+/// The least length of a run.
+const LENGTH: Duration = Duration::from_secs(30);
+
+/// The drawn plan of a seed, with a closed loop. `asked` is its plan if nothing is drawn.
+pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile {
+    let (system, profile) = (&asked.system, Profile::of(asked.seed.0));
+    let drawn = draw(asked.seed.0, system, None);
+    let rng = &mut asked.seed.split("observed").rng();
+    let world = Capabilities::of(environment, asked.fabric, system.file.is_some());
+    let own = registry::program_of(system)
+        .map_or_else(|| system.extra_faults.to_vec(), registry::Program::custom_faults);
+    let is_late = profile.has(Feature::DelayedMessages);
+    let (mut kinds, mut spare) = (Vec::new(), Vec::new());
+    for family in FAMILIES.into_iter().chain(own.chunks(1)) {
+        let possible: Vec<FaultKind> =
+            family.iter().copied().filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();
+        let Some(kind) = possible.choose(rng).copied() else { continue };
+        let is_required = match family[0] {
+            Delay => is_late,
+            Clock => profile.has(Feature::UnevenClocks),
+            Partition | Kill => profile.has(Feature::Failover),
+            _ => false,
+        };
+        if is_required || rng.random_ratio(2, 3) { kinds.push(kind) } else { spare.push(kind) }
+    }
+    kinds = if kinds.is_empty() { spare } else { kinds };
+    kinds.sort_unstable();
+    kinds.dedup();
+    let random = Random {
+        kinds,
+        clients: world.supports(Delay, true).is_ok() && rng.random_bool(0.5),
+        late: Some(Duration::from_millis(if is_late { 2000 } else { 200 })),
+        closed_loop: true,
+        at_least: Some(if profile.has(Feature::LongRun) { LENGTH * 3 } else { LENGTH }),
+        ..Random::default()
+    };
+    let is_busy = profile.has(Feature::HighLoad);
+    let keys = KeySizes { ops: NonZeroU64::new(2000), length: None };
+    PlanFile {
+        version: 1,
+        // An isolation level that was asked for belongs to a workload.
+        workload: drawn.workload.filter(|_| {
+            asked.isolation.is_none()
+                || asked.isolation == system.isolation.and_then(|level| level.parse().ok())
+        }),
+        rate: if is_busy { Some(1000) } else { drawn.rate.max(Some(50)) },
+        // Every node has clients that stay on its side, and others that do not.
+        concurrency: Some(
+            usize::from(asked.nodes.max(3)) * if is_busy { 8 } else { rng.random_range(2..=4) },
+        ),
+        keys: profile.has(Feature::LargeObjects).then_some(keys),
+        // Nothing says which other settings a program works with. Its quorums may also depend on its number of nodes.
+        options: if system.recovery.black_box || !asked.options.is_empty() || drawn.nodes != Some(asked.nodes)
+        {
+            rashomon_core::Map::new()
+        } else {
+            drawn.options
+        },
+        nemesis: Some(Nemesis::Random(random)),
+        ..PlanFile::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::Validity;
+    use rashomon_results::{Ended, NoteKind, RunVerdict};
+
+    use super::*;
+    use crate::plan::{Faults, parse};
+    use crate::sweep::{check, plan_of};
+
+    fn file(fields: &str) -> PlanFile {
+        parse(
+            "plan",
+            &format!(r#"{{"version": 1, "system": "raft", "black-box": true, "rate": 30, {fields}}}"#),
+        )
+        .unwrap()
+    }
+
+    fn plan(fields: &str) -> Plan {
+        Plan::assemble(file(fields), None, None, Faults::default(), 1).unwrap()
+    }
+
+    fn note(verdict: &RunVerdict, kind: NoteKind) -> &str {
+        verdict.notes.iter().find(|note| note.kind == kind).map_or("", |note| &note.text)
+    }
+
+    #[test]
+    fn a_run_ends_when_each_kind_has_had_its_cycle() {
+        let verdict = check(&plan(r#""nodes": 3"#));
+        assert_eq!(
+            (verdict.valid, verdict.ended),
+            (Validity::Valid, Ended::FaultsDone),
+            "{}",
+            verdict.summary
+        );
+        assert!(verdict.totals.failovers >= Some(3) && verdict.totals.restarts >= Some(4));
+        assert!(note(&verdict, NoteKind::Reached).ends_with("the node that acknowledges writes"));
+        assert!(verdict.checkers.iter().all(|checker| checker.checker != "invariants"));
+    }
+
+    #[test]
+    fn the_wait_grows_until_a_slow_system_reacts() {
+        let slow = |more: &str| {
+            let options = r#""nodes": 3, "options": {"election-min": 7000, "election-max": 9000}"#;
+            check(&plan(&format!(
+                r#"{options}, "bugs": ["local-read"], "nemesis": {{"kinds": ["partition"]{more}}}"#
+            )))
+        };
+        assert_eq!(slow(r#", "interval": "1500ms""#).totals.leader_changes, Some(0));
+        assert!(slow("").totals.failovers >= Some(1));
+    }
+
+    #[test]
+    fn the_verdict_says_what_was_not_reached() {
+        // One of two nodes is no majority.
+        let verdict = check(&plan(r#""nodes": 2, "nemesis": {"kinds": ["pause"]}"#));
+        let note = note(&verdict, NoteKind::NotReached);
+        assert!(note.contains("a restart from disk, a reaction to pause within 30.0 s"), "{note}");
+    }
+
+    #[test]
+    fn every_kind_has_its_turn_before_the_time_limit() {
+        let verdict = check(&plan(r#""nodes": 2, "time-limit": "12s""#));
+        assert_eq!(
+            (verdict.valid, verdict.ended),
+            (Validity::Valid, Ended::TimeLimit),
+            "{}",
+            verdict.summary
+        );
+    }
+
+    #[test]
+    fn readers_reach_a_replaced_leader_while_its_writers_are_blocked() {
+        let finds = |both_sides: bool| {
+            let plan = plan(&format!(
+                r#""bugs": ["local-read"], "both-sides": {both_sides}, "concurrency": 5, "time-limit": "4s",
+                "nemesis": {{"script": [{{"at": "2s", "do": {{"fault": "partition", "shape": "leader"}}}}]}}"#
+            ));
+            (0..10)
+                .filter(|seed| {
+                    check(&Plan { seed: rashomon_core::Seed(*seed), ..plan.clone() }).valid
+                        == Validity::Invalid
+                })
+                .count()
+        };
+        let (with, without) = (finds(true), finds(false));
+        assert!(with > without, "{with} and {without} of 10");
+    }
+
+    #[test]
+    fn seeds_draw_every_supported_kind_and_nothing_from_the_plan_of_a_bug() {
+        let flags = file(r#""bugs": ["commit-earlier-term"]"#);
+        let plans: Vec<Plan> = (0..100).map(|seed| plan_of(seed, &flags).unwrap()).collect();
+        for (kind, ..) in FaultKind::ALL {
+            let is_drawn = plans.iter().any(|plan| plan.kinds().contains(&kind));
+            assert_eq!(is_drawn, !matches!(kind, FullDisk | FaultKind::Wipe), "{kind}");
+        }
+        for plan in plans {
+            assert!(plan.options.is_empty() && plan.nemesis.closed_loop().is_some());
+            let stored = Plan::assemble(plan.to_file(), None, None, Faults::default(), 0).unwrap();
+            assert_eq!((stored.nemesis, stored.time_limit), (plan.nemesis, plan.time_limit));
+        }
+    }
+}
