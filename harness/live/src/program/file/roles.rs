@@ -120,7 +120,7 @@ pub(super) fn read(
         let order = table.read("after", Field::list)?.unwrap_or_default();
         let after = order.iter().map(|role| position(role, &names)).collect::<Result<_, _>>()?;
         let serves = table.read("serves", |field| served(field, &requests))?;
-        let role = Role { name, after, serves, ..Role::read(table, &common, folder, client)? };
+        let role = Role { name, serves, after, ..Role::read(table, &common, folder, client)? };
         if !role.clients && role.serves.is_some() {
             return Err(field.error("it has both `serves` and `clients = false`"));
         }
