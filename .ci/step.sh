@@ -127,3 +127,10 @@ await() {
         sleep 0.2
     done
 }
+
+# need_conda FOLDER PACKAGE...: installs packages of conda-forge, unless the folder has programs.
+need_conda() {
+    [ ! -d "$1/bin" ] || return 0
+    command -v micromamba >/dev/null || skip "installing ${*:2} needs micromamba"
+    expect 0 micromamba create --yes --prefix "$1" --channel conda-forge "${@:2}"
+}

@@ -1,0 +1,64 @@
+name: Rashomon
+description: Searches a distributed system for bugs under faults. Needs a Linux runner.
+inputs:
+  system:
+    description: The system file, or the name of a built-in system.
+    required: true
+  budget:
+    description: For how long to search.
+    default: 10m
+  shard:
+    description: Which part of the seeds to run, such as 2/4.
+    default: 1/1
+  flags:
+    description: More flags of `rashomon explore`, separated by spaces.
+    default: ""
+outputs:
+  results:
+    description: The folder with the runs, index.html, junit.xml and summary.md.
+    value: ${{ steps.names.outputs.results }}
+runs:
+  using: composite
+  steps:
+    - id: names
+      shell: bash
+      env:
+        SYSTEM: ${{ inputs.system }}
+        SHARD: ${{ inputs.shard }}
+      run: bash "$GITHUB_ACTION_PATH/deploy/names.sh" >>"$GITHUB_OUTPUT"
+    - id: cache
+      uses: actions/cache/restore@v4
+      with:
+        path: ${{ steps.names.outputs.bin }}
+        key: ${{ steps.names.outputs.key }}
+    - shell: bash
+      env:
+        BIN: ${{ steps.names.outputs.bin }}
+      run: |
+        sh "$GITHUB_ACTION_PATH/deploy/install.sh" "$BIN"
+        echo "$BIN" >>"$GITHUB_PATH"
+    # Saved now, so that a job that finds a bug also fills the cache.
+    - if: steps.cache.outputs.cache-hit != 'true'
+      uses: actions/cache/save@v4
+      with:
+        path: ${{ steps.names.outputs.bin }}
+        key: ${{ steps.names.outputs.key }}
+    - shell: bash
+      run: sh "$GITHUB_ACTION_PATH/deploy/enable-tun.sh"
+    - shell: bash
+      env:
+        SYSTEM: ${{ inputs.system }}
+        BUDGET: ${{ inputs.budget }}
+        SHARD: ${{ inputs.shard }}
+        FLAGS: ${{ inputs.flags }}
+        OUT: ${{ steps.names.outputs.results }}
+      run: sh "$GITHUB_ACTION_PATH/deploy/explore.sh"
+    - if: ${{ !cancelled() }}
+      uses: actions/upload-artifact@v4
+      with:
+        name: ${{ steps.names.outputs.artifact }}
+        # The data of nodes is large, and may contain secrets.
+        path: |
+          ${{ steps.names.outputs.results }}
+          !${{ steps.names.outputs.results }}/latest
+          !${{ steps.names.outputs.results }}/*/nodes/*/data
