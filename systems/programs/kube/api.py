@@ -3,7 +3,7 @@
 import http.client, json, ssl, threading
 
 PODS = "/api/v1/namespaces/default/pods"
-STATES = dict(Pending="pending", Running="running", Succeeded="finished", Failed="rejected")
+STATES = dict(Pending="pending", Running="running", Succeeded="finished", Failed="failed")
 # The API server signs its own certificate.
 TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 TLS.check_hostname, TLS.verify_mode = False, ssl.CERT_NONE

@@ -5,12 +5,12 @@ which survives a restart as a container does. It answers `inspect` itself, and p
 """
 
 import http.server, json, sqlite3, sys, threading, time
-from api import PODS, STATES, Api, instance, resources
+from api import PODS, Api, instance, resources
 
 CAPACITY = dict(cpu=4, mem=8)
 TASK_SECONDS = 1
 POLL_SECONDS = 0.3
-PHASES = {state: phase for phase, state in STATES.items()}
+PHASES = dict(running="Running", finished="Succeeded", rejected="Failed", killed="Failed")
 
 node, address, folder, server, token = sys.argv[1:]
 api = Api(server, token)
