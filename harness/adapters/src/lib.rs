@@ -14,6 +14,7 @@ mod last_seen;
 mod reply;
 mod requests;
 mod server;
+mod stream;
 mod tls;
 
 mod etcd;

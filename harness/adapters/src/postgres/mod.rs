@@ -4,17 +4,21 @@ mod config;
 mod login;
 mod wire;
 
+use std::io;
 use std::sync::Arc;
 
+use bytes::BytesMut;
+use fallible_iterator::FallibleIterator;
+use postgres_protocol::message::backend::{ErrorResponseBody, Header, Message};
+use postgres_protocol::message::frontend;
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::beginning;
 use crate::reply::success;
 use crate::server::{Connection, MAX_REPLY, Protocol};
+use crate::stream::{self, CHUNK};
 use crate::template::Template;
 pub(crate) use config::PostgresClient;
 use config::PostgresRequest;
@@ -34,6 +38,8 @@ pub(crate) struct Postgres(pub(super) Arc<PostgresClient>);
 #[derive(Debug)]
 pub(crate) struct PostgresConnection {
     stream: TcpStream,
+    /// What was received and not yet parsed.
+    input: BytesMut,
     /// What the server reported last: [`IDLE`], or another state of the session. `None` before that and during a query.
     state: Option<u8>,
     /// Whether the current request may take effect without another message to the server.
@@ -46,7 +52,7 @@ impl Connection for PostgresConnection {
     }
 
     fn is_reusable(&self) -> bool {
-        self.state == Some(IDLE)
+        self.state == Some(IDLE) && self.input.is_empty()
     }
 
     fn may_have_effect(&self) -> bool {
@@ -58,7 +64,7 @@ impl Protocol for Postgres {
     type Connection = PostgresConnection;
 
     fn connection(&self, stream: TcpStream) -> PostgresConnection {
-        PostgresConnection { stream, state: None, may_have_effect: false }
+        PostgresConnection { stream, input: BytesMut::new(), state: None, may_have_effect: false }
     }
 
     async fn exchange(
@@ -82,10 +88,11 @@ impl Protocol for Postgres {
             PostgresRequest::Statement(statement) => {
                 connection.may_have_effect = true;
                 let value = |name: &str| request.get(name).cloned().unwrap_or_default();
-                let result = match connection.execute(&wire::statement(&statement.sql, value)).await? {
-                    Ok(result) => result,
-                    Err(error) => return Ok(error.attempt()?),
-                };
+                let result =
+                    match connection.execute(|out| wire::statement(&statement.sql, value, out)).await? {
+                        Ok(result) => result,
+                        Err(error) => return Ok(error.attempt()?),
+                    };
                 match &statement.expect {
                     Some(tag) if *tag != result.tag => {
                         let text = format!("the result is `{}`, not `{tag}`", result.tag);
@@ -139,12 +146,10 @@ struct ServerError {
 }
 
 impl ServerError {
-    /// Parses the fields: each is a letter and a text that ends with a zero.
-    fn parse(body: &[u8]) -> ServerError {
-        let field = |letter: u8| {
-            let mut fields = body.split(|byte| *byte == 0);
-            let found = fields.find(|field| field.first() == Some(&letter));
-            String::from_utf8_lossy(found.map_or(&[], |field| &field[1..])).into_owned()
+    fn parse(body: &ErrorResponseBody) -> ServerError {
+        let field = |letter: u8| match body.fields().find(|field| Ok(field.type_() == letter)) {
+            Ok(Some(field)) => String::from_utf8_lossy(field.value_bytes()).into_owned(),
+            Ok(None) | Err(_) => String::new(),
         };
         // `V` is never translated.
         ServerError {
@@ -196,7 +201,7 @@ impl PostgresConnection {
                         "value" => micro_op[2].clone(),
                         _ => request.get(name).cloned().unwrap_or_default(),
                     };
-                    self.execute(&wire::statement(sql, value)).await?
+                    self.execute(|out| wire::statement(sql, value, out)).await?
                 }
                 None => return Err(format!("the system file has no micro-op {}", micro_op[0]).into()),
             };
@@ -228,67 +233,83 @@ impl PostgresConnection {
 
     /// Executes a statement.
     async fn query(&mut self, sql: &str) -> Result<Result<QueryResult, ServerError>, Attempt> {
-        self.execute(&wire::query(sql)).await
+        self.execute(|out| frontend::query(sql, out)).await
     }
 
     /// Sends the messages of a statement, and reads its result.
-    async fn execute(&mut self, messages: &[u8]) -> Result<Result<QueryResult, ServerError>, Attempt> {
+    async fn execute(
+        &mut self,
+        encode: impl FnOnce(&mut BytesMut) -> io::Result<()>,
+    ) -> Result<Result<QueryResult, ServerError>, Attempt> {
         self.state = None;
-        self.send(messages).await?;
+        self.send(encode).await?;
         self.result().await
     }
 
-    async fn send(&mut self, messages: &[u8]) -> Result<(), String> {
-        self.stream.write_all(messages).await.map_err(|error| format!("sending failed: {error}"))
+    async fn send(&mut self, encode: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> Result<(), String> {
+        let mut out = BytesMut::new();
+        encode(&mut out).map_err(|error| format!("the request cannot be encoded: {error}"))?;
+        stream::send(&mut self.stream, &out).await
     }
 
     /// Reads messages until the server is ready for the next query, or ends the session with an error.
     async fn result(&mut self) -> Result<Result<QueryResult, ServerError>, Attempt> {
-        let (mut result, mut error, mut booleans) = (QueryResult::default(), None, Vec::new());
+        let (mut result, mut error, mut types) = (QueryResult::default(), None, Vec::new());
         loop {
-            let (kind, body) = self.message().await?;
-            match kind {
-                b'E' => {
+            let (kind, message) = self.message().await?;
+            match message {
+                Message::ErrorResponse(body) => {
                     let reported = ServerError::parse(&body);
                     if reported.severity != "ERROR" {
                         return Ok(Err(reported));
                     }
                     error = Some(reported);
                 }
-                b'T' if result.value(0).is_null() => (result.columns, booleans) = wire::columns(&body),
-                b'D' if result.value(0).is_null() => {
-                    let invalid = || Attempt::Malformed("unparsable reply: an invalid row".to_owned());
-                    result.row = wire::row(&body, &booleans).ok_or_else(invalid)?;
+                Message::RowDescription(body) if result.value(0).is_null() => {
+                    (result.columns, types) = wire::columns(&body).map_err(unparsable)?;
                 }
-                b'C' => result.tag = String::from_utf8_lossy(&body).replace('\0', ""),
-                b'Z' => {
-                    self.state = body.first().copied();
+                Message::DataRow(body) if result.value(0).is_null() => {
+                    result.row = wire::row(&body, &types).map_err(|_| invalid_row())?;
+                }
+                Message::CommandComplete(body) => result.tag = body.tag().map_err(unparsable)?.into(),
+                Message::ReadyForQuery(body) => {
+                    self.state = Some(body.status());
                     return Ok(error.map_or(Ok(result), Err));
                 }
                 // Other rows, parameters, notices, acknowledgements.
-                b'D' | b'T' | b'S' | b'K' | b'N' | b'I' | b'1' | b'2' | b'n' => {}
-                _ => {
-                    return Err(
-                        format!("unparsable reply: {}", beginning(&[&[kind], &*body].concat())).into()
-                    );
-                }
+                _ if "DTSKNI12n".contains(kind) => {}
+                _ => return Err(unparsable(format!("an unexpected message `{kind}`")).into()),
             }
         }
     }
 
-    /// Reads a message: its kind and its body.
-    async fn message(&mut self) -> Result<(u8, Vec<u8>), String> {
-        let lost = |error: std::io::Error| match error.kind() {
-            std::io::ErrorKind::UnexpectedEof => "end of stream".to_owned(),
-            _ => format!("connection lost: {error}"),
-        };
-        let kind = self.stream.read_u8().await.map_err(lost)?;
-        let length = self.stream.read_u32().await.map_err(lost)? as usize;
-        if !(4..=MAX_REPLY).contains(&length) {
-            return Err(format!("unparsable reply: a message `{}` of {length} bytes", kind.escape_ascii()));
+    /// Reads a message, and the letter of its kind.
+    async fn message(&mut self) -> Result<(char, Message), Attempt> {
+        loop {
+            if let Some(header) = Header::parse(&self.input).map_err(unparsable)? {
+                let (kind, length) = (header.tag(), header.len() as usize);
+                if length > MAX_REPLY {
+                    return Err(
+                        unparsable(format!("a message `{}` of {length} bytes", kind.escape_ascii())).into()
+                    );
+                }
+                match Message::parse(&mut self.input) {
+                    Ok(Some(message)) => return Ok((kind.into(), message)),
+                    Ok(None) => {}
+                    Err(_) if kind == b'D' => return Err(invalid_row()),
+                    Err(error) => return Err(unparsable(error).into()),
+                }
+            }
+            self.input.reserve(CHUNK);
+            stream::read_more(&mut self.stream, &mut self.input).await?;
         }
-        let mut body = vec![0; length - 4];
-        self.stream.read_exact(&mut body).await.map_err(lost)?;
-        Ok((kind, body))
     }
+}
+
+fn unparsable(reason: impl std::fmt::Display) -> String {
+    format!("unparsable reply: {reason}")
+}
+
+fn invalid_row() -> Attempt {
+    Attempt::Malformed(unparsable("an invalid row"))
 }

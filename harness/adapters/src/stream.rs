@@ -1,0 +1,23 @@
+//! Sends and receives bytes. An error says why the outcome of a request is unknown.
+
+use bytes::BufMut;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+/// The room for each read.
+pub(crate) const CHUNK: usize = 4 * 1024;
+
+pub(crate) async fn send(mut writer: impl AsyncWrite + Unpin, bytes: &[u8]) -> Result<(), String> {
+    writer.write_all(bytes).await.map_err(|error| format!("sending failed: {error}"))
+}
+
+/// Appends at least one byte to `input`.
+pub(crate) async fn read_more(
+    mut reader: impl AsyncRead + Unpin,
+    input: &mut impl BufMut,
+) -> Result<(), String> {
+    match reader.read_buf(input).await {
+        Ok(0) => Err("end of stream".to_owned()),
+        Ok(_) => Ok(()),
+        Err(error) => Err(format!("connection lost: {error}")),
+    }
+}
