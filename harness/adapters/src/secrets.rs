@@ -33,6 +33,12 @@ pub fn exist() -> bool {
     !SECRETS.read().unwrap_or_else(PoisonError::into_inner).is_empty()
 }
 
+/// The placeholders of all of them. Another process learns the same secrets when it [reveals](reveal) this text.
+pub fn placeholders() -> String {
+    let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
+    secrets.iter().map(|(_, placeholder)| placeholder.as_str()).collect()
+}
+
 /// The text with a placeholder for each secret.
 pub fn redact(text: &str) -> String {
     let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);

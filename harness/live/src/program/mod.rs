@@ -18,6 +18,7 @@ pub(crate) mod file;
 mod description;
 mod installation;
 
+pub mod redactor;
 pub(crate) mod site;
 pub(crate) mod templates;
 mod user;

@@ -1,7 +1,7 @@
 //! The configuration files of a node, which are Jinja templates.
 
 use std::fs::{File, Permissions};
-use std::io::{self, Read, Seek, Write};
+use std::io::{self, Write};
 use std::net::Ipv4Addr;
 use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::{Component, Path, PathBuf};
@@ -94,17 +94,6 @@ impl FileTemplate {
             ProgramError { line: self.source.line.or(error.line()), reason, ..self.source.clone() }
         })?;
         Ok(RenderedFile { path: site.expand(&self.path).into(), text, mode: self.mode })
-    }
-
-    /// Removes the secrets from the file of a node that has ended.
-    pub(crate) fn redact(&self, site: Site<'_>) -> io::Result<()> {
-        let mut file =
-            open_below(&open_folder(&site.dir())?, Path::new(&site.expand(&self.path)), OFlags::RDWR)?;
-        let mut text = String::new();
-        file.read_to_string(&mut text)?;
-        file.rewind()?;
-        file.set_len(0)?;
-        file.write_all(secrets::redact(&text).as_bytes())
     }
 }
 

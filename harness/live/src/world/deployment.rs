@@ -18,6 +18,7 @@ use crate::notice::{Notice, OutputLine};
 use crate::program::file::commands::Sign;
 use crate::program::host::HostedProgram;
 use crate::program::ready::check_url;
+use crate::program::redactor::Redactor;
 use crate::program::site::Site;
 use crate::program::task::Processes;
 use crate::program::{CommandTemplate, Task, damage, secrets};
@@ -182,16 +183,14 @@ impl LiveWorld {
         }
     }
 
-    /// Removes the secrets from the configuration files, when the nodes have ended.
-    pub(super) fn redact_files(&self) {
-        let variants =
-            self.config.program.into_iter().flat_map(|program| [Some(program), program.upgrade.as_deref()]);
-        for program in variants.flatten().filter(|_| secrets::exist()) {
-            for site in self.nodes.iter().filter_map(|node| Some(Site { program, ..self.site(*node)? })) {
-                // A file may never have been written.
-                site.role().files.iter().for_each(|file| drop(file.redact(site)));
-            }
-        }
+    /// Makes sure that no secret stays in the configuration files after the run.
+    pub(super) fn start_redactor(&mut self) -> io::Result<()> {
+        let Some(program) = self.config.program.filter(|_| secrets::exist()) else { return Ok(()) };
+        let variants = [Some(program), program.upgrade.as_deref()].into_iter().flatten();
+        let sites = self.nodes.iter().filter_map(|node| self.site(*node));
+        let sites = sites.flat_map(|site| variants.clone().map(move |program| Site { program, ..site }));
+        self.redactor = Some(Redactor::start(&self.config.executable, sites)?);
+        Ok(())
     }
 }
 

@@ -41,6 +41,7 @@ use crate::output::excerpt;
 use crate::presence::Presence;
 use crate::program::NodeAddresses;
 use crate::program::disk::Disk;
+use crate::program::redactor::Redactor;
 use crate::program::site::Site;
 use crate::tun::MachineCounters;
 use host::{Host, ProcessState};
@@ -86,6 +87,7 @@ pub struct LiveWorld {
     next_order: u64,
     ips: NodeAddresses,
     clients_machine: Arc<Machine>,
+    redactor: Option<Redactor>,
     operations: operations::Operations,
     commands: commands::Commands,
     /// The nodes of a program that claim to lead, the latest last.
@@ -140,6 +142,7 @@ impl LiveWorld {
         if let Some(program) = world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
+        world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
         world.await_ready(interrupted)?;
         world.set_up(interrupted)?;
         Ok(world)
@@ -234,6 +237,7 @@ impl LiveWorld {
             term: 0,
             ips,
             clients_machine,
+            redactor: None,
             config,
             nodes,
             clock,
@@ -423,7 +427,7 @@ impl Drop for LiveWorld {
     fn drop(&mut self) {
         self.heal_external();
         self.end_processes();
-        self.redact_files();
+        drop(self.redactor.take());
         // `shutdown` reports errors of the journal.
         let _ = self.fabric.stop();
     }

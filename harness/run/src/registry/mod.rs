@@ -12,7 +12,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_core::erased::ProbeParser;
 use rashomon_core::{AnyProbe, AnySystem, Invariant, ProbeKind, System, SystemInfo, WorldError};
 use rashomon_live::node::{self, NodeError};
-use rashomon_live::program::host;
+use rashomon_live::program::{host, redactor};
 use rashomon_sim::{Config, SimWorld};
 use rashomon_workloads::WorkloadInfo;
 
@@ -185,6 +185,7 @@ pub fn run_node(system: &str, config: &Path) -> Result<Result<(), NodeError>, St
     Ok(match system {
         host::HOST => host::run(config).map(|never| match never {}),
         host::PIPES => host::run_piped(config).map(|never| match never {}),
+        redactor::REDACTOR => redactor::run(),
         name => node::run(&self::system(name)?.nodes.ok_or("a program has no node process")?, config),
     })
 }

@@ -1,0 +1,113 @@
+//! Removes the secrets from the rendered files of nodes when a run ends, however it ends.
+//!
+//! The harness does that itself. In case it is killed, another process waits for the end of its standard input and then does the same.
+
+use std::fs::{self, Permissions};
+use std::io::{self, Read};
+use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use rashomon_adapters::secrets;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::OFlags;
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use serde::{Deserialize, Serialize};
+
+use super::damage::{open_below, open_folder};
+use super::site::Site;
+use crate::node::{NodeError, doing};
+
+/// The name of that process in the place of a system: `PROGRAM node program-redactor --config -`.
+pub const REDACTOR: &str = "program-redactor";
+/// How long a host process may take to end after the harness.
+const TIMEOUT: Timespec = Timespec { tv_sec: 5, tv_nsec: 0 };
+
+/// Redacts the files of some nodes when it is dropped, or when the harness is killed.
+#[derive(Debug)]
+pub(crate) struct Redactor {
+    process: Child,
+    nodes: Vec<NodeFiles>,
+}
+
+impl Redactor {
+    pub(crate) fn start<'a>(
+        executable: &Path,
+        sites: impl Iterator<Item = Site<'a>>,
+    ) -> io::Result<Redactor> {
+        let nodes: Vec<NodeFiles> = sites.map(NodeFiles::of).collect();
+        let mut command = Command::new(executable);
+        // A signal to the process group of the harness must not reach it.
+        command.args(["node", REDACTOR, "--config", "-"]).process_group(0);
+        let process = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
+        let stdin = process.stdin.as_ref().expect("it has a pipe");
+        serde_json::to_writer(stdin, &(secrets::placeholders(), &nodes))?;
+        Ok(Redactor { process, nodes })
+    }
+}
+
+impl Drop for Redactor {
+    fn drop(&mut self) {
+        self.nodes.iter().for_each(NodeFiles::redact);
+        // It would also end by itself.
+        let _ = self.process.kill().and_then(|()| self.process.wait());
+    }
+}
+
+/// Everything that the process of a redactor does.
+pub fn run() -> Result<(), NodeError> {
+    let input = io::read_to_string(io::stdin()).map_err(doing("waiting for the harness"))?;
+    let (placeholders, nodes): (String, Vec<NodeFiles>) =
+        serde_json::from_str(&input).map_err(|error| NodeError::Config(error.to_string()))?;
+    secrets::reveal(&placeholders).map_err(NodeError::Config)?;
+    for node in nodes {
+        node.await_host();
+        node.redact();
+    }
+    Ok(())
+}
+
+/// The rendered files in the data folder of a node.
+#[derive(Debug, Serialize, Deserialize)]
+struct NodeFiles {
+    dir: PathBuf,
+    paths: Vec<PathBuf>,
+}
+
+impl NodeFiles {
+    fn of(site: Site<'_>) -> NodeFiles {
+        let paths = site.role().files.iter().map(|file| site.expand(&file.path).into());
+        NodeFiles { dir: site.dir(), paths: paths.collect() }
+    }
+
+    /// Waits for the end of the node's host process, which may be about to write the files.
+    fn await_host(&self) {
+        if let Ok(pid) = fs::read_to_string(self.dir.with_file_name("pid"))
+            && let Some(pid) = pid.parse().ok().and_then(Pid::from_raw)
+            && let Ok(host) = pidfd_open(pid, PidfdFlags::empty())
+        {
+            // The files are redacted in any case.
+            let _ = poll(&mut [PollFd::new(&host, PollFlags::IN)], Some(&TIMEOUT));
+        }
+    }
+
+    fn redact(&self) {
+        // A file may never have been written.
+        self.paths.iter().for_each(|path| drop(self.redact_file(path)));
+    }
+
+    fn redact_file(&self, path: &Path) -> io::Result<()> {
+        let (dir, mut bytes) = (open_folder(&self.dir)?, Vec::new());
+        let mut file = open_below(&dir, path, OFlags::RDONLY)?;
+        file.read_to_end(&mut bytes)?;
+        let text = String::from_utf8_lossy(&bytes);
+        let redacted = secrets::redact(&text);
+        if redacted == text {
+            return Ok(());
+        }
+        // Its mode may forbid writing.
+        file.set_permissions(Permissions::from_mode(file.metadata()?.permissions().mode() | 0o200))?;
+        open_below(&dir, path, OFlags::WRONLY | OFlags::TRUNC)?.write_all_at(redacted.as_bytes(), 0)
+    }
+}
