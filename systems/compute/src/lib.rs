@@ -1,9 +1,9 @@
 //! Reference systems that run jobs and schedule clusters.
 
 mod batch;
-pub mod flink;
 pub mod mapreduce;
 pub mod spark;
+pub mod flink;
 
 mod cluster;
 pub mod kubernetes;
@@ -15,14 +15,7 @@ mod simulation;
 
 use rashomon_core::AnySystem;
 
-/// The systems of this family.
+/// The systems of the public modules above, which `build.rs` lists.
 pub fn systems() -> Vec<AnySystem> {
-    vec![
-        AnySystem::of::<mapreduce::MapReduce>(),
-        AnySystem::of::<spark::Spark>(),
-        AnySystem::of::<flink::Flink>(),
-        AnySystem::of::<kubernetes::Kubernetes>(),
-        AnySystem::of::<mesos::Mesos>(),
-        AnySystem::of::<yarn::Yarn>(),
-    ]
+    include!(concat!(env!("OUT_DIR"), "/systems.rs"))
 }

@@ -1,21 +1,14 @@
 //! Reference systems that applications build on: locks, queues, load balancers and sagas.
 
-pub mod echo;
-pub mod load_balancer;
 pub mod lock;
 pub mod queue;
+pub mod load_balancer;
 pub mod saga;
+pub mod echo;
 
 use rashomon_core::AnySystem;
 
-/// The systems of this family.
+/// The systems of the public modules above, which `build.rs` lists.
 pub fn systems() -> Vec<AnySystem> {
-    vec![
-        AnySystem::of::<lock::Lock>(),
-        AnySystem::of::<lock::Redlock>(),
-        AnySystem::of::<queue::Queue>(),
-        AnySystem::of::<load_balancer::LoadBalancer>(),
-        AnySystem::of::<saga::Saga>(),
-        AnySystem::of::<echo::Echo>(),
-    ]
+    include!(concat!(env!("OUT_DIR"), "/systems.rs"))
 }

@@ -2,24 +2,16 @@
 
 mod servers;
 
-pub mod ceph;
-pub mod chord;
-pub mod consistent_hashing;
 pub mod gfs;
 pub mod hdfs;
+pub mod ceph;
+pub mod consistent_hashing;
+pub mod chord;
 pub mod sharding;
 
 use rashomon_core::AnySystem;
 
-/// The systems of this family.
+/// The systems of the public modules above, which `build.rs` lists.
 pub fn systems() -> Vec<AnySystem> {
-    vec![
-        AnySystem::of::<gfs::Gfs>(),
-        AnySystem::of::<hdfs::Hdfs>(),
-        AnySystem::of::<ceph::Ceph>(),
-        AnySystem::of::<consistent_hashing::ConsistentHashing>(),
-        AnySystem::of::<consistent_hashing::Dynamo>(),
-        AnySystem::of::<chord::Chord>(),
-        AnySystem::of::<sharding::Sharding>(),
-    ]
+    include!(concat!(env!("OUT_DIR"), "/systems.rs"))
 }
