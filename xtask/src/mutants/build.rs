@@ -70,7 +70,9 @@ impl Workspace<'_> {
             let Ok(mut text) = fs::read(self.root.join(path)) else { continue };
             match path.as_str() {
                 "Cargo.toml" => {
-                    text = replace(text, "version = \"0.1.0\"", &format!("version = \"0.1.0-{NAME}\""))?;
+                    // The packages also require this version of each other.
+                    let version = concat!("version = \"", env!("CARGO_PKG_VERSION"));
+                    text = replace(text, &format!("{version}\""), &format!("{version}-{NAME}\""))?;
                 }
                 "harness/core/src/protocol.rs" => text.extend(include_bytes!("overtake.rs")),
                 "harness/core/src/lib.rs" => text.extend(include_bytes!("switch.rs")),
@@ -127,7 +129,7 @@ fn replace(text: Vec<u8>, old: &str, new: &str) -> Result<Vec<u8>> {
     if !text.contains(old) {
         bail!("a file of the workspace has no `{old}`");
     }
-    Ok(text.replacen(old, new, 1).into_bytes())
+    Ok(text.replace(old, new).into_bytes())
 }
 
 /// An error of the compiler, and the places that it mentions.

@@ -11,11 +11,13 @@ mod source;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Mutex;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::runs;
 use build::Workspace;
@@ -192,7 +194,7 @@ struct Results {
 /// The mutants of each file, with the numbers of their switches.
 type Files = BTreeMap<String, Vec<(usize, Mutant)>>;
 
-/// Every system with seeded bugs. Its folder, `systems/FAMILY/src/NAME`, has its name.
+/// Every system of the registry that has seeded bugs and a folder of its own, `systems/FAMILY/src/NAME`.
 fn subjects(root: &Path) -> Result<Vec<Subject>> {
     let sources = build::sources(root)?;
     let in_folder = |folder: &str| -> Vec<String> {
@@ -200,13 +202,17 @@ fn subjects(root: &Path) -> Result<Vec<Subject>> {
         let code = sources.iter().filter(|path| Path::new(path).extension() == Some("rs".as_ref()));
         code.filter(|path| path.rsplit_once('/').is_some_and(is_protocol)).cloned().collect()
     };
-    let subject = |path: &String| {
-        let folder = path.strip_suffix("/bugs.rs").filter(|folder| folder.starts_with("systems/"))?;
-        let (_, name) = folder.rsplit_once('/')?;
-        let folders = [folder].into_iter().chain(KV.1.contains(&name).then_some(KV.0));
-        Some(Subject { name: name.to_owned(), files: folders.flat_map(in_folder).collect() })
+    let subject = |system: &Value| {
+        let (family, name) = (system["family"].as_str()?, system["name"].as_str()?);
+        let mut files = in_folder(&format!("systems/{family}/src/{name}"));
+        if KV.1.contains(&name) {
+            files.extend(in_folder(KV.0));
+        }
+        (system["bugs"][0].is_object() && !files.is_empty()).then(|| Subject { name: name.to_owned(), files })
     };
-    Ok(sources.iter().filter_map(subject).collect())
+    let listed = Command::new(runs::binary()?).args(["list", "systems", "--json"]).output()?;
+    let systems: Vec<Value> = serde_json::from_slice(&listed.stdout).context("listing the systems")?;
+    Ok(systems.iter().filter_map(subject).collect())
 }
 
 /// Adds the mutants in the files of a system.
