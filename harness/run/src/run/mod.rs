@@ -6,6 +6,9 @@ mod notes;
 mod simulated;
 mod watchdog;
 
+#[cfg(test)]
+mod tests;
+
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;

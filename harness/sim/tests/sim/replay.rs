@@ -5,51 +5,11 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::{
-    Cluster, Event, Fault, FaultId, FaultKind, Impact, Outcome, RoleInfo, Roles, Seed, Skew, Target, Value,
-    World,
+    Cluster, Event, Fault, FaultId, Impact, Outcome, RoleInfo, Roles, Seed, Skew, Target, Value, World,
 };
-use rashomon_systems::raft::Raft;
 use serde_json::json;
 
-use crate::driver::{Plan, run};
 use crate::test_system::{MILLISECOND, TestCluster, config};
-
-/// A few seconds with all kinds of faults.
-fn all_faults(seed: u64) -> Plan {
-    Plan {
-        time_limit: Duration::from_secs(6),
-        rate: 150,
-        kinds: FaultKind::ALL
-            .map(|(kind, ..)| kind)
-            .into_iter()
-            .filter(|kind| *kind != FaultKind::FullDisk)
-            .collect(),
-        interval: Duration::from_millis(300),
-        ..Plan::new(seed)
-    }
-}
-
-#[test]
-fn a_seed_gives_the_same_history_every_time() {
-    let mut digests = std::collections::BTreeSet::new();
-    for seed in 0..5 {
-        let (first, again) = (run::<Raft>(&all_faults(seed)), run::<Raft>(&all_faults(seed)));
-        assert_eq!(first.text(), again.text(), "seed {seed}");
-        assert_eq!((first.steps, first.probes), (again.steps, again.probes), "seed {seed}");
-        digests.insert(first.digest());
-    }
-    assert_eq!(digests.len(), 5, "other seeds give other runs");
-}
-
-#[test]
-fn encoding_messages_and_records_changes_nothing() {
-    for seed in 0..3 {
-        let plain = all_faults(seed);
-        let mut through_json = all_faults(seed);
-        through_json.config.through_json = true;
-        assert_eq!(run::<Raft>(&plain).text(), run::<Raft>(&through_json).text(), "seed {seed}");
-    }
-}
 
 /// The fields of an impact that worlds set, as text.
 fn impact_text(impact: &Impact) -> String {

@@ -6,10 +6,8 @@ use std::time::Duration;
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{Disruption, FaultId, FaultKind, Link, NodeId, Trace, TraceEvent, World};
 use rashomon_sim::{Config, Override};
-use rashomon_systems::raft::Raft;
 use serde_json::json;
 
-use crate::driver::{Plan, run, trace};
 use crate::test_system::{MILLISECOND, TestCluster, config};
 
 const LINK: Link = Link { from: NodeId(1), to: NodeId(2) };
@@ -94,23 +92,13 @@ fn a_passed_message_takes_as_long_as_without_rules() {
 }
 
 #[test]
-fn a_trace_changes_nothing_and_has_a_maximum_length() {
-    let plan = Plan { time_limit: Duration::from_secs(4), rate: 50, ..Plan::new(3) };
-    let mut traced = plan.clone();
-    traced.config.trace = 1_000;
-    assert_eq!(run::<Raft>(&plan).text(), run::<Raft>(&traced).text());
-    let short = trace::<Raft>(&traced);
-    assert_eq!(short.events.len(), 1_000);
-    traced.config.trace = 1_000_000;
-    let whole = trace::<Raft>(&traced);
-    assert_eq!(short.left_out, whole.events.len() as u64 - 1_000);
-    assert_eq!(short.events, whole.events[..1_000]);
-    let kinds: BTreeSet<String> = whole
-        .events
-        .iter()
-        .map(|event| serde_json::to_value(event).unwrap()["what"].as_str().unwrap().to_owned())
-        .collect();
-    for kind in ["message", "request", "answer", "timer", "durable", "boot"] {
-        assert!(kinds.contains(kind), "{kind}: {kinds:?}");
-    }
+fn a_trace_has_a_maximum_length() {
+    let [short, whole] = [100, 1_000_000].map(|trace| {
+        let mut cluster = TestCluster::new(Config { trace, ..config(3) });
+        cluster.ok(1, json!({"type": "gossip"}));
+        cluster.pass(Duration::from_secs(2));
+        cluster.world.take_trace()
+    });
+    assert_eq!(short.left_out, whole.events.len() as u64 - 100);
+    assert_eq!(short.events, whole.events[..100]);
 }
