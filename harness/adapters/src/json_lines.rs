@@ -3,14 +3,12 @@
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{self, Body};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 use crate::beginning;
 use crate::server::{Connection, Endpoint, MAX_REPLY, Protocol, Server};
-
-/// The room for each read.
-const CHUNK: usize = 4 * 1024;
+use crate::stream::{self, CHUNK};
 
 /// A node that listens at this address.
 pub fn endpoint(address: std::net::SocketAddrV4) -> Box<dyn Endpoint> {
@@ -61,7 +59,7 @@ pub fn number(request: &Body) -> u64 {
 pub async fn send(mut writer: impl AsyncWrite + Unpin, request: &Body) -> Result<(), String> {
     let mut line = serde_json::to_vec(request).expect("a JSON object can be written as JSON");
     line.push(b'\n');
-    writer.write_all(&line).await.map_err(|error| format!("sending failed: {error}"))
+    stream::send(&mut writer, &line).await
 }
 
 /// Reads until the reply to a request has arrived. An error says why the outcome is unknown.
@@ -72,11 +70,7 @@ pub async fn receive(
 ) -> Result<Attempt, String> {
     loop {
         input.0.reserve(CHUNK);
-        match reader.read_buf(&mut input.0).await {
-            Ok(0) => return Err("end of stream".to_owned()),
-            Ok(_) => {}
-            Err(error) => return Err(format!("connection lost: {error}")),
-        }
+        stream::read_more(&mut reader, &mut input.0).await?;
         if let Some(attempt) = input.reply(msg_id)? {
             return Ok(attempt);
         }

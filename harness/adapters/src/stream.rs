@@ -21,3 +21,33 @@ pub(crate) async fn read_more(
         Err(error) => Err(format!("connection lost: {error}")),
     }
 }
+
+/// Why bytes are not a message.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Unparsed {
+    Incomplete,
+    Invalid(String),
+}
+
+/// Reads until `input` begins with a message of at most `limit` bytes, and removes that.
+pub(crate) async fn receive<T>(
+    mut reader: impl AsyncRead + Unpin,
+    input: &mut Vec<u8>,
+    limit: usize,
+    parse: impl Fn(&mut &[u8]) -> Result<T, Unparsed>,
+) -> Result<T, String> {
+    loop {
+        let mut rest = input.as_slice();
+        match parse(&mut rest) {
+            Ok(message) => {
+                input.drain(..input.len() - rest.len());
+                return Ok(message);
+            }
+            Err(Unparsed::Incomplete) if input.len() <= limit => {}
+            Err(Unparsed::Incomplete) => return Err(format!("a reply longer than {limit} bytes")),
+            Err(Unparsed::Invalid(reason)) => return Err(reason),
+        }
+        input.reserve(CHUNK);
+        read_more(&mut reader, input).await?;
+    }
+}

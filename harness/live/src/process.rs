@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -77,17 +77,8 @@ impl NodeProcess {
                 }
             }
         };
-        let mut command = Command::new(executable);
-        command
-            .arg("node")
-            .arg(system)
-            .arg("--config")
-            .arg(dir.join("config.json"))
-            // With a process group of its own, Ctrl-C at the terminal reaches only the harness, which then ends the nodes.
-            .process_group(0)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        let mut command = piped(executable);
+        command.arg("node").arg(system).arg("--config").arg(dir.join("config.json"));
         if let Some(HostedProgram { command: line, .. }) = program {
             command.env(PROGRAM_VARIABLE, serde_json::to_string(&(&line.path, &line.env))?);
         }
@@ -95,15 +86,12 @@ impl NodeProcess {
         // The world may have ended meanwhile.
         let on_exit = move || drop(exit.blocking_send(Notice::Exit(node)));
         let Spawned { mut child, pidfd, watcher } = machine.spawn(command, on_exit)?;
-        let missing = || io::Error::other("a spawned process has no pipe");
-        let mut stdin = child.stdin.take().ok_or_else(missing)?;
+        let (mut stdin, stdout, stderr) = pipes(&mut child);
         std::fs::write(dir.join("pid"), child.id().to_string())?;
         if let Some(program) = program {
             // If the process has ended already, that is reported with its log.
             let _ = writeln!(stdin, "{}", serde_json::to_string(program)?);
         }
-        let stdout = child.stdout.take().ok_or_else(missing)?;
-        let stderr = child.stderr.take().ok_or_else(missing)?;
         Ok(NodeProcess {
             hosts_program: program.is_some(),
             pid: Pid::from_child(&child),
@@ -142,8 +130,8 @@ impl NodeProcess {
         let start = Instant::now();
         // The kernel reports a stop only to a wait for the process, which would also reap it.
         while start.elapsed() < STOP_TIMEOUT {
-            match self.state()? {
-                'T' | 't' => return Ok(()),
+            match tree::state(self.pid()) {
+                Some('T' | 't') => return Ok(()),
                 _ => std::thread::sleep(Duration::from_micros(100)),
             }
         }
@@ -156,14 +144,6 @@ impl NodeProcess {
             return tree::resume(self.pid());
         }
         Ok(self.signal(Signal::CONT)?)
-    }
-
-    /// The letter for its state in `/proc`: `R`, `S`, `D`, `T`, `Z`.
-    fn state(&self) -> io::Result<char> {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid()))?;
-        // The name before the state may contain brackets and spaces.
-        let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
-        state.ok_or_else(|| io::Error::other(format!("/proc/{}/stat has no state", self.pid())))
     }
 
     /// How it ended, if it has.
@@ -217,6 +197,19 @@ impl NodeProcess {
     pub(crate) fn last_lines(&self) -> Vec<String> {
         self.stderr.last_lines(Duration::ZERO)
     }
+}
+
+/// A command with three pipes. It has a process group of its own, so Ctrl-C at the terminal reaches only the harness.
+pub(crate) fn piped(program: impl AsRef<std::ffi::OsStr>) -> Command {
+    let mut command = Command::new(program);
+    command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+/// Takes the pipes of its process.
+pub(crate) fn pipes(child: &mut Child) -> (ChildStdin, ChildStdout, ChildStderr) {
+    let mut take = || Some((child.stdin.take()?, child.stdout.take()?, child.stderr.take()?));
+    take().expect("the command has three pipes")
 }
 
 /// How a process ended, for people.

@@ -26,7 +26,7 @@ use crate::http::HttpConnection;
 use crate::last_seen::LastSeen;
 use crate::reply::{success, without_text};
 use crate::server::Protocol;
-use crate::{Tls, beginning};
+use crate::{Tls, beginning, plain};
 pub(crate) use config::EtcdClient;
 use config::{EtcdOptions, EtcdWatch};
 
@@ -401,11 +401,6 @@ fn equals(key: &str, value: &Value) -> Value {
         Value::Null => json!({ "target": "CREATE", "key": encoded(key), "create_revision": "0" }),
         value => json!({ "target": "VALUE", "key": encoded(key), "value": encoded(&plain(value)) }),
     }
-}
-
-/// A value as text: a string without quotes, anything else as JSON.
-fn plain(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 fn encoded(text: &str) -> String {

@@ -20,7 +20,6 @@ use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use serde::Deserialize;
 use serde_json::{Map, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::adapter::Login;
@@ -28,10 +27,9 @@ use crate::beginning;
 use crate::json_lines;
 use crate::reply::success;
 use crate::server::{Connection, MAX_REPLY, Protocol};
+use crate::stream::{self, Unparsed};
 pub(crate) use config::NatsClient;
 
-/// The room for each read.
-const CHUNK: usize = 4 * 1024;
 /// The error code of a stream that does not exist.
 const NO_STREAM: u64 = 10059;
 /// The error code of a message that does not exist.
@@ -287,13 +285,6 @@ enum Received {
     Other,
 }
 
-/// Why bytes are nothing that a server sends.
-#[derive(Debug, PartialEq)]
-enum Unparsed {
-    Incomplete,
-    Invalid(String),
-}
-
 /// Parses what is at the beginning of `input`, and removes it.
 fn parse(input: &mut &[u8]) -> Result<Received, Unparsed> {
     let end = input.windows(2).position(|pair| pair == b"\r\n").ok_or(Unparsed::Incomplete)?;
@@ -373,29 +364,11 @@ impl NatsConnection {
     }
 
     async fn send(&mut self, text: &str) -> Result<(), String> {
-        self.stream.write_all(text.as_bytes()).await.map_err(|error| format!("sending failed: {error}"))
+        stream::send(&mut self.stream, text.as_bytes()).await
     }
 
     async fn receive(&mut self) -> Result<Received, String> {
-        loop {
-            let mut rest = self.input.as_slice();
-            match parse(&mut rest) {
-                Ok(received) => {
-                    let parsed = self.input.len() - rest.len();
-                    self.input.drain(..parsed);
-                    return Ok(received);
-                }
-                Err(Unparsed::Incomplete) if self.input.len() <= 2 * MAX_REPLY => {}
-                Err(Unparsed::Incomplete) => return Err(format!("a reply longer than {MAX_REPLY} bytes")),
-                Err(Unparsed::Invalid(reason)) => return Err(reason),
-            }
-            self.input.reserve(CHUNK);
-            match self.stream.read_buf(&mut self.input).await {
-                Ok(0) => return Err("end of stream".to_owned()),
-                Ok(_) => {}
-                Err(error) => return Err(format!("connection lost: {error}")),
-            }
-        }
+        stream::receive(&mut self.stream, &mut self.input, 2 * MAX_REPLY, parse).await
     }
 }
 

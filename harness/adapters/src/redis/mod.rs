@@ -8,15 +8,13 @@ use std::sync::Arc;
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::reply::{success, without_text};
 use crate::server::{Connection, MAX_REPLY, Protocol};
+use crate::stream::{self, Unparsed};
 pub(crate) use config::RedisClient;
 
-/// The room for each read.
-const CHUNK: usize = 4 * 1024;
 /// The deepest list in a list.
 const MAX_DEPTH: usize = 16;
 
@@ -126,29 +124,8 @@ impl RedisConnection {
         for word in words {
             write!(message, "${}\r\n{word}\r\n", word.len()).expect("writing to a string succeeds");
         }
-        self.stream
-            .write_all(message.as_bytes())
-            .await
-            .map_err(|error| format!("sending failed: {error}"))?;
-        loop {
-            self.input.reserve(CHUNK);
-            match self.stream.read_buf(&mut self.input).await {
-                Ok(0) => return Err("end of stream".to_owned()),
-                Ok(_) => {}
-                Err(error) => return Err(format!("connection lost: {error}")),
-            }
-            let mut rest = self.input.as_slice();
-            match parse(&mut rest, 0) {
-                Ok(reply) => {
-                    let parsed = self.input.len() - rest.len();
-                    self.input.drain(..parsed);
-                    return Ok(reply);
-                }
-                Err(Unparsed::Incomplete) if self.input.len() <= MAX_REPLY => {}
-                Err(Unparsed::Incomplete) => return Err(format!("a reply longer than {MAX_REPLY} bytes")),
-                Err(Unparsed::Invalid(reason)) => return Err(format!("unparsable reply: {reason}")),
-            }
-        }
+        stream::send(&mut self.stream, message.as_bytes()).await?;
+        stream::receive(&mut self.stream, &mut self.input, MAX_REPLY, |input| parse(input, 0)).await
     }
 }
 
@@ -159,16 +136,9 @@ enum Resp {
     Error(String),
 }
 
-/// Why bytes are not a reply.
-#[derive(Debug, PartialEq)]
-enum Unparsed {
-    Incomplete,
-    Invalid(String),
-}
-
 /// Parses the reply at the beginning of `input` and removes it.
 fn parse(input: &mut &[u8], depth: usize) -> Result<Resp, Unparsed> {
-    let invalid = |line: &[u8]| Unparsed::Invalid(crate::beginning(line));
+    let invalid = |line: &[u8]| Unparsed::Invalid(format!("unparsable reply: {}", crate::beginning(line)));
     let end = input.windows(2).position(|pair| pair == b"\r\n").ok_or(Unparsed::Incomplete)?;
     let line = &input[..end];
     *input = &input[end + 2..];
@@ -191,7 +161,9 @@ fn parse(input: &mut &[u8], depth: usize) -> Result<Resp, Unparsed> {
         b'*' if depth < MAX_DEPTH => {
             let elements = (0..number()?).map(|_| match parse(input, depth + 1)? {
                 Resp::Value(value) => Ok(value),
-                Resp::Error(error) => Err(Unparsed::Invalid(format!("an error in a list: {error}"))),
+                Resp::Error(error) => {
+                    Err(Unparsed::Invalid(format!("unparsable reply: an error in a list: {error}")))
+                }
             });
             Value::Array(elements.collect::<Result<_, _>>()?)
         }

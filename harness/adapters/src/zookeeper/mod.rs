@@ -8,12 +8,13 @@ mod config;
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
 use crate::last_seen::LastSeen;
 use crate::reply::{success, without_text};
 use crate::server::{Connection, MAX_REPLY, Protocol};
+use crate::stream;
 pub(crate) use config::ZooKeeperClient;
 use config::ZooKeeperRead;
 
@@ -225,7 +226,7 @@ impl ZooKeeperConnection {
 
     async fn send(&mut self, frame: &Frame) -> Result<(), String> {
         let message = Frame::default().bytes(&frame.0);
-        self.stream.write_all(&message.0).await.map_err(|error| format!("sending failed: {error}"))
+        stream::send(&mut self.stream, &message.0).await
     }
 
     async fn receive(&mut self) -> Result<Vec<u8>, String> {

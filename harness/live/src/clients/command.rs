@@ -1,8 +1,8 @@
 //! Clients that are programs themselves: they read a request a line and write a reply a line.
 
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ExitStatus};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{io, mem};
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::machine::Machine;
 use crate::output::PipeReader;
-use crate::process::describe;
+use crate::process::{describe, piped, pipes};
 use crate::program::host::{PIPES, PROGRAM_VARIABLE, PipedProgram};
 use crate::program::task::CommandLine;
 use crate::program::tree;
@@ -185,20 +185,10 @@ impl CommandClient {
 
     fn spawn(&self) -> io::Result<Process> {
         let spawned = Some(Instant::now());
-        let mut command = Command::new(&self.command[0]);
-        command
-            .args(&self.command[1..])
-            .env(PROGRAM_VARIABLE, &self.program)
-            // Ctrl-C at the terminal reaches only the harness.
-            .process_group(0)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        let mut command = piped(&self.command[0]);
+        command.args(&self.command[1..]).env(PROGRAM_VARIABLE, &self.program);
         let mut child = self.machine.spawn(command, || {})?.child;
-        let missing = || io::Error::other("a spawned process has no pipe");
-        let stdin = child.stdin.take().ok_or_else(missing)?;
-        let stdout = child.stdout.take().ok_or_else(missing)?;
-        let stderr = child.stderr.take().ok_or_else(missing)?;
+        let (stdin, stdout, stderr) = pipes(&mut child);
         Ok(Process {
             child,
             spawned,

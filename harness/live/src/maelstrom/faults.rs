@@ -5,7 +5,8 @@ use rashomon_core::{
     DurationRange, FaultActions, FaultId, FaultRecord, Killed, Link, NodeId, Skew, WorldError,
 };
 
-use super::world::{MaelstromWorld, State, doing};
+use super::world::{MaelstromWorld, State};
+use crate::world::doing;
 
 impl FaultActions for MaelstromWorld {
     fn faults(&mut self) -> &mut FaultRecord {

@@ -5,9 +5,8 @@
 
 use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, ExitStatus};
 use std::time::Duration;
 
 use rashomon_core::NodeId;
@@ -17,6 +16,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use super::MaelstromConfig;
 use crate::log_watch::LogWatch;
 use crate::output::{LineSplitter, PipeReader, excerpt};
+use crate::process::{piped, pipes};
 use crate::program::host::{PIPES, PipedProgram};
 use crate::program::task::CommandLine;
 use crate::program::tree;
@@ -64,20 +64,10 @@ impl Process {
         };
         let path = dir.join("config.json");
         std::fs::write(&path, serde_json::to_vec_pretty(&program)?)?;
-        let mut command = Command::new(&config.executable);
-        command
-            .args(["node", PIPES, "--config"])
-            .arg(path)
-            // With a process group of its own, Ctrl-C at the terminal reaches only the harness, which then ends the program.
-            .process_group(0)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        let mut command = piped(&config.executable);
+        command.args(["node", PIPES, "--config"]).arg(path);
         let mut host = command.spawn()?;
-        let missing = || io::Error::other("a spawned process has no pipe");
-        let stdin = host.stdin.take().ok_or_else(missing)?;
-        let stdout = host.stdout.take().ok_or_else(missing)?;
-        let stderr = host.stderr.take().ok_or_else(missing)?;
+        let (stdin, stdout, stderr) = pipes(&mut host);
         ioctl_fionbio(&stdin, true)?;
         ioctl_fionbio(&stdout, true)?;
         let pid = Pid::from_child(&host);

@@ -27,7 +27,7 @@ use crate::notice::beginning;
 use crate::poller::{Interest, Poller, Ready};
 use crate::presence::Presence;
 use crate::process::describe;
-use crate::world::Network;
+use crate::world::{Network, doing};
 
 /// How many invalid lines of one node are reported.
 const MAX_INVALID: u32 = 5;
@@ -141,11 +141,6 @@ enum Source {
 
 fn token(node: NodeId, source: Source) -> u64 {
     u64::from(node.0) << 2 | source as u64
-}
-
-/// Adds to an error what the harness was doing.
-pub(super) fn doing(context: impl Into<String>) -> impl FnOnce(io::Error) -> WorldError {
-    move |source| WorldError::Io { context: context.into(), source }
 }
 
 impl MaelstromWorld {

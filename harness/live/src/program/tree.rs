@@ -46,6 +46,11 @@ impl Entry {
     }
 }
 
+/// The letter for the state of a process, if it exists.
+pub(crate) fn state(pid: i32) -> Option<char> {
+    Entry::read(pid).map(|entry| entry.state)
+}
+
 /// The processes below `root` that have not ended, parents before their children.
 pub(crate) fn descendants(root: i32) -> io::Result<Vec<i32>> {
     Ok(below(root)?.into_iter().map(|(pid, _)| pid).collect())

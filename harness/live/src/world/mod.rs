@@ -119,7 +119,7 @@ pub struct Network {
 }
 
 /// Adds to an error what the harness was doing.
-fn doing(context: impl Into<String>) -> impl FnOnce(io::Error) -> WorldError {
+pub(crate) fn doing(context: impl Into<String>) -> impl FnOnce(io::Error) -> WorldError {
     move |source| WorldError::Io { context: context.into(), source }
 }
 
