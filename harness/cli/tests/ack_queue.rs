@@ -1,7 +1,6 @@
 //! The workload `ack-queue` against `examples/broker.rs`, which `cargo test` builds as well.
 
-use std::path::Path;
-use std::process::Command;
+mod support;
 
 const FILE: &str = r#"
 name = "broker"
@@ -25,14 +24,12 @@ const COMMAND: &str = "[client.command]\ncommand = \"'BROKER' client {ip}:8000\"
 /// The test of this system file ends with this code, and prints these words.
 #[track_caller]
 fn test(file: &str, code: i32, words: &str) {
-    let (rashomon, folder) = (Path::new(env!("CARGO_BIN_EXE_rashomon")), tempfile::tempdir().unwrap());
-    let broker = rashomon.with_file_name("examples").join("broker");
+    let (broker, folder) = (support::example("broker"), tempfile::tempdir().unwrap());
     std::fs::write(folder.path().join("broker.toml"), file.replace("BROKER", broker.to_str().unwrap()))
         .unwrap();
-    let arguments = "test broker.toml --nemesis none --time-limit 3s --rate 500".split(' ');
-    let output = Command::new(rashomon).args(arguments).current_dir(&folder).output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(output.status.code() == Some(code) && text.contains(words), "{text}");
+    let arguments = "test broker.toml --nemesis none --time-limit 3s --rate 500";
+    let text = support::run(&folder, arguments).exits(code).screen();
+    assert!(text.contains(words), "{text}");
 }
 
 #[test]

@@ -1,11 +1,13 @@
 //! The commands `check`, `convert` and `generate`.
 
+mod support;
+
 use std::io::Write;
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
+
+use support::{command, feed, run, wait};
 
 const VALID: &str =
     "[{:process 0 :type :invoke :f :write :value 1} {:process 0 :type :ok :f :write :value 1}]";
@@ -13,20 +15,6 @@ const INVALID: &str =
     "[{:process 1 :type :invoke :f :write :value 2} {:process 1 :type :ok :f :write :value 2}
     {:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value 1}]";
 const BROKEN: &str = "[{:process 0 :type :invoke :f :read}\n{:process 0 :type :okay :f :read :value 1}]";
-
-fn rashomon(folder: &Path, arguments: &[&str], input: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-    command.args(arguments).current_dir(folder).env("NO_COLOR", "1");
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    // A program that refuses its arguments does not read its input.
-    let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
-    child.wait_with_output().unwrap()
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
 
 /// A folder with a history of each kind.
 fn folder() -> TempDir {
@@ -45,25 +33,20 @@ fn without_indices(history: &str) -> String {
 #[test]
 fn the_worst_of_several_files_decides_the_exit_code() {
     let folder = folder();
-    let check = |arguments: &[&str]| rashomon(folder.path(), &[&["check"], arguments].concat(), "");
-    let all = check(&["a-valid.edn", "c-broken.edn", "b-invalid.edn", "nowhere.edn"]);
-    let stdout = text(&all.stdout);
-    assert_eq!(all.status.code(), Some(254), "{stdout}");
-    assert!(
-        text(&all.stderr).contains("error: c-broken.edn:2: :type :okay is none of"),
-        "{}",
-        text(&all.stderr)
-    );
-    assert!(text(&all.stderr).contains("error: nowhere.edn: No such file"), "{}", text(&all.stderr));
+    let check = |arguments: &str| run(&folder, &format!("check {arguments}"));
+    let all = check("a-valid.edn c-broken.edn b-invalid.edn nowhere.edn").exits(254);
+    let stdout = all.stdout;
+    assert!(all.stderr.contains("error: c-broken.edn:2: :type :okay is none of"), "{}", all.stderr);
+    assert!(all.stderr.contains("error: nowhere.edn: No such file"), "{}", all.stderr);
     let results = stdout.lines().filter(|line| !line.starts_with(' '));
     let words: Vec<_> = results.filter_map(|line| line.split_whitespace().next()).collect();
     assert!(stdout.contains("         garbage-read, found by "), "{stdout}");
     assert_eq!(words, ["VALID", "REFUSED", "INVALID", "REFUSED", "REFUSED"], "{stdout}");
     assert!(stdout.ends_with("4 histories: 1 valid, 1 invalid, 0 unknown, 2 refused\n"), "{stdout}");
-    assert_eq!(check(&["a-valid.edn", "b-invalid.edn"]).status.code(), Some(1));
-    assert_eq!(check(&["a-valid.edn", "a-valid.edn"]).status.code(), Some(0));
+    check("a-valid.edn b-invalid.edn").exits(1);
+    check("a-valid.edn a-valid.edn").exits(0);
     // The files of a folder are checked.
-    assert!(text(&check(&["."]).stdout).ends_with("3 histories: 1 valid, 1 invalid, 0 unknown, 1 refused\n"));
+    assert!(check(".").stdout.ends_with("3 histories: 1 valid, 1 invalid, 0 unknown, 1 refused\n"));
 }
 
 #[test]
@@ -71,26 +54,24 @@ fn the_first_value_can_be_given_and_is_suggested() {
     let folder = tempfile::tempdir().unwrap();
     // A large file is checked while it is read, and a small one after that.
     for ops in ["1000", "70000"] {
-        let make = ["generate", "register", "--ops", ops, "--format", "jepsen-edn", "--out", "h.edn"];
-        assert_eq!(rashomon(folder.path(), &make, "").status.code(), Some(0));
+        let make = format!("generate register --ops {ops} --format jepsen-edn --out h.edn");
+        run(&folder, &make).exits(0);
         let history = std::fs::read_to_string(folder.path().join("h.edn")).unwrap();
         let read = "{:process 9999, :type :invoke, :f :read, :value nil}\n{:process 9999, :type :ok, :f :read, :value -7}\n";
         std::fs::write(folder.path().join("h.edn"), read.to_owned() + &without_indices(&history)).unwrap();
-        let check = |more: &[&str]| rashomon(folder.path(), &[&["check", "h.edn"], more].concat(), "");
-        let from_null = check(&[]);
-        assert_eq!(from_null.status.code(), Some(1), "{}", text(&from_null.stderr));
-        let summary = text(&check(&["--json"]).stdout);
+        let check = |more: &str| run(&folder, &format!("check h.edn {more}"));
+        let from_null = check("").exits(1);
+        let summary = check("--json").stdout;
         assert!(summary.contains("valid if keys begin with -7: see `--initial`"), "{summary}");
-        assert!(text(&from_null.stdout).contains("see `--initial`"), "{}", text(&from_null.stdout));
-        assert_eq!(check(&["--initial", "-7"]).status.code(), Some(0));
+        assert!(from_null.stdout.contains("see `--initial`"), "{}", from_null.stdout);
+        check("--initial -7").exits(0);
     }
 }
 
 #[test]
 fn each_file_has_a_json_object_of_its_own() {
     let folder = folder();
-    let all = rashomon(folder.path(), &["check", ".", "--json"], "");
-    let stdout = text(&all.stdout);
+    let stdout = run(&folder, "check . --json").stdout;
     let objects: Vec<Value> = stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(objects.len(), 3, "{stdout}");
     assert_eq!(objects[0]["valid"], "valid");
@@ -103,11 +84,8 @@ fn each_file_has_a_json_object_of_its_own() {
 #[test]
 fn standard_input_is_checked() {
     let folder = folder();
-    let invalid = rashomon(folder.path(), &["check", "-"], INVALID);
-    assert_eq!(invalid.status.code(), Some(1), "{}", text(&invalid.stderr));
-    let broken = rashomon(folder.path(), &["check", "-"], BROKEN);
-    assert_eq!(broken.status.code(), Some(254));
-    assert!(text(&broken.stderr).contains("error: -:2: "), "{}", text(&broken.stderr));
+    feed(&folder, "check -", INVALID).exits(1);
+    feed(&folder, "check -", BROKEN).exits(254).logs("error: -:2: ");
 }
 
 #[test]
@@ -122,20 +100,19 @@ fn an_unknown_says_which_budget_ran_out_and_how_to_raise_it() {
     let read = "{:process 9999 :type :invoke :f :read}\n{:process 9999 :type :ok :f :read :value 3}\n";
     let ops = format!("{}{}{}", write("invoke"), read.repeat(2000), write("ok"));
     std::fs::write(folder.path().join("hard.edn"), ops).unwrap();
-    let late = rashomon(folder.path(), &["check", "hard.edn", "--budget-time", "0s"], "");
-    assert_eq!(late.status.code(), Some(2), "{}", text(&late.stdout));
-    assert!(text(&late.stdout).contains("the time budget of 0s ran out"), "{}", text(&late.stdout));
-    assert!(text(&late.stdout).contains("`--budget-time 10s` gives more"), "{}", text(&late.stdout));
+    run(&folder, "check hard.edn --budget-time 0s")
+        .exits(2)
+        .prints("the time budget of 0s ran out")
+        .prints("`--budget-time 10s` gives more");
     std::fs::write(folder.path().join("a-valid.edn"), VALID.replace('}', " :time 9}")).unwrap();
     // There is no time left to draw the whole history.
     for (budget, has_curves) in [("0s", false), ("10m", true)] {
-        let arguments = ["check", "a-valid.edn", "--budget-time", budget, "--html", "page.html"];
-        rashomon(folder.path(), &arguments, "");
+        let arguments = format!("check a-valid.edn --budget-time {budget} --html page.html");
+        run(&folder, &arguments);
         let page = std::fs::read_to_string(folder.path().join("page.html")).unwrap();
         assert_eq!(page.contains("id=\"latency\""), has_curves, "{budget}");
     }
-    let small = rashomon(folder.path(), &["check", "hard.edn", "--budget-memory", "1KB", "--json"], "");
-    let object: Value = serde_json::from_slice(&small.stdout).unwrap();
+    let object: Value = run(&folder, "check hard.edn --budget-memory 1KB --json").json();
     assert_eq!(object["advice"], "the memory budget of 1 MB ran out; `--budget-memory 4MB` gives more");
 }
 
@@ -143,18 +120,13 @@ fn an_unknown_says_which_budget_ran_out_and_how_to_raise_it() {
 fn several_histories_have_a_report_each() {
     let folder = folder();
     std::fs::create_dir(folder.path().join("pages")).unwrap();
-    let both = rashomon(folder.path(), &["check", "a-valid.edn", "b-invalid.edn", "--html", "pages"], "");
-    assert_eq!(both.status.code(), Some(1));
+    run(&folder, "check a-valid.edn b-invalid.edn --html pages").exits(1);
     for page in ["a-valid.edn.html", "b-invalid.edn.html"] {
         assert!(folder.path().join("pages").join(page).exists(), "{page}");
     }
-    let one = rashomon(folder.path(), &["check", "a-valid.edn", "b-invalid.edn", "--html", "page.html"], "");
-    assert_eq!(one.status.code(), Some(254));
-    assert!(
-        text(&one.stderr).contains("--report: several histories need an existing folder"),
-        "{}",
-        text(&one.stderr)
-    );
+    run(&folder, "check a-valid.edn b-invalid.edn --html page.html")
+        .exits(254)
+        .logs("--report: several histories need an existing folder");
 }
 
 #[test]
@@ -164,91 +136,77 @@ fn a_cycle_is_written_as_a_graph() {
         {:process 1 :type :invoke :f :txn :value [[:r 9 nil] [:append 8 1]]}
         {:process 0 :type :ok :f :txn :value [[:r 8 []] [:append 9 1]]}
         {:process 1 :type :ok :f :txn :value [[:r 9 []] [:append 8 1]]}]";
-    let check = |arguments: &[&str]| rashomon(folder.path(), &[&["check"], arguments].concat(), skew);
+    let check = |arguments: &str| feed(&folder, &format!("check {arguments}"), skew);
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
-    assert_eq!(check(&["-", "--dot", "skew.dot", "--html", "skew.html"]).status.code(), Some(1));
+    check("- --dot skew.dot --html skew.html").exits(1);
     let graph = read("skew.dot");
     assert!(graph.starts_with("// G2-item, found by list-append\ndigraph {"), "{graph}");
     assert!(graph.contains("\"rw 8\"") && graph.contains("\"rw 9\""), "{graph}");
     let page = read("skew.html");
     assert!(page.contains("<svg class=\"ring\"") && page.contains("<section id=\"levels\">"), "{page}");
-    assert_eq!(check(&["b-invalid.edn", "--dot", "none.dot"]).status.code(), Some(1));
+    check("b-invalid.edn --dot none.dot").exits(1);
     assert_eq!(read("none.dot"), "// No anomaly is a cycle.\n");
-    let many = check(&["a-valid.edn", "b-invalid.edn", "--dot", "one.dot"]);
-    assert!(
-        text(&many.stderr).contains("--dot: several histories need an existing folder"),
-        "{}",
-        text(&many.stderr)
-    );
+    check("a-valid.edn b-invalid.edn --dot one.dot").logs("--dot: several histories need an existing folder");
 }
 
 #[test]
 fn a_converted_history_has_the_same_verdict_and_notes_name_losses() {
     let folder = folder();
-    let convert =
-        rashomon(folder.path(), &["convert", "b-invalid.edn", "--to", "jsonl", "--out", "b.jsonl"], "");
-    assert_eq!(convert.status.code(), Some(0), "{}", text(&convert.stderr));
-    assert_eq!(rashomon(folder.path(), &["check", "b.jsonl"], "").status.code(), Some(1));
-    let back = rashomon(folder.path(), &["convert", "b.jsonl", "--to", "jepsen-edn"], "");
-    assert!(text(&back.stdout).starts_with("{:index 0, :time 0, :type :invoke"), "{}", text(&back.stdout));
+    run(&folder, "convert b-invalid.edn --to jsonl --out b.jsonl").exits(0);
+    run(&folder, "check b.jsonl").exits(1);
+    let back = run(&folder, "convert b.jsonl --to jepsen-edn");
+    assert!(back.stdout.starts_with("{:index 0, :time 0, :type :invoke"), "{}", back.stdout);
     let nil = INVALID.replace(":value 1", ":value nil :wall 7");
-    let named = rashomon(folder.path(), &["convert", "-", "--to", "jsonl"], &nil);
-    assert!(text(&named.stderr).contains("1 reads that answered nil"), "{}", text(&named.stderr));
-    assert!(text(&named.stderr).contains("wall (1)"), "{}", text(&named.stderr));
-    assert_eq!(rashomon(folder.path(), &["convert", ".", "--to", "jsonl"], "").status.code(), Some(254));
+    feed(&folder, "convert - --to jsonl", &nil).logs("1 reads that answered nil").logs("wall (1)");
+    run(&folder, "convert . --to jsonl").exits(254);
     // Faults are kept in both directions.
     let faulty = INVALID.replace('[', "[{:process :nemesis :type :info :f :start-kill :value \"n1\"} ");
-    let ours = rashomon(folder.path(), &["convert", "-", "--to", "jsonl"], &faulty);
-    let theirs = rashomon(folder.path(), &["convert", "-", "--to", "jepsen-edn"], &text(&ours.stdout));
+    let ours = feed(&folder, "convert - --to jsonl", &faulty);
+    let theirs = feed(&folder, "convert - --to jepsen-edn", &ours.stdout);
     let kept = ":type :info, :process :nemesis, :f :start-kill, :value \"n1\"";
-    assert!(text(&theirs.stdout).contains(kept), "{}", text(&theirs.stdout));
+    assert!(theirs.stdout.contains(kept), "{}", theirs.stdout);
 }
 
 #[test]
 fn a_generated_history_has_the_requested_violation() {
     let folder = folder();
-    let generate = |more: &[&str]| rashomon(folder.path(), &[&["generate"], more].concat(), "");
+    let generate = |more: &str| run(&folder, &format!("generate {more}"));
     for format in ["jsonl", "jepsen-edn"] {
-        let made = generate(&["register", "--violation", "stale-read", "--info", "1%", "--format", format]);
-        let found = rashomon(folder.path(), &["check", "-", "--json"], &text(&made.stdout));
-        let object: Value = serde_json::from_slice(&found.stdout).unwrap();
+        let made = generate(&format!("register --violation stale-read --info 1% --format {format}"));
+        let found = feed(&folder, "check - --json", &made.stdout);
+        let object: Value = found.json();
         assert_eq!(object["checkers"][0]["anomalies"][0]["name"], "stale-read", "{object}");
         assert_eq!(object["totals"]["ops"], 1000);
     }
-    let same = [generate(&["bank"]), generate(&["bank"]), generate(&["bank", "--seed", "2"])];
+    let same = [generate("bank"), generate("bank"), generate("bank --seed 2")];
     assert_eq!(same[0].stdout, same[1].stdout);
     assert_ne!(same[0].stdout, same[2].stdout);
     for (arguments, expected) in [
-        (&["register", "--violation", "lost-update"][..], "a register cannot show lost-update"),
-        (&["queue", "--violation", "false-empty", "--info", "1%"], "it cannot be combined with --info"),
-        (&["register", "--ops", "20", "--violation", "stale-read"], "try more --ops"),
-        (&["regster"], "`regster` is not a kind of history"),
-        (&["bank", "--info", "0.05%"], "is not a share such as 1%"),
+        ("register --violation lost-update", "a register cannot show lost-update"),
+        ("queue --violation false-empty --info 1%", "it cannot be combined with --info"),
+        ("register --ops 20 --violation stale-read", "try more --ops"),
+        ("regster", "`regster` is not a kind of history"),
+        ("bank --info 0.05%", "is not a share such as 1%"),
     ] {
-        let refused = generate(arguments);
-        assert_eq!(refused.status.code(), Some(254), "{arguments:?}");
-        assert!(text(&refused.stderr).contains(expected), "{}", text(&refused.stderr));
+        generate(arguments).exits(254).logs(expected);
     }
-    let listed = rashomon(folder.path(), &["list", "generators"], "");
-    assert!(text(&listed.stdout).contains("lost-update"), "{}", text(&listed.stdout));
+    run(&folder, "list generators").prints("lost-update");
 }
 
 #[test]
 fn a_large_file_is_checked_while_it_is_read() {
     let folder = tempfile::tempdir().unwrap();
-    let large = ["generate", "register", "--ops", "60000", "--clients", "7", "--info", "1%"];
-    let violation = ["--violation", "stale-read", "--out", "large.jsonl"];
-    rashomon(folder.path(), &[&large[..], &violation[..]].concat(), "");
+    let large = "generate register --ops 60000 --clients 7 --info 1%";
+    let violation = "--violation stale-read --out large.jsonl";
+    run(&folder, &format!("{large} {violation}"));
     let path = folder.path().join("large.jsonl");
     assert!(std::fs::metadata(&path).unwrap().len() > 9 << 20, "too small to be checked while it is read");
-    let output = rashomon(folder.path(), &["check", "large.jsonl"], "");
-    let verdict = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{verdict}");
+    let verdict = run(&folder, "check large.jsonl").exits(1).stdout;
     assert!(verdict.contains("stale-read") && verdict.contains("<-- impossible"), "{verdict}");
     // Standard input goes to a temporary file first.
     let history = std::fs::read_to_string(&path).unwrap();
-    let from_input = rashomon(folder.path(), &["check", "-"], &history);
-    assert_eq!(verdict, text(&from_input.stdout), "{}", text(&from_input.stderr));
+    let from_input = feed(&folder, "check -", &history);
+    assert_eq!(verdict, from_input.stdout, "{}", from_input.stderr);
     // A late operation changes which checker fits.
     let events = history.lines().count() as u64 - 1;
     let late = |index, kind, value| {
@@ -258,32 +216,19 @@ fn a_large_file_is_checked_while_it_is_read() {
     };
     let more = [late(events, "invoke", "1"), late(events + 1, "ok", "1")].join("\n");
     std::fs::write(&path, format!("{history}{more}\n")).unwrap();
-    let output = rashomon(folder.path(), &["check", "large.jsonl"], "");
-    assert_eq!(output.status.code(), Some(2));
-    assert!(text(&output.stdout).contains("name a model: no checker fits"), "{}", text(&output.stdout));
-    let output = rashomon(folder.path(), &["check", "large.jsonl", "--model", "register"], "");
-    assert_eq!(output.status.code(), Some(2));
-    assert!(text(&output.stdout).contains("has no operation `append`"), "{}", text(&output.stdout));
+    run(&folder, "check large.jsonl").exits(2).prints("name a model: no checker fits");
+    run(&folder, "check large.jsonl --model register").exits(2).prints("has no operation `append`");
     // An error far from the start.
     std::fs::write(&path, format!("{history}broken\n")).unwrap();
-    let output = rashomon(folder.path(), &["check", "large.jsonl"], "");
-    assert_eq!(output.status.code(), Some(254));
-    assert!(
-        text(&output.stderr).contains(&format!("large.jsonl:{}: ", events + 2)),
-        "{}",
-        text(&output.stderr)
-    );
+    run(&folder, "check large.jsonl").exits(254).logs(&format!("large.jsonl:{}: ", events + 2));
 }
 
 #[test]
 fn a_large_history_needs_little_memory_wherever_it_comes_from() {
     let folder = tempfile::tempdir().unwrap();
-    let generate = |more: &[&str]| {
-        rashomon(folder.path(), &[&["generate", "register", "--format", "jepsen-edn"], more].concat(), "")
-            .stdout
-    };
+    let generate = |more: &str| run(&folder, &format!("generate register --format jepsen-edn {more}")).stdout;
     let read = "{:process 999, :type :invoke, :f :read}\n{:process 999, :type :ok, :f :read, :value nil}\n";
-    let made = without_indices(&text(&generate(&["--ops", "150000"])));
+    let made = without_indices(&generate("--ops 150000"));
     // The start of the file does not say what is read.
     let history = [read.repeat(3000), made].concat().into_bytes();
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -298,8 +243,8 @@ fn a_large_history_needs_little_memory_wherever_it_comes_from() {
         std::fs::write(folder.path().join(name), bytes).unwrap();
     }
     for name in ["h.edn", "h.edn.gz", "h.edn.zst", "-"] {
-        let output = rashomon(folder.path(), &["check", name, "--json"], &text(&history));
-        let object: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let output = feed(&folder, &format!("check {name} --json"), str::from_utf8(&history).unwrap());
+        let object: Value = output.json();
         assert_eq!(
             (&object["valid"], &object["totals"]["ops"]),
             (&"valid".into(), &153_000.into()),
@@ -309,8 +254,7 @@ fn a_large_history_needs_little_memory_wherever_it_comes_from() {
         assert!(object["peak_memory"].as_u64().unwrap() < 100 << 20, "{name}: {}", object["peak_memory"]);
     }
     std::fs::write(folder.path().join("cut.gz"), &files[1].1[..1000]).unwrap();
-    let cut = rashomon(folder.path(), &["check", "cut.gz"], "");
-    assert_eq!(cut.status.code(), Some(254), "{}", text(&cut.stderr));
+    run(&folder, "check cut.gz").exits(254);
 }
 
 #[test]
@@ -326,63 +270,57 @@ fn files_beside_the_logs_of_cobra_are_skipped_with_a_note() {
     std::fs::write(folder.path().join("T1.log"), log.concat()).unwrap();
     std::fs::write(folder.path().join("T1.debug"), "connected").unwrap();
     std::fs::write(folder.path().join("T1.error"), "").unwrap();
-    let output = rashomon(folder.path(), &["check", "."], "");
-    let errors = text(&output.stderr);
+    let output = run(&folder, "check .");
+    let errors = output.stderr;
     assert!(errors.contains("2 files beside the logs were skipped"), "{errors}");
-    assert!(text(&output.stdout).contains("1 op: "), "{}", text(&output.stdout));
+    assert!(output.stdout.contains("1 op: "), "{}", output.stdout);
 }
 
 #[test]
 fn a_folder_of_runs_means_its_runs() {
     let folder = tempfile::tempdir().unwrap();
     let check = |path: &str| {
-        let output = rashomon(folder.path(), &["check", path], "");
-        assert_eq!(output.status.code(), Some(254));
-        text(&output.stderr)
+        let output = run(&folder, &format!("check {path}")).exits(254);
+        output.stderr
     };
     std::fs::create_dir_all(folder.path().join("runs/one")).unwrap();
     assert!(check("runs/one").contains("this folder is empty"), "{}", check("runs/one"));
     assert!(check("runs").contains("only other folders"), "{}", check("runs"));
     std::fs::write(folder.path().join("runs/one/history.edn"), VALID).unwrap();
-    assert_eq!(rashomon(folder.path(), &["check", "runs"], "").status.code(), Some(0));
-    assert_eq!(rashomon(folder.path(), &["check", "runs/one"], "").status.code(), Some(0));
+    run(&folder, "check runs").exits(0);
+    run(&folder, "check runs/one").exits(0);
 }
 
 #[test]
 fn output_that_cannot_be_written_fails_without_a_panic() {
     let folder = folder();
     for arguments in [
-        &["check", "b-invalid.edn", "--html", "/dev/full"][..],
-        &["check", "b-invalid.edn", "--dot", "/dev/full"],
-        &["convert", "a-valid.edn", "--to", "jsonl", "--out", "/dev/full"],
-        &["generate", "register", "--out", "/dev/full"],
-        &["generate", "register", "--out", "missing/history.jsonl"],
+        "check b-invalid.edn --html /dev/full",
+        "check b-invalid.edn --dot /dev/full",
+        "convert a-valid.edn --to jsonl --out /dev/full",
+        "generate register --out /dev/full",
+        "generate register --out missing/history.jsonl",
     ] {
-        let output = rashomon(folder.path(), arguments, "");
-        assert_eq!(output.status.code(), Some(255), "{arguments:?}");
-        let errors = text(&output.stderr);
+        let errors = run(&folder, arguments).exits(255).stderr;
         assert!(errors.contains("cannot write ") && !errors.contains("panicked"), "{errors}");
     }
     // The verdict is printed all the same.
-    let checked = rashomon(folder.path(), &["check", "b-invalid.edn", "--html", "/dev/full"], "");
-    assert!(text(&checked.stdout).starts_with("INVALID"), "{}", text(&checked.stdout));
+    let checked = run(&folder, "check b-invalid.edn --html /dev/full");
+    assert!(checked.stdout.starts_with("INVALID"), "{}", checked.stdout);
 }
 
 #[test]
 fn a_closed_pipe_ends_a_command_quietly() {
     let folder = folder();
     for (arguments, code) in [
-        (&["generate", "register", "--ops", "50000"][..], 0),
-        (&["convert", "a-valid.edn", "--to", "jsonl"], 0),
-        (&["check", "b-invalid.edn"], 1),
+        ("generate register --ops 50000", 0),
+        ("convert a-valid.edn --to jsonl", 0),
+        ("check b-invalid.edn", 1),
     ] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-        command.args(arguments).current_dir(folder.path()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().unwrap();
+        let mut child = command(&folder, arguments).spawn().unwrap();
         drop(child.stdout.take());
-        let output = child.wait_with_output().unwrap();
-        let errors = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {errors}");
+        let output = wait(child).exits(code);
+        let errors = output.stderr;
         assert!(errors.lines().all(|line| line.starts_with("note: ")), "{arguments:?}: {errors}");
     }
 }

@@ -1,10 +1,13 @@
 //! The documents that the program writes, compared with their description in `docs/reference/formats.md`.
 
+mod support;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use serde_json::Value;
+
+use support::run;
 
 /// The fields of a kind of document: name, type, and whether it may be missing.
 type Fields = BTreeMap<String, (String, bool)>;
@@ -89,11 +92,9 @@ fn document(value: &Value, fields: &Fields, place: &str) {
 }
 
 fn output(folder: &Path, arguments: &str) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-    command.args(arguments.split_whitespace()).current_dir(folder).stdin(Stdio::null());
-    let output = command.output().unwrap();
-    assert!(matches!(output.status.code(), Some(0..=2 | 254)), "{arguments}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
+    let output = run(folder, arguments);
+    assert!(matches!(output.code, Some(0..=2 | 254)), "{arguments}: {output:?}");
+    output.stdout
 }
 
 fn json(folder: &Path, arguments: &str) -> Value {

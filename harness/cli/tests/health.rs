@@ -2,10 +2,13 @@
 //!
 //! The program is `programs/flawed_store.rs`.
 
-use std::path::{Path, PathBuf};
+mod support;
+
 use std::process::Command;
 
 use serde_json::{Value, json};
+
+use support::example;
 
 /// Restarts n1 when every key has been written.
 const RESTART: &str =
@@ -15,12 +18,6 @@ base = "http://{ip}:8000"
 read = { get = "/{key}", value = "/value" }
 write = { put = "/{key}/{value}" }
 fail = [409, 503]"#;
-
-fn program() -> PathBuf {
-    let program = Path::new(env!("CARGO_BIN_EXE_rashomon")).with_file_name("examples").join("flawed-store");
-    assert!(program.is_file(), "cargo build -p rashomon --example flawed-store");
-    program
-}
 
 /// A test of the store.
 struct Test {
@@ -43,7 +40,7 @@ fn cluster(flaw: &'static str) -> Test {
 impl Test {
     fn run(self) -> Run {
         let Test { flaw, nodes, node, has_client_program, script } = self;
-        let command = format!("command = \"'{}' {flaw}", program().display());
+        let command = format!("command = \"'{}' {flaw}", example("flawed-store").display());
         let client = if has_client_program {
             format!("[client.command]\ntimeout = \"2s\"\n{command} client\"")
         } else {
@@ -146,7 +143,7 @@ fn a_success_with_impossible_content_is_a_violation() {
     store("garbage").run().violates("malformed-reply").shows(r#""value":"@@garbage""#);
     cluster("then-not-json").run().violates("malformed-reply").shows("status 200: <html>");
     let flags = ["maelstrom", "test", "-w", "txn-rw-register", "--time-limit", "1", "--bin"];
-    let arguments = [program().to_str().unwrap(), "--", "none", "maelstrom"].map(str::to_owned);
+    let arguments = [example("flawed-store").to_str().unwrap(), "--", "none", "maelstrom"].map(str::to_owned);
     let all: Vec<&str> = flags.into_iter().chain(arguments.iter().map(String::as_str)).collect();
     rashomon(&[], &all).violates("malformed-reply").shows(r#""type":"txn_ok""#);
 }

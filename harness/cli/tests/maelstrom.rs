@@ -1,18 +1,15 @@
 //! `rashomon maelstrom test`, with the programs of `examples/maelstrom/rust`.
 
-use std::path::{Path, PathBuf};
+mod support;
+
+use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::Value;
 
-const PARTITIONS: [&str; 4] = ["--nemesis", "partition", "--nemesis-interval", "1"];
+use support::example;
 
-/// The program with all examples, which `cargo test` builds as well.
-fn program() -> PathBuf {
-    let program = Path::new(env!("CARGO_BIN_EXE_rashomon")).with_file_name("examples").join("maelstrom");
-    assert!(program.is_file(), "cargo build -p rashomon --example maelstrom");
-    program
-}
+const PARTITIONS: [&str; 4] = ["--nemesis", "partition", "--nemesis-interval", "1"];
 
 fn rashomon(workload: &str, bin: &Path, flags: &[&str], arguments: &[&str]) -> Output {
     let folder = tempfile::tempdir().unwrap();
@@ -27,7 +24,7 @@ fn run(workload: &str, flags: &[&str], arguments: &[&str]) -> (Option<i32>, Valu
     let usual = ["--rate", "200", "--concurrency", "2n", "--settle", "1"];
     let short = ["--time-limit", "3"].iter().filter(|_| !flags.contains(&"--time-limit"));
     let flags: Vec<&str> = usual.iter().chain(short).chain(flags).copied().collect();
-    let output = rashomon(workload, &program(), &flags, arguments);
+    let output = rashomon(workload, &example("maelstrom"), &flags, arguments);
     let verdict: Value = serde_json::from_slice(&output.stdout)
         .unwrap_or_else(|_| panic!("no verdict: {}", String::from_utf8_lossy(&output.stderr)));
     let checkers = verdict["checkers"].as_array().unwrap().iter();

@@ -1,38 +1,17 @@
 //! Results of several runs: shards, the files for a CI system, and the index.
 
-use std::io::{BufRead, BufReader};
+mod support;
+
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::Stdio;
 
 use serde_json::Value;
 
-fn rashomon(folder: &Path, arguments: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-    command.args(arguments.split_whitespace()).current_dir(folder).stdin(Stdio::null());
-    command
-}
-
-fn output(folder: &Path, arguments: &str) -> Output {
-    rashomon(folder, arguments).output().unwrap()
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
+use support::{Ended, command, interrupt, run};
 
 /// Runs a command that must end with this exit code.
 fn expect(folder: &Path, code: i32, arguments: &str) -> String {
-    let output = output(folder, arguments);
-    assert_eq!(
-        output.status.code(),
-        Some(code),
-        "{arguments}: {}{}",
-        text(&output.stdout),
-        text(&output.stderr)
-    );
-    // Neither colours nor progress bars where there is no terminal.
-    assert!(!output.stdout.contains(&0x1b) && !output.stderr.contains(&0x1b), "{arguments}: {output:?}");
-    text(&output.stdout)
+    run(folder, arguments).exits(code).stdout
 }
 
 fn read(folder: &Path, file: &str) -> String {
@@ -90,9 +69,9 @@ fn each_command_writes_junit_and_summary_also_when_all_is_valid() {
     }
     // The page of a CI job has the results of all its commands.
     assert_eq!(read(folder, "summary.md").matches("## VALID").count(), 4);
-    let failed = output(folder, "check history.edn --junit nowhere/junit.xml");
-    assert_eq!(failed.status.code(), Some(255));
-    assert!(text(&failed.stderr).contains("nowhere/junit.xml: No such file"), "{}", text(&failed.stderr));
+    run(folder, "check history.edn --junit nowhere/junit.xml")
+        .exits(255)
+        .logs("nowhere/junit.xml: No such file");
 }
 
 #[test]
@@ -101,7 +80,7 @@ fn the_index_lists_the_runs_of_several_commands_at_once() {
     let folder = folder.path();
     let command = |seed: u64| format!("sim echo --seed {seed} --time-limit 1s --system-version v{seed}");
     let start = |seed| {
-        let mut command = rashomon(folder, &command(seed));
+        let mut command = support::command(folder, &command(seed));
         command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
     };
     let children: Vec<_> = (70..76).map(start).collect();
@@ -129,30 +108,21 @@ fn the_command_for_a_replay_names_the_run_that_was_replayed() {
 #[test]
 fn an_interrupted_zoo_names_what_was_not_run() {
     let folder = tempfile::tempdir().unwrap();
-    let mut zoo = rashomon(folder.path(), "zoo echo --seeds 100000000 --jobs 1");
-    let zoo = zoo.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    interrupt_when_searching(&zoo);
-    let output = zoo.wait_with_output().unwrap();
-    let stdout = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(2), "{stdout}");
+    let stdout = interrupt_zoo(folder.path(), "echo").exits(2).stdout;
     assert!(stdout.contains("interrupted") && !stdout.contains("MISSED"), "{stdout}");
 
-    let mut zoo = rashomon(folder.path(), "zoo raft --seeds 100000000 --jobs 1");
-    let mut zoo = zoo.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    interrupt_when_searching(&zoo);
-    let first = BufReader::new(zoo.stderr.take().unwrap()).lines().next().unwrap().unwrap();
-    assert_eq!(first, "raft correct: interrupted");
-    let stdout = text(&zoo.wait_with_output().unwrap().stdout);
+    let Ended { stdout, stderr, .. } = interrupt_zoo(folder.path(), "raft");
+    assert_eq!(stderr.lines().next(), Some("raft correct: interrupted"));
     assert!(stdout.contains("not run: raft ") && !stdout.contains("MISSED"), "{stdout}");
 }
 
 /// Sends Ctrl-C once the program searches: besides the main thread, one waits for signals, one goes through the bugs, and
 /// one runs seeds.
-fn interrupt_when_searching(child: &std::process::Child) {
+fn interrupt_zoo(folder: &Path, system: &str) -> Ended {
+    let child = command(folder, &format!("zoo {system} --seeds 100000000 --jobs 1")).spawn().unwrap();
     let threads = format!("/proc/{}/task", child.id());
     while std::fs::read_dir(&threads).unwrap().count() < 4 {
         std::thread::yield_now();
     }
-    let interrupted = Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
-    assert!(interrupted.success());
+    interrupt(child)
 }

@@ -1,16 +1,11 @@
 //! `mapreduce` and `spark` count the words of a text under faults, as `sort | uniq -c` does.
 
-use std::fs;
-use std::path::Path;
-use std::process::{Command, Output};
+mod support;
 
-fn rashomon(folder: &Path, arguments: &str) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_rashomon"))
-        .args(arguments.split(' '))
-        .current_dir(folder)
-        .output()
-        .unwrap()
-}
+use std::fs;
+use std::process::Command;
+
+use support::run;
 
 fn assert_counts(command: &str) {
     let folder = tempfile::tempdir().unwrap();
@@ -20,9 +15,9 @@ fn assert_counts(command: &str) {
     let pipeline = r"export LC_ALL=C; tr -s '[:space:]' '\n' < text | grep -a . | sort | uniq -c";
     let expected = Command::new("sh").args(["-c", pipeline]).current_dir(&folder).output().unwrap().stdout;
     let flags = "--input text --seed 1 --rate 200 --time-limit 3s --nemesis kill,partition,wipe";
-    let output = rashomon(folder.path(), &format!("{command} {flags}"));
+    let output = run(&folder, &format!("{command} {flags}"));
     // In so short a run a fault may miss, which makes it unknown.
-    assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
+    assert!(matches!(output.code, Some(0 | 2)), "{output:?}");
     let counts = fs::read_to_string(folder.path().join("runs/latest/counts.txt")).unwrap();
     assert_eq!(counts, String::from_utf8(expected).unwrap());
 }
@@ -55,10 +50,6 @@ fn a_bad_input_is_refused_with_its_reason() {
         ("large", "more than 1048576 bytes"),
         ("word --workload batch", "takes no input"),
     ] {
-        let output = rashomon(folder.path(), &format!("sim spark --input {flags}"));
-        assert!(
-            output.status.code() == Some(254) && String::from_utf8_lossy(&output.stderr).contains(reason),
-            "{output:?}"
-        );
+        run(&folder, &format!("sim spark --input {flags}")).exits(254).logs(reason);
     }
 }

@@ -1,29 +1,20 @@
 //! Clients that are programs: their end, and what they leave behind.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 
 use rashomon_core::client::Outcome;
-use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Call, Event, NodeId, Time, World};
-use rashomon_live::program::{Program, WorkloadRequests};
 use rashomon_live::{Config, LiveWorld};
 use serde_json::json;
 
 use crate::support::{self, TestCluster, is_alive};
 
-/// The tests that look at clients from outside, and so do not work if these have namespaces of their own.
-pub(crate) const LOOPBACK_ONLY: &[&str] = &[
-    "clients_end_with_the_run_and_leave_nothing",
-    "a_client_that_crashes_leaves_nothing",
-    "a_killed_harness_leaves_nothing_of_a_client",
-];
-
 tests![
-    clients_end_with_the_run_and_leave_nothing,
-    a_client_that_crashes_leaves_nothing,
-    a_killed_harness_leaves_nothing_of_a_client,
+    clients_end_with_the_run_and_leave_nothing: Loopback,
+    a_client_that_crashes_leaves_nothing: Loopback,
+    a_killed_harness_leaves_nothing_of_a_client: Loopback,
 ];
 
 /// A client with a child, which would keep its output open.
@@ -37,25 +28,16 @@ done
 
 /// A configuration whose clients run this shell script.
 fn config(script: &str, dir: &Path) -> Config {
-    const READ: RequestExample =
-        RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok"}"# };
-    let known = [WorkloadRequests { name: "read-only", requests: &[READ] }];
-    std::fs::write(dir.join("client.sh"), script).unwrap();
-    let text = "name = \"test\"\nnodes = 1\nworkloads = [\"read-only\"]\n\
-                [node]\ncommand = \"sh -c 'echo serving; exec sleep 1000'\"\nready = { log = \"^serving$\" }\n\
-                [client.command]\ncommand = \"sh client.sh\"\n";
-    std::fs::write(dir.join("test.toml"), text).unwrap();
-    let program = Program::read(&dir.join("test.toml"), &known).unwrap();
-    let config = support::config(1, dir);
+    let client = "[client.command]\ncommand = \"sh script.sh\"";
+    let config = support::program("sh -c 'echo serving; exec sleep 1000'", client, script, dir);
     let policy = rashomon_core::client::Policy { deadline: TIMEOUT, attempt: TIMEOUT, ..config.policy };
-    Config { program: Some(Box::leak(Box::new(program))), policy, ..config }
+    Config { policy, ..config }
 }
 
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
 fn cluster(script: &str) -> TestCluster {
-    let script = script.to_owned();
-    TestCluster::with(1, move |own| *own = config(&script, &own.dir.clone()))
+    TestCluster::with(1, |own| *own = config(script, &own.dir.clone()))
 }
 
 /// The client and its child.
@@ -94,21 +76,5 @@ pub(crate) fn run_harness(dir: &Path) -> ExitCode {
 }
 
 fn a_killed_harness_leaves_nothing_of_a_client() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut harness = Command::new("/proc/self/exe")
-        .arg("client-harness")
-        .arg(dir.path())
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut line = String::new();
-    BufReader::new(harness.stdout.take().unwrap()).read_line(&mut line).unwrap();
-    assert_eq!(line, "started\n");
-    let pids = pids(dir.path());
-    assert!(pids.iter().all(|pid| is_alive(*pid)));
-    harness.kill().unwrap();
-    harness.wait().unwrap();
-    let mut other = TestCluster::start(1);
-    other.until("ended", |_| !pids.iter().any(|pid| is_alive(*pid)));
+    support::kill_harness("client-harness", |dir, _| pids(dir).into());
 }

@@ -9,17 +9,10 @@ use serde_json::{Value, json};
 
 use crate::support::TestCluster;
 
-/// The tests that look at nodes from outside, and so do not work if these have namespaces of their own.
-pub(crate) const LOOPBACK_ONLY: &[&str] = &[
-    "a_client_can_be_a_terminal",
-    "invalid_lines_are_answered_with_errors",
-    "a_line_that_is_too_long_is_answered_with_an_error",
-];
-
 tests![
-    a_client_can_be_a_terminal,
-    invalid_lines_are_answered_with_errors,
-    a_line_that_is_too_long_is_answered_with_an_error,
+    a_client_can_be_a_terminal: Loopback,
+    invalid_lines_are_answered_with_errors: Loopback,
+    a_line_that_is_too_long_is_answered_with_an_error: Loopback,
     outcomes_follow_the_rules,
     many_clients_are_served_at_a_time,
 ];

@@ -3,10 +3,11 @@
 //! A node is this program again, run as `PROGRAM node SYSTEM --config FILE`. The standard test harness does not accept such
 //! arguments, so this file is a small harness of its own. Words on the command line select the tests whose names contain them.
 
-/// Defines `TESTS`, the tests of a module with their names.
+/// Defines `TESTS`, the tests of a module with their names. `NAME: Loopback` marks one that looks at processes from outside, and
+/// so does not work if these have namespaces of their own.
 macro_rules! tests {
-    ($($name:ident),* $(,)?) => {
-        pub(crate) const TESTS: &[crate::Test] = &[$((stringify!($name), $name)),*];
+    ($($name:ident $(: $fabric:ident)?),* $(,)?) => {
+        pub(crate) const TESTS: &[crate::Test] = &[$((stringify!($name), $name, &[$(crate::FabricKind::$fabric)?])),*];
     };
 }
 
@@ -30,8 +31,8 @@ use std::process::ExitCode;
 use rashomon_live::FabricKind;
 use rashomon_live::program::host::{self, HOST, PIPES};
 
-/// The name of a test and a function that panics if it fails.
-type Test = (&'static str, fn());
+/// The name of a test, a function that panics if it fails, and the fabric that it needs, if any.
+type Test = (&'static str, fn(), &'static [FabricKind]);
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -105,15 +106,11 @@ fn run_tests(words: &[&str]) -> ExitCode {
         client_programs::TESTS,
     ];
     let selected = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(word));
-    let tests: Vec<Test> = all.concat().into_iter().filter(|(name, _)| selected(name)).collect();
+    let tests: Vec<Test> = all.concat().into_iter().filter(|(name, ..)| selected(name)).collect();
     println!("\nrunning {} tests", tests.len());
     let mut failed = 0;
-    let modules =
-        [start::LOOPBACK_ONLY, processes::LOOPBACK_ONLY, programs::LOOPBACK_ONLY, network::LOOPBACK_ONLY];
-    let skipped =
-        [modules.concat(), clients::LOOPBACK_ONLY.to_vec(), client_programs::LOOPBACK_ONLY.to_vec()].concat();
-    for (name, test) in &tests {
-        if support::fabric() == FabricKind::Tun && skipped.contains(name) {
+    for (name, test, needs) in &tests {
+        if needs.iter().any(|fabric| *fabric != support::fabric()) {
             println!("test {name} ... SKIPPED: it looks at the nodes from outside their namespaces");
             continue;
         }

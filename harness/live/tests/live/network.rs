@@ -11,15 +11,12 @@ use serde_json::json;
 
 use crate::support::{TestCluster, around, isolate};
 
-/// The tests that look at nodes from outside, and so do not work if these have namespaces of their own.
-pub(crate) const LOOPBACK_ONLY: &[&str] = &["messages_of_other_programs_are_dropped"];
-
 tests![
     a_partition_blocks_messages_until_it_is_healed,
     a_damaged_message_is_a_lost_message,
     a_duplicated_message_arrives_twice,
     a_delayed_message_is_overtaken,
-    messages_of_other_programs_are_dropped,
+    messages_of_other_programs_are_dropped: Loopback,
     a_message_that_is_too_large_ends_the_node,
     the_journal_has_the_fate_of_each_message,
 ];

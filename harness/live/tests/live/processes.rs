@@ -2,16 +2,12 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddrV4, TcpStream};
-use std::process::{Command, Stdio};
 
 use rashomon_core::client::Outcome;
 use rashomon_core::{Disruption, Event, FaultId, NodeId, Value, World};
 use serde_json::json;
 
-use crate::support::{TestCluster, is_alive, nodes, state};
-
-/// The tests that look at nodes from outside, and so do not work if these have namespaces of their own.
-pub(crate) const LOOPBACK_ONLY: &[&str] = &["a_killed_harness_leaves_no_process"];
+use crate::support::{TestCluster, is_alive, kill_harness, nodes, state};
 
 tests![
     a_killed_node_starts_again_with_its_log,
@@ -25,7 +21,7 @@ tests![
     a_node_that_panics_has_crashed_and_stays_down,
     invalid_output_is_reported_and_the_node_continues,
     a_fault_on_an_unknown_node_is_an_error,
-    a_killed_harness_leaves_no_process,
+    a_killed_harness_leaves_no_process: Loopback,
 ];
 
 fn kill(numbers: &[u16]) -> Disruption {
@@ -190,32 +186,21 @@ fn a_fault_on_an_unknown_node_is_an_error() {
 }
 
 fn a_killed_harness_leaves_no_process() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut harness = Command::new("/proc/self/exe")
-        .arg("harness")
-        .arg(dir.path())
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut line = String::new();
-    BufReader::new(harness.stdout.take().unwrap()).read_line(&mut line).unwrap();
-    let printed: Value = serde_json::from_str(&line).unwrap();
-    let pids: Vec<i32> =
-        printed["pids"].as_object().unwrap().values().map(|pid| pid.as_i64().unwrap() as i32).collect();
-    let addresses: Vec<SocketAddrV4> = serde_json::from_value(printed["addresses"].clone()).unwrap();
-    assert_eq!((pids.len(), addresses.len()), (5, 5));
-    assert!(pids.iter().all(|pid| is_alive(*pid)));
-    assert!(addresses.iter().all(|address| TcpStream::connect(address).is_ok()));
-    // One node is blocked, so that it cannot end by itself when its standard input ends.
-    let mut stream = TcpStream::connect(addresses[0]).unwrap();
-    stream.write_all(b"{\"type\":\"echo\",\"value\":1}\n{\"type\":\"hang\"}\n").unwrap();
-    let mut line = String::new();
-    BufReader::new(stream).read_line(&mut line).unwrap();
-    assert!(line.contains("echo_ok"), "{line}");
-    harness.kill().unwrap();
-    harness.wait().unwrap();
-    let mut other = TestCluster::start(1);
-    other.until("ended", |_| !pids.iter().any(|pid| is_alive(*pid)));
+    let mut addresses: Vec<SocketAddrV4> = Vec::new();
+    kill_harness("harness", |_, line| {
+        let printed: Value = serde_json::from_str(line).unwrap();
+        let pids: Vec<i32> =
+            printed["pids"].as_object().unwrap().values().map(|pid| pid.as_i64().unwrap() as i32).collect();
+        addresses = serde_json::from_value(printed["addresses"].clone()).unwrap();
+        assert_eq!((pids.len(), addresses.len()), (5, 5));
+        assert!(addresses.iter().all(|address| TcpStream::connect(address).is_ok()));
+        // One node is blocked, so that it cannot end by itself when its standard input ends.
+        let mut stream = TcpStream::connect(addresses[0]).unwrap();
+        stream.write_all(b"{\"type\":\"echo\",\"value\":1}\n{\"type\":\"hang\"}\n").unwrap();
+        let mut line = String::new();
+        BufReader::new(stream).read_line(&mut line).unwrap();
+        assert!(line.contains("echo_ok"), "{line}");
+        pids
+    });
     assert!(addresses.iter().all(|address| TcpStream::connect(address).is_err()));
 }

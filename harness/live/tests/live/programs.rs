@@ -1,32 +1,23 @@
 //! Programs that a system file describes: their start, their end, and what they leave behind.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 use std::time::Duration;
 
-use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Disruption, Event, NodeId, Skew, Time, World};
-use rashomon_live::program::{Program, WorkloadRequests};
 use rashomon_live::{Config, LiveWorld};
 
 use crate::support::{self, TestCluster, is_alive, nodes, state};
 
-/// The tests that look at nodes from outside, and so do not work if these have namespaces of their own.
-pub(crate) const LOOPBACK_ONLY: &[&str] = &[
-    "a_kill_ends_everything_that_a_program_started",
-    "a_pause_stops_everything_that_a_program_started",
-    "a_killed_harness_leaves_nothing_of_a_program",
-];
-
 tests![
-    a_kill_ends_everything_that_a_program_started,
-    a_pause_stops_everything_that_a_program_started,
+    a_kill_ends_everything_that_a_program_started: Loopback,
+    a_pause_stops_everything_that_a_program_started: Loopback,
     a_program_that_ends_at_the_start_is_reported_with_its_output,
     a_program_that_goes_to_the_background_is_reported,
     a_program_that_never_becomes_ready_is_reported_with_the_reason,
     a_program_that_prints_without_end_does_not_stop_the_run,
-    a_killed_harness_leaves_nothing_of_a_program,
+    a_killed_harness_leaves_nothing_of_a_program: Loopback,
     a_slow_disk_delays_the_syncs_of_a_program,
     a_program_uses_the_wrong_clock_of_its_machine,
 ];
@@ -44,21 +35,12 @@ wait
 
 /// A configuration whose nodes run this shell script, with their data folder as argument.
 fn config(script: &str, dir: &Path) -> Config {
-    const READ: RequestExample =
-        RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok"}"# };
-    let known = [WorkloadRequests { name: "read-only", requests: &[READ] }];
-    std::fs::write(dir.join("server.sh"), script).unwrap();
-    let text = "name = \"test\"\nnodes = 1\nworkloads = [\"read-only\"]\n\
-                [node]\ncommand = \"sh server.sh {dir}\"\nready = { log = \"^serving$\" }\n\
-                [client.http]\nbase = \"http://{ip}:8000\"\nread = { get = \"/\" }\n";
-    std::fs::write(dir.join("test.toml"), text).unwrap();
-    let program = Program::read(&dir.join("test.toml"), &known).unwrap();
-    Config { program: Some(Box::leak(Box::new(program))), ..support::config(1, dir) }
+    let client = "[client.http]\nbase = \"http://{ip}:8000\"\nread = { get = \"/\" }";
+    support::program("sh script.sh {dir}", client, script, dir)
 }
 
 fn cluster(script: &str) -> TestCluster {
-    let script = script.to_owned();
-    TestCluster::with(1, move |own| *own = config(&script, &own.dir.clone()))
+    TestCluster::with(1, |own| *own = config(script, &own.dir.clone()))
 }
 
 /// The processes of the program above.
@@ -144,23 +126,7 @@ pub(crate) fn run_harness(dir: &Path) -> ExitCode {
 }
 
 fn a_killed_harness_leaves_nothing_of_a_program() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut harness = Command::new("/proc/self/exe")
-        .arg("program-harness")
-        .arg(dir.path())
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut line = String::new();
-    BufReader::new(harness.stdout.take().unwrap()).read_line(&mut line).unwrap();
-    assert_eq!(line, "started\n");
-    let pids = pids(dir.path());
-    assert!(pids.iter().all(|pid| is_alive(*pid)));
-    harness.kill().unwrap();
-    harness.wait().unwrap();
-    let mut other = TestCluster::start(1);
-    other.until("ended", |_| !pids.iter().any(|pid| is_alive(*pid)));
+    support::kill_harness("program-harness", |dir, _| pids(dir));
 }
 
 fn a_slow_disk_delays_the_syncs_of_a_program() {

@@ -11,10 +11,6 @@ use serde_json::json;
 
 use crate::support::{self, TestCluster, is_alive};
 
-/// The tests that look at nodes from outside, and so do not work if these have namespaces of their own.
-pub(crate) const LOOPBACK_ONLY: &[&str] =
-    &["a_node_ends_if_its_harness_has_ended", "a_node_ends_with_its_standard_input"];
-
 tests![
     five_processes_serve,
     two_clusters_run_side_by_side,
@@ -22,8 +18,8 @@ tests![
     invalid_output_at_the_start_is_an_error,
     a_node_that_is_not_ready_in_time_is_an_error,
     an_impossible_configuration_is_an_error,
-    a_node_ends_if_its_harness_has_ended,
-    a_node_ends_with_its_standard_input,
+    a_node_ends_if_its_harness_has_ended: Loopback,
+    a_node_ends_with_its_standard_input: Loopback,
 ];
 
 fn five_processes_serve() {

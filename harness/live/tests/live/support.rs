@@ -1,17 +1,18 @@
 //! A cluster for tests.
 
 use std::collections::BTreeMap;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use rashomon_core::client::{Outcome, Policy};
-use rashomon_core::rpc::Body;
+use rashomon_core::rpc::{Body, RequestExample};
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
     Call, Disruption, Event, FaultId, FaultKind, Impact, Link, NodeId, RunId, Seed, Time, Value, World,
 };
+use rashomon_live::program::{Program, WorkloadRequests};
 use rashomon_live::{Config, FabricKind, LiveWorld};
 use serde_json::json;
 use tempfile::TempDir;
@@ -41,6 +42,21 @@ pub(crate) fn config(nodes: u16, dir: &Path) -> Config {
     let run = RunId(dir.as_os_str().len() as u64 ^ u64::from(std::process::id()) << 8);
     let policy = Policy { sessions: false, ..Policy::default() };
     Config { policy, fabric: fabric(), ..Config::new::<TestSystem>(nodes, Seed(7), run, dir.to_owned()) }
+}
+
+/// A configuration for one node with this command and this table of its client. Either may run `script.sh`.
+pub(crate) fn program(command: &str, client: &str, script: &str, dir: &Path) -> Config {
+    const READ: RequestExample =
+        RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok"}"# };
+    let known = [WorkloadRequests { name: "read-only", requests: &[READ] }];
+    std::fs::write(dir.join("script.sh"), script).unwrap();
+    let text = format!(
+        "name = \"test\"\nnodes = 1\nworkloads = [\"read-only\"]\n\
+         [node]\ncommand = \"{command}\"\nready = {{ log = \"^serving$\" }}\n{client}"
+    );
+    std::fs::write(dir.join("test.toml"), text).unwrap();
+    let program = Program::read(&dir.join("test.toml"), &known).unwrap();
+    Config { program: Some(Box::leak(Box::new(program))), ..config(1, dir) }
 }
 
 impl TestCluster {
@@ -201,4 +217,17 @@ pub(crate) fn run_harness(dir: &Path) -> ExitCode {
     loop {
         world.poll(Time::MAX);
     }
+}
+
+/// Starts another harness and kills it. Before that, `pids` gets its folder and its first line, and returns what must end with it.
+pub(crate) fn kill_harness(name: &str, pids: impl FnOnce(&Path, &str) -> Vec<i32>) {
+    let (dir, mut command) = (tempfile::tempdir().unwrap(), Command::new("/proc/self/exe"));
+    command.arg(name).arg(dir.path()).stdin(Stdio::null()).stdout(Stdio::piped());
+    let mut harness = command.spawn().unwrap();
+    let line = BufReader::new(harness.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+    let pids = pids(dir.path(), &line);
+    assert!(pids.iter().all(|pid| is_alive(*pid)));
+    harness.kill().unwrap();
+    harness.wait().unwrap();
+    TestCluster::start(1).until("ended", |_| !pids.iter().any(|pid| is_alive(*pid)));
 }

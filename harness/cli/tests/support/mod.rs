@@ -1,0 +1,87 @@
+//! Runs the binary for tests. Arguments are separated by spaces.
+#![expect(dead_code, reason = "each test program uses only a part")]
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+const BINARY: &str = env!("CARGO_BIN_EXE_rashomon");
+
+/// An example, which `cargo test` builds as well.
+pub(crate) fn example(name: &str) -> PathBuf {
+    let program = Path::new(BINARY).with_file_name("examples").join(name);
+    assert!(program.is_file(), "cargo build -p rashomon --example {name}");
+    program
+}
+
+/// The command, with three pipes.
+pub(crate) fn command(folder: impl AsRef<Path>, arguments: &str) -> Command {
+    let mut command = Command::new(BINARY);
+    command.args(arguments.split_whitespace()).current_dir(folder).env("RUST_BACKTRACE", "0");
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+pub(crate) fn run(folder: impl AsRef<Path>, arguments: &str) -> Ended {
+    feed(folder, arguments, "")
+}
+
+/// Runs it with this standard input.
+pub(crate) fn feed(folder: impl AsRef<Path>, arguments: &str, input: &str) -> Ended {
+    let mut child = command(folder, arguments).spawn().unwrap();
+    // A program that refuses its arguments does not read its input.
+    let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
+    wait(child)
+}
+
+/// Sends Ctrl-C, and waits.
+pub(crate) fn interrupt(child: Child) -> Ended {
+    assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
+    wait(child)
+}
+
+pub(crate) fn wait(child: Child) -> Ended {
+    let output = child.wait_with_output().unwrap();
+    let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    // Neither colours nor progress bars where there is no terminal.
+    assert!(!stdout.contains('\x1b') && !stderr.contains('\x1b'), "{stdout}{stderr}");
+    Ended { code: output.status.code(), stdout, stderr }
+}
+
+/// A command that has ended.
+#[derive(Debug)]
+pub(crate) struct Ended {
+    pub(crate) code: Option<i32>,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
+}
+
+impl Ended {
+    #[track_caller]
+    pub(crate) fn exits(self, code: i32) -> Ended {
+        assert_eq!(self.code, Some(code), "{}", self.screen());
+        self
+    }
+
+    /// Standard output has this text.
+    #[track_caller]
+    pub(crate) fn prints(self, text: &str) -> Ended {
+        assert!(self.stdout.contains(text), "no `{text}` in the output: {}", self.screen());
+        self
+    }
+
+    /// Standard error has this text.
+    #[track_caller]
+    pub(crate) fn logs(self, text: &str) -> Ended {
+        assert!(self.stderr.contains(text), "no `{text}` in standard error: {}", self.stderr);
+        self
+    }
+
+    pub(crate) fn json<T: serde::de::DeserializeOwned>(&self) -> T {
+        serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error}: {}", self.screen()))
+    }
+
+    pub(crate) fn screen(&self) -> String {
+        format!("{}{}", self.stdout, self.stderr)
+    }
+}
