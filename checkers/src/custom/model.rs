@@ -123,11 +123,16 @@ impl RemoteModel {
         let mut used: Vec<usize> = actions.values().copied().collect();
         used.sort_unstable();
         used.dedup();
-        let effects = Some(Arc::new(effects::infer(&mut self.steps(), &used, budget)));
+        let effects = effects::infer(&mut self.steps(), &used, budget);
+        let is_register = used.iter().all(|action| effects[*action] != Effect::Unknown);
+        let effects = Some(Arc::new(effects));
         let max_questions = self.steps().questions + MAX_EXPLAINING;
         let model = RemoteModel { steps: Arc::clone(&self.steps), actions: Arc::new(actions), effects };
         let explained = model.check(&prefix, max_questions, budget);
-        (explained.valid == Validity::Invalid && self.steps().failure.is_none()).then_some(explained)
+        // A sum that no subset of the additions gives is a core by itself, but only the additions show what went wrong.
+        let explains = is_register || explained.anomalies.first()?.events.len() > 2;
+        (explained.valid == Validity::Invalid && explains && self.steps().failure.is_none())
+            .then_some(explained)
     }
 }
 

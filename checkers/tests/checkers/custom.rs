@@ -35,6 +35,19 @@ fn a_violation_has_the_core_and_the_words_of_the_built_in_model() {
 }
 
 #[test]
+fn an_impossible_sum_is_shown_with_its_additions() {
+    let counter = Box::new(|line: &str| {
+        let step: Value = line.parse().unwrap();
+        let sum = step["state"].as_u64().unwrap_or(0) + step["input"]["value"].as_u64().unwrap_or(0);
+        let is_legal = step["f"] == "add" || step["output"]["value"] == sum;
+        Ok(json!({ "states": is_legal.then_some(sum).as_slice() }).to_string())
+    });
+    let ops = history("0 invoke add 5\n0 ok add 5\n0 invoke add 2\n0 ok add 2\n1 invoke read\n1 ok read 12");
+    let verdict = check_model(counter, &["read".to_owned()], &ops, &Budget::unlimited()).unwrap();
+    assert_eq!(verdict.anomalies[0].events, [0, 1, 2, 3, 4, 5]);
+}
+
+#[test]
 fn a_model_may_have_several_next_states() {
     assert_eq!(check(register(true), &history(STALE)).unwrap().valid, Validity::Valid);
     let returns = history(&format!("{STALE}\n1 invoke read\n1 ok read 2"));
