@@ -173,8 +173,7 @@ fn a_generated_history_has_the_requested_violation() {
     let generate = |more: &str| run(&folder, &format!("generate {more}"));
     for format in ["jsonl", "jepsen-edn"] {
         let made = generate(&format!("register --violation stale-read --info 1% --format {format}"));
-        let found = feed(&folder, "check - --json", &made.stdout);
-        let object: Value = found.json();
+        let object: Value = feed(&folder, "check - --json", &made.stdout).json();
         assert_eq!(object["checkers"][0]["anomalies"][0]["name"], "stale-read", "{object}");
         assert_eq!(object["totals"]["ops"], 1000);
     }
@@ -243,8 +242,8 @@ fn a_large_history_needs_little_memory_wherever_it_comes_from() {
         std::fs::write(folder.path().join(name), bytes).unwrap();
     }
     for name in ["h.edn", "h.edn.gz", "h.edn.zst", "-"] {
-        let output = feed(&folder, &format!("check {name} --json"), str::from_utf8(&history).unwrap());
-        let object: Value = output.json();
+        let object: Value =
+            feed(&folder, &format!("check {name} --json"), str::from_utf8(&history).unwrap()).json();
         assert_eq!(
             (&object["valid"], &object["totals"]["ops"]),
             (&"valid".into(), &153_000.into()),
@@ -279,10 +278,7 @@ fn files_beside_the_logs_of_cobra_are_skipped_with_a_note() {
 #[test]
 fn a_folder_of_runs_means_its_runs() {
     let folder = tempfile::tempdir().unwrap();
-    let check = |path: &str| {
-        let output = run(&folder, &format!("check {path}")).exits(254);
-        output.stderr
-    };
+    let check = |path: &str| run(&folder, &format!("check {path}")).exits(254).stderr;
     std::fs::create_dir_all(folder.path().join("runs/one")).unwrap();
     assert!(check("runs/one").contains("this folder is empty"), "{}", check("runs/one"));
     assert!(check("runs").contains("only other folders"), "{}", check("runs"));

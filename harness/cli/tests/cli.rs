@@ -241,8 +241,7 @@ fn lists_are_there_for_people_and_for_programs() {
         for line in shown.lines() {
             assert!(line.chars().count() <= 80, "{what}: {line}");
         }
-        let json = run(&folder, &format!("list {what} --json"));
-        let rows: Vec<Value> = json.json();
+        let rows: Vec<Value> = run(&folder, &format!("list {what} --json")).json();
         assert!(!rows.is_empty(), "{what}");
         if what == "bugs" {
             for row in rows {

@@ -1,6 +1,7 @@
 //! Every parser of text from outside, given anything: the bodies of the fuzz targets on the stable compiler.
 //!
-//! `RASHOMON_CASES` sets how many inputs each parser is given, of each kind.
+//! `RASHOMON_CASES` sets how many inputs each parser is given, of each kind. `RASHOMON_PARSER` selects one for the
+//! changes of good texts.
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
@@ -60,7 +61,8 @@ fn no_bytes_make_a_parser_panic() {
 
 #[test]
 fn no_change_of_a_good_text_makes_a_parser_panic() {
-    for (name, parse, seeds) in bodies::ALL {
+    let wanted = std::env::var("RASHOMON_PARSER").unwrap_or_default();
+    for (name, parse, seeds) in bodies::ALL.into_iter().filter(|(name, ..)| name.contains(&wanted)) {
         for seed in seeds {
             parse(seed.as_bytes());
             let run = runner().run(&changes(), |changes| {

@@ -18,7 +18,7 @@ const HEAD: &str = "# Which mutants are found
 
 How good is the search for bugs that were not seeded? `cargo xtask mutants` makes mutants of the reference systems, one at
 a time, and runs a sweep with each. A parser finds the places, in the files with the protocol, and a fixed shuffle draws some of
-them for each system. The mutants resemble real bugs:
+them for each system that the release build of `rashomon` lists. The mutants resemble real bugs:
 ";
 
 /// What a person says about a mutant that was not found.
