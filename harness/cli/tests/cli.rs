@@ -192,7 +192,7 @@ fn help_and_version_exit_0() {
 
 #[test]
 fn every_flag_of_test_has_a_heading() {
-    let help = run(&folder(), "test -h").stdout;
+    let help = run(folder(), "test -h").stdout;
     let others = help.split("\n\n").find(|section| section.starts_with("Options:")).unwrap();
     assert_eq!(others.matches(" --").count(), 2, "only --help and --version belong here:\n{others}");
 }
@@ -200,7 +200,7 @@ fn every_flag_of_test_has_a_heading() {
 #[test]
 fn completions_have_commands_and_flags() {
     for shell in ["bash", "zsh", "fish"] {
-        let script = run(&folder(), &format!("completions {shell}")).stdout;
+        let script = run(folder(), &format!("completions {shell}")).stdout;
         assert!(script.contains("bisect") && script.contains("nemesis-interval"), "{shell}");
     }
 }

@@ -28,7 +28,7 @@ pub(crate) fn run(folder: impl AsRef<Path>, arguments: &str) -> Ended {
 
 /// Runs it with this standard input.
 pub(crate) fn feed(folder: impl AsRef<Path>, arguments: &str, input: &str) -> Ended {
-    let mut child = command(folder, arguments).spawn().unwrap();
+    let mut child = command(&folder, arguments).spawn().unwrap();
     // A program that refuses its arguments does not read its input.
     let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
     wait(child)
