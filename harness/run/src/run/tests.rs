@@ -13,7 +13,7 @@ use crate::progress::NoObserver;
 
 fn plan(system: &str, seed: u64, kinds: &[FaultKind], interval: &str) -> Plan {
     let file = json!({
-        "version": 1, "system": system, "time-limit": "8s", "rate": 100, "seed": seed,
+        "version": 1, "system": system, "time-limit": "20s", "rate": 50, "seed": seed,
         "nemesis": {"kinds": kinds, "interval": interval},
     });
     Plan::assemble(plan::parse("test", &file.to_string()).unwrap(), None, None, Faults::default(), 0).unwrap()
