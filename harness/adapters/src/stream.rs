@@ -1,0 +1,53 @@
+//! Sends and receives bytes. An error says why the outcome of a request is unknown.
+
+use bytes::BufMut;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+/// The room for each read.
+pub(crate) const CHUNK: usize = 4 * 1024;
+
+pub(crate) async fn send(mut writer: impl AsyncWrite + Unpin, bytes: &[u8]) -> Result<(), String> {
+    writer.write_all(bytes).await.map_err(|error| format!("sending failed: {error}"))
+}
+
+/// Appends at least one byte to `input`.
+pub(crate) async fn read_more(
+    mut reader: impl AsyncRead + Unpin,
+    input: &mut impl BufMut,
+) -> Result<(), String> {
+    match reader.read_buf(input).await {
+        Ok(0) => Err("end of stream".to_owned()),
+        Ok(_) => Ok(()),
+        Err(error) => Err(format!("connection lost: {error}")),
+    }
+}
+
+/// Why bytes are not a message.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Unparsed {
+    Incomplete,
+    Invalid(String),
+}
+
+/// Reads until `input` begins with a message of at most `limit` bytes, and removes that.
+pub(crate) async fn receive<T>(
+    mut reader: impl AsyncRead + Unpin,
+    input: &mut Vec<u8>,
+    limit: usize,
+    parse: impl Fn(&mut &[u8]) -> Result<T, Unparsed>,
+) -> Result<T, String> {
+    loop {
+        let mut rest = input.as_slice();
+        match parse(&mut rest) {
+            Ok(message) => {
+                input.drain(..input.len() - rest.len());
+                return Ok(message);
+            }
+            Err(Unparsed::Incomplete) if input.len() <= limit => {}
+            Err(Unparsed::Incomplete) => return Err(format!("a reply longer than {limit} bytes")),
+            Err(Unparsed::Invalid(reason)) => return Err(reason),
+        }
+        input.reserve(CHUNK);
+        read_more(&mut reader, input).await?;
+    }
+}
