@@ -123,7 +123,7 @@ impl Search<'_> {
             limits: Limits::default(),
         };
         let log = |text: &str| {
-            self.bar.suspend(|| errln!("{:4} s  seed {}: {text}", self.begun.elapsed().as_secs(), plan.seed))
+            self.bar.suspend(|| errln!("{:4} s  seed {}: {text}", self.begun.elapsed().as_secs(), plan.seed));
         };
         log(&describe(&plan));
         let outcome = rashomon_run::live(&plan, &settings, &mut NoObserver, self.interrupted);

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Cluster, Disruption, FaultId, Kind, Link, NodeId, Op, Outcome, Process, Roles, SyncBegins,
-    SystemInfo, Time, Value, World,
+    AnyProbe, Cluster, Disruption, FaultId, Kind, Link, NodeId, Op, Outcome, Process, Roles, Skew,
+    SyncBegins, SystemInfo, Time, Value, World,
 };
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, disruption};
 
@@ -22,6 +22,8 @@ pub struct Faults {
     pub(super) scheduler: FaultScheduler,
     /// When a fault last began or ended.
     pub(super) changed: Time,
+    /// When every wall clock is past the highest time that it has shown.
+    pub(super) clocks_catch_up: Time,
     stopped: bool,
     nodes: Vec<NodeId>,
     /// The same as a set, to describe partitions as groups.
@@ -55,6 +57,7 @@ impl Faults {
         Faults {
             scheduler,
             changed: Time::ZERO,
+            clocks_catch_up: Time::ZERO,
             stopped: true,
             all: nodes.iter().copied().collect(),
             membership: Membership::new(nodes.clone()),
@@ -311,6 +314,10 @@ impl Faults {
                 let Some(disruption) = self.active.remove(&id) else { return Ok(Vec::new()) };
                 let description = disruption::resolved(&disruption, &self.all);
                 let begun = op(world.now(), "stop", &disruption, &description);
+                if let Disruption::Clock { skew: Skew::Ahead(by) | Skew::Strobe { by, .. }, .. } = disruption
+                {
+                    self.clocks_catch_up = self.clocks_catch_up.max(world.now() + by);
+                }
                 let mut impact = world.heal(id)?;
                 if let Disruption::Membership { .. } = disruption {
                     impact.changes = self.membership.heal(id);

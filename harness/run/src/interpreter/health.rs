@@ -125,6 +125,13 @@ impl Interpreter<'_> {
                 &format!("a program may refuse to serve from damaged files, which may explain {text}"),
             );
         }
+        // A closed loop sets clocks back by more than a system has time to recover.
+        if waited.is_some_and(|waited| self.faults.clocks_catch_up + waited / 2 > self.world.now())
+            && self.plan.nemesis.closed_loop().is_some()
+        {
+            let cause = "a timer may still wait for a clock that was set back";
+            return self.problem(Cause::Vacuous, &format!("{cause}, which may explain {text}"));
+        }
         // A scenario fails if one operation is slow. Recovery fails only after many seconds without any success.
         let sensitivity = if check == RECOVERY_CHECK { Sensitivity::Low } else { Sensitivity::High };
         if let (Some(monitor), Some(waited)) = (&self.monitor, waited) {

@@ -100,7 +100,9 @@ impl ScriptedFaults {
                 State::Armed { source, .. }
                     if cluster.leader.is_none()
                         && (step.leader_as.is_some()
-                            || step.fault.iter().any(|fault| matches!(fault.target(), Some(Target::Leader | Target::Follower)))) =>
+                            || step.fault.iter().any(|fault| {
+                                matches!(fault.target(), Some(Target::Leader | Target::Follower))
+                            })) =>
                 {
                     self.without_leader.extend((!step.repeat).then_some(position));
                     self.steps[position].1 = State::Armed { at: now + LEADER_POLL, source };

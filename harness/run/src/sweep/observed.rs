@@ -52,7 +52,12 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
             Partition | Kill => profile.has(Feature::Failover),
             _ => false,
         };
-        if is_required || rng.random_ratio(2, 3) { kinds.push(kind) } else { spare.push(kind) }
+        // After a wrong clock, a failed recovery may prove nothing.
+        if is_required || rng.random_ratio(if kind == Clock { 1 } else { 2 }, 3) {
+            kinds.push(kind)
+        } else {
+            spare.push(kind)
+        }
     }
     kinds = if kinds.is_empty() { spare } else { kinds };
     kinds.sort_unstable();
