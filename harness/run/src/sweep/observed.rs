@@ -54,9 +54,9 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
         };
         // After a wrong clock, a failed recovery may prove nothing.
         if is_required || rng.random_ratio(if kind == Clock { 1 } else { 2 }, 3) {
-            kinds.push(kind)
+            kinds.push(kind);
         } else {
-            spare.push(kind)
+            spare.push(kind);
         }
     }
     kinds = if kinds.is_empty() { spare } else { kinds };
