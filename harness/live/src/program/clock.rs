@@ -18,8 +18,8 @@ use super::tree;
 use super::vdso::{MAX_STROBES, Parameters, Vdso};
 use crate::clock::Clock;
 
-/// How long it may take to change the clocks of all processes, or to stop one.
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// How long it may take to change the clocks of all processes, or to stop one. A thread stops only after its sync.
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// After a process has begun to execute a program, the processes are checked after this time, and then at intervals twice as
 /// long each, until `LAST_CHECK`.
 const FIRST_CHECK: Duration = Duration::from_micros(200);
@@ -214,7 +214,7 @@ fn while_stopped(pid: i32, act: impl FnOnce() -> io::Result<()>) -> io::Result<(
         match is_stopped(pid) {
             Ok(true) => break act(),
             Ok(false) if Instant::now() > until => break Err(io::Error::other("it does not stop")),
-            Ok(false) => std::thread::yield_now(),
+            Ok(false) => std::thread::sleep(Duration::from_micros(100)),
             Err(error) => break Err(error),
         }
     };

@@ -61,6 +61,7 @@ impl MachineFaults {
                 Event::Execute => return observed.process_executes(),
                 Event::Broken(error) => {
                     log!("the program is ended, since its syncs cannot be observed any more: {error}");
+                    report(&Report::LostControl);
                     // This process ends with the program.
                     return drop(tree::kill(root));
                 }
@@ -103,6 +104,7 @@ impl MachineFaults {
             log!("{error}");
             if wall.is_correct() {
                 log!("the program is ended, since its clock stays wrong");
+                crate::control::report(&Report::LostControl);
                 let _ = tree::kill(self.root);
             }
         }

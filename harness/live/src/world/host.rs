@@ -89,6 +89,8 @@ pub(super) struct Host {
     pub(super) stopping: Option<Stopping>,
     /// Whether it was asked to leave the cluster, and has not joined since.
     pub(super) has_left: bool,
+    /// Whether its host process has ended the program for a reason of its own.
+    pub(super) has_lost_control: bool,
     /// What faults have done to its files.
     pub(super) damage: Vec<Damage>,
     /// While its syncs fail: how many had failed before.
@@ -135,6 +137,7 @@ impl Host {
             checks: None,
             stopping: None,
             has_left: false,
+            has_lost_control: false,
             damage: Vec::new(),
             failing_syncs: None,
             throttle: None,

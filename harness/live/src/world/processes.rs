@@ -236,7 +236,11 @@ impl LiveWorld {
         }
         self.handle_notices();
         let (host, now, end) = (&self.hosts[&node], self.clock.now(), describe(status));
-        if host.has_left || host.stopping.is_some() {
+        if host.has_lost_control {
+            // This is no crash of the program. The run ends as unknown, since the node stays down.
+            let reason = "the harness lost control of its clock or disk, and ended it; see its log";
+            self.remove_process(node, ProcessState::Crashed(reason.to_owned()));
+        } else if host.has_left || host.stopping.is_some() {
             let state = if host.has_left { ProcessState::Killed } else { ProcessState::Exited(now) };
             self.remove_process(node, state);
         } else if host.damage.is_empty() {
@@ -332,6 +336,7 @@ impl LiveWorld {
             return;
         }
         match report {
+            Report::LostControl => host.has_lost_control = true,
             Report::Prepared => {
                 host.is_prepared = true;
                 self.start_checks(node);
