@@ -210,12 +210,11 @@ fn reports_in_a_log_are_pointed_out_or_fatal() {
 
 #[test]
 fn a_target_that_cannot_be_resolved_is_refused() {
-    for script in [
-        r#"{"at": "1s", "do": {"fault": "kill", "target": "leader"}}"#,
-        r#"{"at": "1s", "do": {"fault": "kill", "target": "source"}}"#,
-    ] {
-        Test { script, ..cluster("none") }.run().exits(254).shows("cannot be resolved");
-    }
+    let script = r#"{"at": "1s", "do": {"fault": "kill", "target": "source"}}"#;
+    Test { script, ..cluster("none") }.run().exits(254).shows("cannot be resolved");
+    // Only the run shows that no leader can be inferred.
+    let script = r#"{"at": "1s", "do": {"fault": "kill", "target": "leader"}}"#;
+    Test { script, ..cluster("none") }.run().exits(2).shows("targets the leader, and there was none");
     let plan = r#"{"version": 1, "nemesis": {"script": [{"at": "1s", "do": {"fault": "partition", "shape": "leader"}}]}}"#;
     rashomon(&[("plan.json", plan)], &["sim", "dynamo", "--plan", "plan.json"])
         .exits(254)
