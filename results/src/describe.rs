@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, History, Impact, Kind, Op, Time, Verdict};
+use rashomon_core::{Anomaly, Counts, History, Kind, Op, Time, Verdict};
 use serde_json::Value;
 
 /// The longest description of a value, in characters.
@@ -261,28 +261,9 @@ pub(crate) fn when(op: &Op, has_times: bool) -> String {
 }
 
 /// The effect of a fault in words; `no effect` if every counter is zero.
-pub(crate) fn effect(impact: &Impact) -> String {
-    let parts: Vec<String> = [
-        (impact.messages, "message affected", "messages affected"),
-        (
-            impact.processes,
-            "unavailable process had pending requests",
-            "unavailable processes had pending requests",
-        ),
-        (impact.lost_bytes, "byte lost from a log", "bytes lost from logs"),
-        (impact.slow_syncs, "slow fsync", "slow fsyncs"),
-        (impact.clocks, "wrong clock", "wrong clocks"),
-        (impact.full_disks, "disk used up", "disks used up"),
-        (impact.stops, "graceful stop", "graceful stops"),
-        (impact.damaged_files, "file damaged", "files damaged"),
-        (impact.failed_syncs, "fsync failed", "fsyncs failed"),
-        (impact.commands, "command succeeded", "commands succeeded"),
-        (impact.changes, "change of membership", "changes of membership"),
-    ]
-    .into_iter()
-    .filter(|(number, ..)| *number > 0)
-    .map(|(number, one, many)| counted(number, one, many))
-    .collect();
+pub(crate) fn effect(counts: &Counts) -> String {
+    let parts: Vec<String> =
+        counts.iter().map(|(counter, count)| counted(count, counter.unit().0, counter.unit().1)).collect();
     if parts.is_empty() { "no effect".to_owned() } else { parts.join(", ") }
 }
 
@@ -295,7 +276,7 @@ pub(crate) fn error_cells(error: &rashomon_core::ErrorCount) -> [String; 4] {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::Process;
+    use rashomon_core::{Counter, FaultKind, Impact, Process};
     use serde_json::json;
 
     use super::*;
@@ -352,9 +333,12 @@ mod tests {
         assert_eq!(["0", "999", "1,000", "1,234,567"], [0, 999, 1000, 1_234_567].map(count));
         let times = [412, 3_210, 32_100, 1_250_000, 125_000_000].map(|us| span(Duration::from_micros(us)));
         assert_eq!(times, ["412 µs", "3.2 ms", "32 ms", "1.25 s", "125 s"]);
-        assert_eq!(effect(&Impact::default()), "no effect");
-        let impact = Impact { messages: 1, processes: 2, ..Impact::default() };
-        assert_eq!(effect(&impact), "1 message affected, 2 unavailable processes had pending requests");
-        assert_eq!(effect(&Impact { clocks: 3, ..Impact::default() }), "3 wrong clocks");
+        assert_eq!(effect(&Counts::default()), "no effect");
+        let impact = Impact::new(FaultKind::SlowNode, [(Counter::Messages, 1), (Counter::Processes, 2)]);
+        assert_eq!(
+            effect(&impact.counts),
+            "1 message affected, 2 unavailable processes had pending requests"
+        );
+        assert_eq!(effect(&Impact::new(FaultKind::Clock, [(Counter::Clocks, 3)]).counts), "3 wrong clocks");
     }
 }

@@ -11,7 +11,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::switch::LinkRule;
-use crate::{Disruption, DurationRange, FaultId, FaultKind, Impact, Link, NodeId, Skew, World, WorldError};
+use crate::{
+    Counter, Disruption, Downtime, DurationRange, FaultId, FaultKind, Impact, Link, NodeId, Skew, World,
+    WorldError,
+};
 
 /// What a world can do to its nodes and links.
 pub trait FaultActions: World {
@@ -225,6 +228,11 @@ impl FaultRecord {
         !self.active.is_empty()
     }
 
+    /// The active faults.
+    pub fn active(&self) -> impl Iterator<Item = (FaultId, FaultKind)> {
+        self.active.iter().map(|(id, fault)| (*id, fault.disruption.kind()))
+    }
+
     /// Returns an error if a fault is active.
     pub fn verify_healed(&self) -> Result<(), WorldError> {
         match self.active.values().next() {
@@ -300,12 +308,8 @@ impl FaultRecord {
 
     /// Whether an active fault keeps a node down.
     pub fn keeps_dead(&self, node: NodeId) -> bool {
-        self.active.values().any(|fault| match &fault.disruption {
-            Disruption::Kill { nodes }
-            | Disruption::PowerOff { nodes }
-            | Disruption::Wipe { nodes }
-            | Disruption::Operational { kind: FaultKind::Stop, nodes } => nodes.contains(&node),
-            _ => false,
+        self.active.values().any(|ActiveFault { disruption, .. }| {
+            disruption.kind().spec().downtime == Downtime::UntilHealed && disruption.nodes().contains(&node)
         })
     }
 
@@ -360,13 +364,14 @@ impl FaultRecord {
 impl ActiveFault {
     /// Undoes the disruption, which is no longer in the record.
     fn heal(&self, world: &mut impl FaultActions, id: FaultId) -> Result<Impact, WorldError> {
+        let kind = self.disruption.kind();
         Ok(match &self.disruption {
             Disruption::Links { .. } | Disruption::SlowNode { .. } => {
                 let processes =
                     self.disruption.nodes().iter().filter(|node| world.was_throttled(**node)).count() as u64;
                 FaultRecord::apply_slowdowns(world, self.disruption.nodes());
                 let messages = world.remove_rule(id);
-                Impact { took_effect: messages + processes > 0, messages, processes, ..Impact::default() }
+                Impact::new(kind, [(Counter::Messages, messages), (Counter::Processes, processes)])
             }
             Disruption::Kill { nodes } | Disruption::PowerOff { nodes } | Disruption::Wipe { nodes } => {
                 // Measured before the nodes start: how much they miss until they are ready depends on the machine.
@@ -392,7 +397,7 @@ impl ActiveFault {
                 FaultRecord::apply_disks(world, nodes);
                 let slow = |affected: &AffectedNode| world.slow_syncs(affected.node) - affected.before;
                 let slow_syncs = self.affected.iter().map(slow).sum();
-                Impact { took_effect: slow_syncs > 0, slow_syncs, ..Impact::default() }
+                Impact::new(kind, [(Counter::SlowSyncs, slow_syncs)])
             }
             Disruption::FullDisk { nodes } => {
                 let mut full_disks = 0;
@@ -402,13 +407,13 @@ impl ActiveFault {
                     });
                     full_disks += u64::from(world.fill_disk(*node, stays_full)?);
                 }
-                Impact { took_effect: full_disks > 0, full_disks, ..Impact::default() }
+                Impact::new(kind, [(Counter::FullDisks, full_disks)])
             }
             Disruption::Clock { nodes, .. } => {
                 FaultRecord::apply_clocks(world, nodes);
                 let used = |affected: &&AffectedNode| world.clock_uses(affected.node) > affected.before;
                 let clocks = self.affected.iter().filter(used).count() as u64;
-                Impact { took_effect: clocks > 0, clocks, ..Impact::default() }
+                Impact::new(kind, [(Counter::Clocks, clocks)])
             }
             Disruption::Operational { kind, nodes } => world.end_operation(id, *kind, nodes)?,
             Disruption::Membership { .. } => Impact::default(),
@@ -426,6 +431,9 @@ impl ActiveFault {
             affected.after.unwrap_or_else(|| world.missed(affected.node)) > affected.before
         };
         let processes = self.affected.iter().filter(missed).count() as u64;
-        Impact { took_effect: processes > 0, processes, lost_bytes: self.lost_bytes, ..Impact::default() }
+        Impact::new(
+            self.disruption.kind(),
+            [(Counter::Processes, processes), (Counter::LostBytes, self.lost_bytes)],
+        )
     }
 }

@@ -58,7 +58,10 @@ pub use client::{Fallback, Outcome};
 pub use clock::{MonotonicClock, Skew, TRUE_RATE, WallClock};
 pub use erased::AnySystem;
 pub use errors::{ErrorCount, ErrorTally};
-pub use fault::{Cluster, Direction, Disruption, Fault, FaultKind, Impact, Reconfiguration, Shape, Target};
+pub use fault::{
+    Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Excuse, ExcuseSpec, Family, Fault,
+    FaultKind, FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target,
+};
 pub use fault_record::{FaultActions, FaultRecord, Killed};
 pub use gate::Gate;
 pub use generator::{Generator, Next};
@@ -70,7 +73,7 @@ pub use op::{Kind, Op};
 pub use plain::plain;
 pub use probe::{AnyProbe, Probe, ProbeKind, ProbeRecord};
 pub use protocol::{Context, Effect, Node, Protocol, Ticket};
-pub use role::{RoleInfo, Roles, Serves};
+pub use role::{RoleInfo, Roles, Serves, Wipes};
 pub use scenario::{CustomScenario, Recovery, Scenario, ScenarioStep};
 pub use seed::{Rng, Seed};
 pub use state_view::{Lane, LaneState, Lanes, RecordedView, StateView};

@@ -23,10 +23,34 @@ pub struct RoleInfo {
     /// Whether faults target its nodes when a plan names no target.
     pub faults: bool,
     /// How many of its nodes may lose their disks in one run, without harm to the system.
-    pub survives_wipes: u16,
+    pub survives_wipes: Wipes,
     /// The operational faults that its nodes support, and `membership` if commands change that. Only programs have them.
     #[serde(skip)]
     pub operations: &'static [FaultKind],
+}
+
+/// How many nodes of a role may lose their disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Wipes {
+    /// Less than half of the nodes, or one of two.
+    Minority,
+    /// `Of(2, 5)` is two of five or more nodes, and at most the same share of fewer nodes.
+    Of(u16, u16),
+    /// This number, whatever the size of the role is.
+    #[serde(untagged)]
+    UpTo(u16),
+}
+
+impl Wipes {
+    fn among(self, nodes: usize) -> usize {
+        match self {
+            Wipes::Minority if nodes == 2 => 1,
+            Wipes::Minority => nodes.saturating_sub(1) / 2,
+            Wipes::Of(wipes, of) => usize::from(wipes) * nodes.min(of.into()) / usize::from(of.max(1)),
+            Wipes::UpTo(wipes) => wipes.into(),
+        }
+    }
 }
 
 /// The requests that the nodes of a role serve.
@@ -61,7 +85,7 @@ impl RoleInfo {
             at_most: u16::MAX,
             serves: Serves::Everything,
             faults: true,
-            survives_wipes: 0,
+            survives_wipes: Wipes::UpTo(0),
             operations: &[],
         }
     }
@@ -133,8 +157,9 @@ impl Roles {
 
     /// The nodes that may lose their disks: the last ones of each role, as many as it promises to survive.
     pub fn wipeable(&self) -> Vec<NodeId> {
-        let last =
-            self.iter().map(|(role, nodes)| &nodes[nodes.len().saturating_sub(role.survives_wipes.into())..]);
+        let last = self.iter().map(|(role, nodes)| {
+            &nodes[nodes.len().saturating_sub(role.survives_wipes.among(nodes.len()))..]
+        });
         last.flatten().copied().collect()
     }
 
@@ -168,6 +193,12 @@ mod tests {
         assert_eq!(error, "2 nodes; the system needs at least 3 (1 server, 1 store, 1 holder)");
         let error = Roles::assign(&ROLES[..2], &NodeId::first(7)).unwrap_err().to_string();
         assert!(error.contains("at most 6"), "{error}");
+    }
+
+    #[test]
+    fn a_smaller_cluster_survives_fewer_wipes() {
+        assert_eq!([1, 2, 3, 5].map(|nodes| Wipes::Minority.among(nodes)), [0, 1, 1, 2]);
+        assert_eq!([1, 3, 5, 9].map(|nodes| Wipes::Of(2, 5).among(nodes)), [0, 1, 2, 2]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ mod recorded;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{Disruption, Fault, FaultId, FaultKind, Impact, NodeId, Time};
+use rashomon_core::{Disruption, Family, Fault, FaultId, FaultKind, Impact, NodeId, Time};
 use serde_json::Value;
 
 use crate::describe;
@@ -54,26 +54,19 @@ impl FaultSpan {
 
     /// What it affects, for its colour: `link`, `process`, `disk` or `clock`.
     pub(crate) fn family(&self) -> &'static str {
-        match self.kind {
-            Some(kind) if kind.is_link() => "link",
-            Some(
-                FaultKind::SlowDisk
-                | FaultKind::FullDisk
-                | FaultKind::Wipe
-                | FaultKind::BitFlip
-                | FaultKind::Truncate
-                | FaultKind::FsyncError,
-            ) => "disk",
-            Some(FaultKind::Clock) => "clock",
+        match self.kind.map(|kind| kind.spec().family) {
+            Some(Family::Link) => "link",
+            Some(Family::Process) => "process",
+            Some(Family::Disk) => "disk",
+            Some(Family::Clock) => "clock",
             None => self.named.as_deref().map_or("process", recorded::family),
-            Some(_) => "process",
         }
     }
 
     /// Its effect in words.
     pub(crate) fn effect(&self) -> String {
         match &self.impact {
-            Some(impact) => impact.details.iter().fold(describe::effect(impact), |text, detail| {
+            Some(impact) => impact.details.iter().fold(describe::effect(&impact.counts), |text, detail| {
                 format!("{text}; {}", describe::clean(detail, 300))
             }),
             None => "not on record".to_owned(),

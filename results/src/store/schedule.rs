@@ -169,7 +169,10 @@ mod tests {
         ScheduleEntry {
             fault: Some(Fault::Kill { target: Target::Leader }),
             disruption: Some(Disruption::Kill { nodes: vec![NodeId(3)] }),
-            impact: Some(Impact { took_effect: true, processes: 1, ..Impact::default() }),
+            impact: Some(Impact::new(
+                rashomon_core::FaultKind::Kill,
+                [(rashomon_core::Counter::Processes, 1)],
+            )),
             note: Some("two\nlines".into()),
             ..ScheduleEntry::new(Time(5), FaultId(1), ScheduleEvent::Healed)
         }

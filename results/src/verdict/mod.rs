@@ -343,7 +343,7 @@ mod tests {
 
     fn effective(kind: FaultKind) -> Coverage {
         let mut coverage = Coverage::new(kind);
-        coverage.add(&Impact { took_effect: true, messages: 4, ..Impact::default() });
+        coverage.add(&Impact { took_effect: true, ..Impact::default() });
         coverage
     }
 

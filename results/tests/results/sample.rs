@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use rashomon_core::switch::{LinkCounts, LinkRule};
 use rashomon_core::{
-    Anomaly, Disruption, Fault, FaultId, FaultKind, History, Impact, Kind, Link, Map, NodeId, Op, Process,
-    Shape, Target, Time, Value, Verdict,
+    Anomaly, Counter, Disruption, Fault, FaultId, FaultKind, History, Impact, Kind, Link, Map, NodeId, Op,
+    Process, Shape, Target, Time, Value, Verdict,
 };
 use rashomon_results::{
     Coverage, Ended, Network, NodeReport, RunVerdict, Schedule, ScheduleEntry, ScheduleEvent, Totals,
@@ -75,11 +75,15 @@ fn injections() -> Vec<Injection> {
     let cut = LinkRule { cut: true, ..LinkRule::default() };
     let impact = |messages, processes, lost_bytes, slow_syncs| Impact {
         took_effect: messages + processes + slow_syncs > 0,
-        messages,
-        processes,
-        lost_bytes,
-        slow_syncs,
-        ..Impact::default()
+        ..Impact::new(
+            FaultKind::Kill,
+            [
+                (Counter::Messages, messages),
+                (Counter::Processes, processes),
+                (Counter::LostBytes, lost_bytes),
+                (Counter::SlowSyncs, slow_syncs),
+            ],
+        )
     };
     vec![
         Injection {

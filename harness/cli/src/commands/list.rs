@@ -3,7 +3,7 @@
 use rashomon_checkers::formats::Format;
 use rashomon_checkers::generate::HistoryKind;
 use rashomon_checkers::registry::{self, CheckerEntry};
-use rashomon_core::{FaultKind, FoundIn, RoleInfo, Serves};
+use rashomon_core::{FaultKind, FaultSpec, FoundIn, RoleInfo, Serves};
 use rashomon_results::terminal::{Align, Table};
 use rashomon_run::registry::{SystemEntry, systems as all_systems};
 use serde::Serialize;
@@ -95,9 +95,13 @@ fn workloads() -> Listing {
 }
 
 fn faults() -> Listing {
-    list(&["fault", "what it does"], FaultKind::builtin(), |(_, name, summary)| {
-        (vec![(*name).into(), (*summary).into()], json!({"fault": name, "summary": summary}))
-    })
+    list(
+        &["fault", "what it does"],
+        FaultKind::builtin().map(FaultKind::spec),
+        |FaultSpec { name, summary, .. }| {
+            (vec![(*name).into(), (*summary).into()], json!({"fault": name, "summary": summary}))
+        },
+    )
 }
 
 fn bugs() -> Listing {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, Map, NodeId, Recovery, RunId, Seed, SystemInfo};
+use rashomon_core::{Family, FaultKind, Map, Need, NodeId, Recovery, RunId, Seed, SystemInfo};
 use rashomon_live::FabricKind;
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
 use rashomon_run::check::Limits;
@@ -218,18 +218,17 @@ fn contention(arguments: &MaelstromTestArguments, known: &Known) -> Result<Optio
 
 /// The faults to draw from. An error says why one of them is not possible.
 fn faults(text: &str, nodes: usize) -> Result<Vec<FaultKind>, String> {
-    let kinds = plan::parse_kinds(text).map_err(|reason| format!("--nemesis: {reason}"))?;
+    let kinds = plan::parse_kinds(text, &[]).map_err(|reason| format!("--nemesis: {reason}"))?.kinds;
     for kind in &kinds {
         let reason = match kind {
-            FaultKind::PowerOff | FaultKind::SlowDisk | FaultKind::FullDisk | FaultKind::Wipe => {
+            kind if kind.spec().family == Family::Disk || kind.spec().needs == Need::Power => {
                 "the harness does not control the disk of the program"
             }
             FaultKind::SlowNode => "the harness does not control the speed of the program",
             FaultKind::Clock => "the program uses the clock of this machine",
             FaultKind::Membership => "the protocol has no request that changes the members of a cluster",
             kind if kind.is_operational() => "it needs a program with a system file",
-            FaultKind::Isolate => continue,
-            kind if kind.is_link() && nodes < 2 => "it needs at least two nodes",
+            kind if nodes < kind.spec().min_nodes.into() => "it needs at least two nodes",
             _ => continue,
         };
         return Err(format!("--nemesis: {kind} is not possible: {reason}"));

@@ -70,7 +70,7 @@ impl Request {
         let file = read.or(replayed).map(|(file, text)| (file, origin, text));
         let program = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
         let custom = program.map(registry::Program::custom_faults).unwrap_or_default();
-        let kinds = arguments.nemesis.as_ref().map(|text| plan::parse_kinds_with(text, &custom));
+        let kinds = arguments.nemesis.as_ref().map(|text| plan::parse_kinds(text, &custom));
         let kinds = kinds.transpose().map_err(|reason| wrong("--nemesis", reason))?;
         let default_seed = program
             .and_then(|program| program.defaults.iter().find(|field| field.name == "seed")?.value.as_u64());

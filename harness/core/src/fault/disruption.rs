@@ -1,11 +1,11 @@
-//! Faults with concrete nodes and links, and what they did.
+//! Faults with concrete nodes and links.
 
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, is_default};
+use super::FaultKind;
 use crate::switch::LinkRule;
 use crate::{Link, NodeId, Skew};
 
@@ -143,49 +143,4 @@ impl fmt::Display for Disruption {
         }
         self.nodes().iter().try_for_each(|node| write!(f, " {node}"))
     }
-}
-
-/// What a disruption did while it was active.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Impact {
-    /// Whether it took effect: a link fault touched a message, a dead or paused process had pending requests or messages,
-    /// a node used the wrong clock or the last block of its disk, or the system acknowledged a membership change.
-    #[serde(alias = "bit")]
-    pub took_effect: bool,
-    /// Messages that it dropped, delayed, duplicated or corrupted.
-    #[serde(default)]
-    pub messages: u64,
-    /// Dead or paused processes that had pending requests or messages.
-    #[serde(default)]
-    pub processes: u64,
-    /// Bytes that logs lost in the power failure.
-    #[serde(default)]
-    pub lost_bytes: u64,
-    /// Fsyncs that took longer.
-    #[serde(default)]
-    pub slow_syncs: u64,
-    /// Nodes that used a wrong clock.
-    #[serde(default)]
-    pub clocks: u64,
-    /// Nodes that used up the last block of a full disk.
-    #[serde(default)]
-    pub full_disks: u64,
-    /// Membership changes that the system acknowledged.
-    #[serde(default)]
-    pub changes: u64,
-    /// Programs that were asked to stop.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub stops: u64,
-    /// Data files that were damaged.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub damaged_files: u64,
-    /// Fsyncs that failed.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub failed_syncs: u64,
-    /// Commands of a custom fault that succeeded.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub commands: u64,
-    /// What an operational fault did at each node, for people.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub details: Vec<String>,
 }

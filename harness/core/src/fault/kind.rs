@@ -6,9 +6,22 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The name of a fault on the command line and in the coverage of a verdict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum FaultKind {
+/// Defines the enum together with its list, so that the list cannot miss a kind.
+macro_rules! fault_kinds {
+    ($($(#[$doc:meta])* $kind:ident,)*) => {
+        /// A kind of fault. [`FaultKind::spec`] has its properties.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum FaultKind {
+            $($(#[$doc])* $kind,)*
+            /// A fault that a system file defines by commands.
+            Custom(&'static str),
+        }
+
+        const BUILTIN: &[FaultKind] = &[$(FaultKind::$kind),*];
+    };
+}
+
+fault_kinds! {
     /// Some links between nodes carry nothing. Clients still reach every node.
     Partition,
     /// Some nodes are cut off from the other nodes and from clients.
@@ -59,59 +72,17 @@ pub enum FaultKind {
     Truncate,
     /// The syncs of a program fail.
     FsyncError,
-    /// A fault that a system file defines by commands.
-    Custom(&'static str),
 }
 
 impl FaultKind {
-    /// The kinds that `all` stands for, each with its name and what it does.
-    pub const ALL: [(FaultKind, &'static str, &'static str); 19] = [
-        (FaultKind::Partition, "partition", "cut links between nodes, in one of several shapes"),
-        (FaultKind::Isolate, "isolate", "cut nodes off from the other nodes and from clients"),
-        (FaultKind::Delay, "delay", "hold every message back by a fixed time"),
-        (FaultKind::Jitter, "jitter", "hold every message back by a random time"),
-        (FaultKind::Loss, "loss", "drop some messages"),
-        (FaultKind::Duplicate, "duplicate", "deliver some messages twice"),
-        (FaultKind::Reorder, "reorder", "let some messages be overtaken"),
-        (FaultKind::Corrupt, "corrupt", "flip bits in some messages"),
-        (
-            FaultKind::Bandwidth,
-            "bandwidth",
-            "let links carry few bytes per second: messages wait, or are dropped",
-        ),
-        (FaultKind::Kill, "kill", "SIGKILL processes, start them again later"),
-        (FaultKind::PowerOff, "power-off", "kill processes and lose or tear what they had not synced"),
-        (FaultKind::Pause, "pause", "SIGSTOP processes, SIGCONT them later"),
-        (FaultKind::Restart, "restart", "SIGKILL processes and start them again at once"),
-        (FaultKind::SlowDisk, "slow-disk", "delay every fsync by 5 to 50 ms"),
-        (FaultKind::FullDisk, "full-disk", "leave no space on disks of programs"),
-        (FaultKind::Clock, "clock", "set clocks of nodes wrong, or let them run fast or slow"),
-        (
-            FaultKind::Membership,
-            "membership",
-            "have nodes leave the cluster, join it again, replace each other",
-        ),
-        (FaultKind::SlowNode, "slow-node", "make a node a straggler: its work takes several times as long"),
-        (FaultKind::Wipe, "wipe", "kill processes, start them again later with empty disks"),
-    ];
-
-    /// The faults of operating a program, which a plan must ask for by name.
-    pub const OPERATIONAL: [(FaultKind, &'static str, &'static str); 6] = [
-        (FaultKind::Stop, "stop", "SIGTERM programs, SIGKILL them if they stay, start them again later"),
-        (FaultKind::RollingRestart, "rolling-restart", "stop and start programs, one after the other"),
-        (
-            FaultKind::RollingUpgrade,
-            "rolling-upgrade",
-            "restart programs in turn as the variant in `upgrade-to`",
-        ),
-        (FaultKind::BitFlip, "bit-flip", "kill programs and flip bits in a data file"),
-        (FaultKind::Truncate, "truncate", "kill programs and cut off the end of a data file"),
-        (FaultKind::FsyncError, "fsync-error", "let every fsync of programs fail with EIO"),
-    ];
-
     /// Every kind that is not custom.
-    pub fn builtin() -> impl Iterator<Item = (FaultKind, &'static str, &'static str)> {
-        FaultKind::ALL.into_iter().chain(FaultKind::OPERATIONAL)
+    pub fn builtin() -> impl Iterator<Item = FaultKind> {
+        BUILTIN.iter().copied()
+    }
+
+    /// The built-in kinds that `all` stands for: those that are not operational.
+    pub fn general() -> impl Iterator<Item = FaultKind> {
+        FaultKind::builtin().filter(|kind| !kind.is_operational())
     }
 
     /// The custom kind of this name. Each name is stored once, and stays in memory.
@@ -123,61 +94,6 @@ impl FaultKind {
             names.len() - 1
         });
         FaultKind::Custom(names[position])
-    }
-
-    /// Its name.
-    pub fn name(self) -> &'static str {
-        if let FaultKind::Custom(name) = self {
-            return name;
-        }
-        FaultKind::builtin().find(|(kind, ..)| *kind == self).expect("every kind is listed").1
-    }
-
-    /// Whether it is [operational](FaultKind::OPERATIONAL) or custom.
-    pub fn is_operational(self) -> bool {
-        FaultKind::ALL.iter().all(|(kind, ..)| *kind != self)
-    }
-
-    /// Whether it restarts one node after the other.
-    pub fn is_rolling(self) -> bool {
-        matches!(self, FaultKind::RollingRestart | FaultKind::RollingUpgrade)
-    }
-
-    /// Whether it changes data that was synced.
-    pub fn damages_files(self) -> bool {
-        matches!(self, FaultKind::BitFlip | FaultKind::Truncate)
-    }
-
-    /// The faults of the network, which only the switch can do.
-    pub fn is_link(self) -> bool {
-        match self {
-            FaultKind::Partition
-            | FaultKind::Isolate
-            | FaultKind::Delay
-            | FaultKind::Jitter
-            | FaultKind::Loss
-            | FaultKind::Duplicate
-            | FaultKind::Reorder
-            | FaultKind::Corrupt
-            | FaultKind::Bandwidth => true,
-            FaultKind::Kill
-            | FaultKind::PowerOff
-            | FaultKind::Pause
-            | FaultKind::Restart
-            | FaultKind::SlowDisk
-            | FaultKind::FullDisk
-            | FaultKind::Clock
-            | FaultKind::Membership
-            | FaultKind::SlowNode
-            | FaultKind::Wipe
-            | FaultKind::Stop
-            | FaultKind::RollingRestart
-            | FaultKind::RollingUpgrade
-            | FaultKind::BitFlip
-            | FaultKind::Truncate
-            | FaultKind::FsyncError
-            | FaultKind::Custom(_) => false,
-        }
     }
 }
 
@@ -191,9 +107,7 @@ impl FromStr for FaultKind {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        FaultKind::builtin()
-            .find_map(|(kind, name, _)| (name == text).then_some(kind))
-            .ok_or_else(|| format!("unknown fault `{text}`"))
+        FaultKind::builtin().find(|kind| kind.name() == text).ok_or_else(|| format!("unknown fault `{text}`"))
     }
 }
 

@@ -6,6 +6,9 @@
 
 mod cluster;
 mod disruption;
+mod excuse;
+mod impact;
+mod spec;
 mod kind;
 mod resolve;
 
@@ -15,8 +18,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Link, NodeId, Skew};
 pub use cluster::Cluster;
-pub use disruption::{Disruption, Impact};
+pub use disruption::Disruption;
+pub use excuse::{Excuse, ExcuseSpec};
+pub use impact::{Counter, Counts, Impact};
 pub use kind::FaultKind;
+pub use spec::{DataLoss, Downtime, Family, FaultSpec, Need, SearchGroup};
 
 /// Which nodes a fault targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

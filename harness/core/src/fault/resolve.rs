@@ -239,6 +239,8 @@ impl Target {
     ) -> Vec<NodeId> {
         let among = |nodes: &[NodeId]| nodes.iter().copied().filter(|node| from.contains(node)).collect();
         let candidates: Vec<NodeId> = among(targets);
+        let unless_spared =
+            |node: Option<NodeId>| node.into_iter().filter(|node| candidates.contains(node)).collect();
         let majority = targets.len() / 2 + 1;
         let some = |count: usize, rng: &mut Rng| {
             let mut nodes: Vec<NodeId> =
@@ -251,9 +253,9 @@ impl Target {
             Target::Minority => some(targets.len().saturating_sub(majority).max(1), rng),
             Target::Majority => some(majority, rng),
             Target::All => candidates,
-            Target::Leader => among(cluster.leader.as_slice()),
-            Target::Follower => among(cluster.follower(rng).as_slice()),
-            Target::Source => cluster.source.filter(|source| from.contains(source)).into_iter().collect(),
+            Target::Leader => unless_spared(cluster.leader),
+            Target::Follower => unless_spared(cluster.follower(rng)),
+            Target::Source => unless_spared(cluster.source),
             Target::Clients => among(&[NodeId::CLIENTS]),
             Target::Role(role) => among(cluster.roles.nodes(role)),
             Target::Nodes(nodes) => among(nodes),
@@ -461,6 +463,18 @@ mod tests {
                     "{replaced:?}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn a_spared_role_is_no_target_even_if_it_leads() {
+        let nodes = NodeId::first(3);
+        let store = RoleInfo { at_most: 2, faults: false, ..RoleInfo::new("store", "") };
+        let roles = Roles::assign(&[store, RoleInfo::PEER], &nodes).unwrap();
+        let leader = Some(NodeId(1));
+        let cluster = Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader, source: leader };
+        for target in [Target::Leader, Target::Follower, Target::Source] {
+            assert_eq!(Fault::Kill { target }.resolve(&cluster, &mut Seed(1).rng()), None);
         }
     }
 

@@ -1,6 +1,6 @@
 //! What plans need to know about a program.
 
-use rashomon_core::{FaultKind, ProbeKind, RoleInfo, Serves};
+use rashomon_core::{FaultKind, ProbeKind, RoleInfo, Serves, Wipes};
 
 use super::{Program, Role};
 
@@ -11,16 +11,15 @@ impl Program {
             let is_started = role.hosts.is_empty();
             let (at_least, at_most) =
                 if is_started && self.roles.len() == 1 { (1, u16::MAX) } else { (role.count, role.count) };
-            let builtin = FaultKind::OPERATIONAL
-                .iter()
-                .map(|(kind, ..)| *kind)
+            let builtin = FaultKind::builtin()
+                .filter(|kind| kind.is_operational())
                 .filter(|kind| is_started && (*kind != FaultKind::RollingUpgrade || self.upgrade.is_some()));
             let custom = self
                 .faults
                 .iter()
-                .filter(|fault| fault.role.is_none_or(|role| role == position))
+                .filter(|fault| fault.role.map_or(role.faults, |role| role == position))
                 .map(|fault| fault.kind);
-            let membership = role.join.as_ref().map(|_| FaultKind::Membership);
+            let membership = (role.faults && role.join.is_some()).then_some(FaultKind::Membership);
             RoleInfo {
                 at_least,
                 at_most,
@@ -30,7 +29,7 @@ impl Program {
                     None => Serves::Nothing,
                 },
                 faults: is_started && role.faults,
-                survives_wipes: if is_started { role.survives_wipes } else { 0 },
+                survives_wipes: if is_started && role.faults { role.survives_wipes } else { Wipes::UpTo(0) },
                 operations: Vec::leak(builtin.chain(custom).chain(membership).collect()),
                 ..RoleInfo::new(
                     &role.name,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 
-use rashomon_core::{Event, FaultId, FaultKind, Map, MembershipChange, NodeId, Outcome, WorldError};
+use rashomon_core::{Counter, Event, FaultId, FaultKind, Map, MembershipChange, NodeId, Outcome, WorldError};
 
 use super::deployment::log;
 use super::faults::SHUTDOWN;
@@ -145,7 +145,7 @@ impl LiveWorld {
                 self.log_command(node, &format!("start of {}", fault.kind), &result);
                 (command.stage, command.has_started) = (Stage::Active, result.is_ok());
                 self.count(id, |impact| match result {
-                    Ok(_) => impact.commands += 1,
+                    Ok(_) => impact.counts.add(Counter::Commands, 1),
                     Err(reason) => impact.details.push(format!("{node}: {reason}")),
                 });
             }

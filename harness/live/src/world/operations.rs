@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rashomon_core::{FaultActions, FaultId, FaultKind, Impact, NodeId, Time, WorldError};
+use rashomon_core::{Counter, FaultActions, FaultId, FaultKind, Impact, NodeId, Time, WorldError};
 use rustix::process::Signal;
 
 use super::faults::SHUTDOWN;
@@ -61,7 +61,10 @@ impl LiveWorld {
                 host.failing_syncs = Some(host.counters().failed_syncs);
                 self.order(node, |id| Order::FailSyncs { id, fail: true });
             }
-            _ => self.start_command(id, kind, node)?,
+            FaultKind::Custom(_) => self.start_command(id, kind, node)?,
+            _ => {
+                return Err(WorldError::Node { node, reason: format!("{kind} is not an operational fault") });
+            }
         }
         Ok(())
     }
@@ -90,8 +93,7 @@ impl LiveWorld {
             }
             self.start_unless_down(*node)?;
         }
-        impact.took_effect = impact.stops + impact.damaged_files + impact.failed_syncs + impact.commands > 0;
-        Ok(impact)
+        Ok(Impact { details: impact.details, ..Impact::new(kind, impact.counts.iter()) })
     }
 
     pub(super) fn start_unless_down(&mut self, node: NodeId) -> Result<(), WorldError> {
@@ -129,7 +131,7 @@ impl LiveWorld {
         let (signal, kill_at) = (role.stop_signal, self.clock.now() + role.stop_timeout);
         self.host_mut(node).stopping = Some(Stopping { fault, kill_at });
         self.order(node, |id| Order::Signal { id, signal });
-        self.count(fault, |impact| impact.stops += 1);
+        self.count(fault, |impact| impact.counts.add(Counter::Stops, 1));
     }
 
     fn roll(&mut self, now: Time) {
@@ -188,7 +190,7 @@ impl LiveWorld {
         let damage = self.hosts[&node].machine.run(move || Damage::inflict(kind, &dir, &is_data, &mut rng));
         let damage = damage.map_err(doing(format!("damaging a file of {node}")))?;
         self.count(id, |impact| {
-            impact.damaged_files += u64::from(damage.is_some());
+            impact.counts.add(Counter::DamagedFiles, u64::from(damage.is_some()));
             impact.details.push(format!(
                 "{node}: {}",
                 damage.as_ref().map_or("no data file has any content", |damage| &damage.description)
@@ -224,8 +226,8 @@ impl LiveWorld {
             self.order(node, |id| Order::FailSyncs { id, fail: false });
             return Ok(());
         }
-        impact.failed_syncs += failed;
-        impact.lost_bytes += self.kill_process(node, has_disk)?.lost_bytes;
+        impact.counts.add(Counter::FailedSyncs, failed);
+        impact.counts.add(Counter::LostBytes, self.kill_process(node, has_disk)?.lost_bytes);
         if !has_disk {
             impact.details.push(format!(
                 "{node} kept what it had not synced, since only root can give it a disk of its own"

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Event, NodeId, Skew, Time, WallClock, World};
+use rashomon_core::{Counter, Disruption, Event, NodeId, Skew, Time, WallClock, World};
 use serde_json::json;
 
 use crate::support::{TestCluster, nodes};
@@ -60,7 +60,7 @@ fn a_clock_that_jumps_fires_no_timer() {
     assert!(timer(&mut cluster) >= begun + Duration::from_millis(300));
     assert!(cluster.world.verify_healed().is_err());
     let impact = cluster.heal(jump);
-    assert_eq!((impact.took_effect, impact.clocks), (true, 1));
+    assert_eq!((impact.took_effect, impact.counts.get(Counter::Clocks)), (true, 1));
     assert!(is_ahead(&mut cluster, 0.0));
     cluster.world.verify_healed().unwrap();
     assert_eq!(cluster.heal(jump), impact);
@@ -145,7 +145,7 @@ fn a_wrong_clock_without_a_process_has_no_effect() {
     let off = cluster.inject(&Disruption::Kill { nodes: nodes(&[1]) });
     let jump = cluster.inject(&clock(Skew::Ahead(HOUR)));
     let impact = cluster.heal(jump);
-    assert_eq!((impact.took_effect, impact.clocks), (false, 0), "there was no process");
+    assert_eq!((impact.took_effect, impact.counts.get(Counter::Clocks)), (false, 0), "there was no process");
     cluster.heal(off);
     assert!(is_ahead(&mut cluster, 0.0));
     cluster.world.verify_healed().unwrap();

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Event, NodeId, World};
+use rashomon_core::{Counter, Disruption, Event, NodeId, World};
 use serde_json::json;
 
 use crate::support::{TestCluster, nodes};
@@ -54,14 +54,23 @@ fn a_power_failure_loses_only_what_was_not_synced() {
     // The write was never acknowledged.
     assert!(matches!(cluster.outcome(pending), rashomon_core::Outcome::Info(_)));
     let impact = cluster.heal(off);
-    assert!(impact.took_effect && impact.lost_bytes > 0 && impact.lost_bytes <= tail, "{impact:?} of {tail}");
+    assert!(
+        impact.took_effect
+            && impact.counts.get(Counter::LostBytes) > 0
+            && impact.counts.get(Counter::LostBytes) <= tail,
+        "{impact:?} of {tail}"
+    );
     assert_eq!(cluster.log(1), ["one", "two", "three"]);
     let impact = cluster.heal(slow);
-    assert_eq!((impact.took_effect, impact.slow_syncs), (true, 1), "the power failed during a sync");
+    assert_eq!(
+        (impact.took_effect, impact.counts.get(Counter::SlowSyncs)),
+        (true, 1),
+        "the power failed during a sync"
+    );
     cluster.ok(1, &json!({"type": "write", "value": "five"}));
     // If everything is synced, nothing is lost.
     let off = cluster.inject(&power_off(&[1]));
-    assert_eq!(cluster.heal(off).lost_bytes, 0);
+    assert_eq!(cluster.heal(off).counts.get(Counter::LostBytes), 0);
     assert_eq!(cluster.log(1), ["one", "two", "three", "five"]);
     cluster.world.verify_healed().unwrap();
 }
@@ -74,7 +83,11 @@ fn a_later_step_waits_for_an_earlier_record() {
     cluster.received(2, "durable");
     let off = cluster.inject(&power_off(&[1]));
     let impact = cluster.heal(off);
-    assert_eq!(impact.lost_bytes, 0, "the message was seen before the record was durable");
+    assert_eq!(
+        impact.counts.get(Counter::LostBytes),
+        0,
+        "the message was seen before the record was durable"
+    );
     assert_eq!(cluster.log(1), ["durable"]);
     cluster.heal(slow);
 }
@@ -89,7 +102,11 @@ fn a_read_waits_for_the_records_that_it_returns() {
         read = cluster.ok(1, &json!({"type": "read"}));
     }
     let off = cluster.inject(&power_off(&[1]));
-    assert_eq!(cluster.heal(off).lost_bytes, 0, "the read was answered before the record was durable");
+    assert_eq!(
+        cluster.heal(off).counts.get(Counter::LostBytes),
+        0,
+        "the read was answered before the record was durable"
+    );
     assert_eq!(cluster.log(1), ["seen"]);
     cluster.heal(slow);
 }
@@ -98,11 +115,15 @@ fn a_slow_disk_takes_effect_and_is_healed() {
     let mut cluster = TestCluster::start(2);
     let idle = cluster.inject(&slow(&[1, 2], 5));
     let impact = cluster.heal(idle);
-    assert_eq!((impact.took_effect, impact.slow_syncs), (false, 0), "nothing was written");
+    assert_eq!(
+        (impact.took_effect, impact.counts.get(Counter::SlowSyncs)),
+        (false, 0),
+        "nothing was written"
+    );
     let busy = cluster.inject(&slow(&[1], 5));
     cluster.ok(1, &json!({"type": "write", "value": "slow"}));
     let impact = cluster.heal(busy);
-    assert_eq!((impact.took_effect, impact.slow_syncs), (true, 1));
+    assert_eq!((impact.took_effect, impact.counts.get(Counter::SlowSyncs)), (true, 1));
     cluster.ok(1, &json!({"type": "write", "value": "fast"}));
     assert_eq!(cluster.heal(busy), impact);
     cluster.world.verify_healed().unwrap();
@@ -123,7 +144,7 @@ fn a_slow_disk_has_no_effect_on_a_process_that_never_got_the_order() {
     // The process is paused. Only its next sync would be delayed by this fault.
     let second = cluster.inject(&slow(&[1], 60_000));
     let off = cluster.inject(&power_off(&[1]));
-    assert!(cluster.heal(off).lost_bytes > 0);
+    assert!(cluster.heal(off).counts.get(Counter::LostBytes) > 0);
     assert!(!cluster.heal(second).took_effect);
     cluster.heal(pause);
     cluster.heal(first);
@@ -135,7 +156,7 @@ fn a_disk_stays_slow_after_a_restart() {
     let restart = cluster.inject(&Disruption::Restart { nodes: nodes(&[1]) });
     cluster.heal(restart);
     cluster.eventually(1, &json!({"type": "write", "value": "slow"}));
-    assert!(cluster.heal(slow).slow_syncs >= 1);
+    assert!(cluster.heal(slow).counts.get(Counter::SlowSyncs) >= 1);
 }
 
 fn a_wiped_node_returns_without_its_log() {
@@ -153,7 +174,7 @@ fn a_checkpoint_replaces_the_log() {
     cluster.ok(1, &json!({"type": "write", "value": "more"}));
     assert!(!segment(&cluster, 1).exists());
     let fault = cluster.inject(&power_off(&[1]));
-    assert_eq!(cluster.heal(fault).lost_bytes, 0);
+    assert_eq!(cluster.heal(fault).counts.get(Counter::LostBytes), 0);
     assert_eq!(cluster.log(1), ["new", "more"]);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_core::client::Outcome;
 use rashomon_core::switch::LinkRule;
-use rashomon_core::{Event, FaultKind, Link, NodeId, Value, World};
+use rashomon_core::{Counter, Event, FaultKind, Link, NodeId, Value, World};
 use rashomon_live::NodeCounters;
 use serde_json::json;
 
@@ -34,7 +34,7 @@ fn a_partition_blocks_messages_until_it_is_healed() {
     cluster.received(3, "hello");
     assert!(cluster.world.verify_healed().is_err());
     let impact = cluster.heal(cut);
-    assert!(impact.took_effect && impact.messages >= 3, "{impact:?}");
+    assert!(impact.took_effect && impact.counts.get(Counter::Messages) >= 3, "{impact:?}");
     cluster.world.verify_healed().unwrap();
     cluster.ok(1, &json!({"type": "ping_all"}));
     let received = |event: &Event| matches!(event, Event::Probe { node: NodeId(1), probe, .. } if probe.record().probe == "received");
@@ -58,7 +58,7 @@ fn a_damaged_message_is_a_lost_message() {
     }
     cluster.until("forwarded", |cluster| cluster.world.network().unwrap().links[&ONE_TO_TWO].corrupted == 20);
     let impact = cluster.heal(fault);
-    assert_eq!((impact.took_effect, impact.messages), (true, 20));
+    assert_eq!((impact.took_effect, impact.counts.get(Counter::Messages)), (true, 20));
     cluster.ok(1, &json!({"type": "broadcast", "value": "whole"}));
     cluster.received(2, "whole");
     let counters = counters(&mut cluster, 2);

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddrV4, TcpStream};
 
 use rashomon_core::client::Outcome;
-use rashomon_core::{Disruption, Event, FaultId, NodeId, Value, World};
+use rashomon_core::{Counter, Disruption, Event, FaultId, NodeId, Value, World};
 use serde_json::json;
 
 use crate::support::{TestCluster, is_alive, kill_harness, nodes, state};
@@ -44,7 +44,10 @@ fn a_killed_node_starts_again_with_its_log() {
     assert!(matches!(outcome, Outcome::Ok(NodeId(3), _)), "{outcome:?}");
     assert!(cluster.world.verify_healed().is_err());
     let impact = cluster.heal(fault);
-    assert_eq!((impact.took_effect, impact.processes, impact.lost_bytes), (true, 1, 0));
+    assert_eq!(
+        (impact.took_effect, impact.counts.get(Counter::Processes), impact.counts.get(Counter::LostBytes)),
+        (true, 1, 0)
+    );
     assert_eq!(cluster.heal(fault), impact, "healing twice is harmless");
     cluster.world.verify_healed().unwrap();
     assert_eq!(cluster.log(2), ["kept"]);
@@ -56,7 +59,7 @@ fn a_kill_has_no_effect_if_nothing_needs_the_node() {
     cluster.ok(1, &json!({"type": "echo", "value": 1}));
     let fault = cluster.inject(&kill(&[2]));
     let impact = cluster.heal(fault);
-    assert_eq!((impact.took_effect, impact.processes), (false, 0));
+    assert_eq!((impact.took_effect, impact.counts.get(Counter::Processes)), (false, 0));
     cluster.world.verify_healed().unwrap();
 }
 
@@ -70,7 +73,7 @@ fn a_kill_takes_effect_if_a_message_needs_the_node() {
         cluster.world.network().unwrap().links[&link].sent == 1
     });
     let impact = cluster.heal(fault);
-    assert_eq!((impact.took_effect, impact.processes), (true, 1));
+    assert_eq!((impact.took_effect, impact.counts.get(Counter::Processes)), (true, 1));
 }
 
 fn a_node_killed_by_two_faults_starts_when_both_are_healed() {
@@ -96,7 +99,7 @@ fn a_restarted_node_has_another_process() {
     cluster
         .world
         .heal(fault)
-        .map(|impact| assert_eq!((impact.took_effect, impact.processes), (true, 1)))
+        .map(|impact| assert_eq!((impact.took_effect, impact.counts.get(Counter::Processes)), (true, 1)))
         .unwrap();
     cluster.world.verify_healed().unwrap();
     cluster.ok(1, &json!({"type": "ping_all"}));
@@ -114,7 +117,7 @@ fn a_paused_node_stops_and_continues() {
     assert!(matches!(&outcome, Outcome::Info(reason) if reason.contains("timed out")), "{outcome:?}");
     assert!(cluster.world.verify_healed().is_err());
     let impact = cluster.heal(fault);
-    assert_eq!((impact.took_effect, impact.processes), (true, 1));
+    assert_eq!((impact.took_effect, impact.counts.get(Counter::Processes)), (true, 1));
     assert_eq!(cluster.world.pids()[&NodeId(2)], pid);
     cluster.world.verify_healed().unwrap();
     // An op with an unknown outcome may still take effect, and this one does.

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Event, NodeId, Skew, Time, World};
+use rashomon_core::{Counter, Disruption, Event, NodeId, Skew, Time, World};
 use rashomon_live::{Config, LiveWorld};
 
 use crate::support::{self, TestCluster, is_alive, nodes, state};
@@ -139,7 +139,7 @@ fn a_slow_disk_delays_the_syncs_of_a_program() {
     let fault = cluster.inject(&slow);
     cluster.until("slow", |cluster| slow_syncs(cluster) >= 3);
     let impact = cluster.heal(fault);
-    assert!(impact.took_effect && impact.slow_syncs >= 3, "{impact:?}");
+    assert!(impact.took_effect && impact.counts.get(Counter::SlowSyncs) >= 3, "{impact:?}");
     let paused = cluster.inject(&Disruption::Pause { nodes: nodes(&[1]) });
     let fault = cluster.inject(&slow);
     assert!(!cluster.heal(fault).took_effect, "a paused program syncs nothing");
@@ -169,7 +169,7 @@ fn a_program_uses_the_wrong_clock_of_its_machine() {
     std::fs::remove_file(&shown).unwrap();
     cluster.until("wrong again", |_| ahead().is_some_and(|seconds| seconds < -3_000));
     let impact = cluster.heal(fault);
-    assert!(impact.took_effect && impact.clocks == 1, "{impact:?}");
+    assert!(impact.took_effect && impact.counts.get(Counter::Clocks) == 1, "{impact:?}");
     cluster.until("right again", |_| ahead().is_some_and(|seconds| seconds > -60));
     cluster.world.verify_healed().unwrap();
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Cluster, Disruption, FaultId, Kind, Link, NodeId, Op, Outcome, Process, Roles, Skew,
-    SyncBegins, SystemInfo, Time, Value, World,
+    AnyProbe, Cluster, Counter, Disruption, FaultId, Impact, Kind, Link, NodeId, Op, Outcome, Process, Roles,
+    Skew, SyncBegins, SystemInfo, Time, Value, World,
 };
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, disruption};
 
@@ -320,8 +320,7 @@ impl Faults {
                 }
                 let mut impact = world.heal(id)?;
                 if let Disruption::Membership { .. } = disruption {
-                    impact.changes = self.membership.heal(id);
-                    impact.took_effect = impact.changes > 0;
+                    impact = Impact::new(disruption.kind(), [(Counter::Changes, self.membership.heal(id))]);
                     if !self.roles.supporting(disruption.kind()).is_empty() {
                         impact.details.extend(self.membership.error.clone());
                     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Anomaly, Cause, Class, Kind, Map, NodeId, Op, Serves, Value, Verdict};
+use rashomon_core::{Anomaly, Cause, Class, Counter, Kind, Map, NodeId, Op, Serves, Value, Verdict};
 use rashomon_results::Ended;
 
 use super::{Interpreter, InterpreterError, Open, names};
@@ -119,7 +119,9 @@ impl Interpreter<'_> {
     /// Records a violation, unless a starved machine can explain it.
     fn report(&mut self, check: &str, Failure { class, mut anomaly, waited }: Failure) {
         let text = format!("{}: {}", anomaly.name, anomaly.because);
-        if waited.is_some() && self.record.coverage.values().any(|fault| fault.damaged_files > 0) {
+        if waited.is_some()
+            && self.record.coverage.values().any(|fault| fault.counts.get(Counter::DamagedFiles) > 0)
+        {
             return self.problem(
                 Cause::Vacuous,
                 &format!("a program may refuse to serve from damaged files, which may explain {text}"),

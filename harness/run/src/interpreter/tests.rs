@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rashomon_core::generator::Keys;
-use rashomon_core::{Disruption, FaultId, Impact};
+use rashomon_core::{Counter, Disruption, FaultId, Impact};
 use rashomon_results::ScheduleEntry;
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
 use rashomon_systems::raft;
@@ -71,7 +71,10 @@ impl World for FakeWorld {
 
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
         self.log.push(format!("heal {}", id.0));
-        Ok(Impact { took_effect: id.0 == 0, messages: 3, ..Impact::default() })
+        Ok(Impact {
+            took_effect: id.0 == 0,
+            ..Impact::new(rashomon_core::FaultKind::Partition, [(Counter::Messages, 3)])
+        })
     }
 
     fn verify_healed(&mut self) -> Result<(), WorldError> {
@@ -300,9 +303,12 @@ fn faults_are_healed_and_verified_before_the_final_reads() {
     // Intent is recorded before acting, and what it did after.
     let events: Vec<ScheduleEvent> = memory.schedule.iter().map(|entry| entry.event).collect();
     assert_eq!(events, [Intent, Injected, Intent, Injected, Healed, Healed]);
-    let partition = record.coverage[&rashomon_core::FaultKind::Partition];
-    assert_eq!((partition.injected, partition.took_effect, partition.messages), (1, 1, 3));
-    let kill = record.coverage[&rashomon_core::FaultKind::Kill];
+    let partition = &record.coverage[&rashomon_core::FaultKind::Partition];
+    assert_eq!(
+        (partition.injected, partition.took_effect, partition.counts.get(Counter::Messages)),
+        (1, 1, 3)
+    );
+    let kill = &record.coverage[&rashomon_core::FaultKind::Kill];
     assert_eq!((kill.injected, kill.took_effect), (1, 0), "the kill had no effect, and the record says so");
 }
 

@@ -7,7 +7,7 @@ use rashomon_core::{Direction, Fault, FaultKind, NodeId, Reconfiguration, Rng, S
 
 use super::bag::Bag;
 use super::up_to;
-use crate::plan::{LEAST_LATE, Random, changes_messages};
+use crate::plan::{LEAST_LATE, Random};
 
 /// For how long messages are held back if they are not late.
 const SHORT_HOLD: Duration = Duration::from_millis(30);
@@ -92,11 +92,11 @@ impl Choices {
 
     /// A fault of this kind. Targets and shapes come from shuffled bags.
     pub(super) fn fault(&mut self, kind: FaultKind, rng: &mut Rng) -> Fault {
-        let clients = if changes_messages(kind) { self.messages.draw(rng) } else { None };
+        let clients = if kind.changes_messages() { self.messages.draw(rng) } else { None };
         let of_clients = clients == Some(Target::Clients);
         let all = clients.unwrap_or(Target::All);
         // Half of the faults that hold messages back do so for longer than any timeout of the system.
-        let late = self.late.filter(|_| changes_messages(kind) && rng.random_bool(0.5));
+        let late = self.late.filter(|_| kind.changes_messages() && rng.random_bool(0.5));
         let late = late.map(|late| LEAST_LATE + up_to(late.saturating_sub(LEAST_LATE), rng));
         let mut target = || {
             if !self.last.is_empty() && rng.random_range(0..3_u8) == 0 {

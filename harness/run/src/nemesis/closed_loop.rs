@@ -9,7 +9,7 @@ use rashomon_core::{
 };
 
 use super::FaultCommand;
-use super::cycles::{Cycles, Step, is_crash, is_disk_error, is_outage};
+use super::cycles::{Cycles, Step};
 use crate::plan::Random;
 
 /// How often it looks at the system while it waits.
@@ -198,7 +198,7 @@ impl ClosedLoop {
         };
         let (mut commands, mut until) = (Vec::new(), now);
         match step {
-            Step::Inject(fault) if is_disk_error(fault.kind()) && now >= self.last_repair() => {}
+            Step::Inject(fault) if fault.kind().is_disk_error() && now >= self.last_repair() => {}
             Step::Inject(fault) => commands.push(self.inject(fault, false, cluster, rng)),
             Step::Background(fault) => commands.push(self.inject(fault, true, cluster, rng)),
             Step::Heal => {
@@ -286,7 +286,7 @@ impl ClosedLoop {
         self.source = self.hit_leader.filter(|leader| hit.contains(leader)).or(hit.first().copied());
         self.reached.triggered += u64::from(std::mem::take(&mut self.is_triggered) && resolved.is_some());
         self.broken.extend(
-            resolved.iter().filter(|_| is_disk_error(kind)).flat_map(|(disruption, _)| disruption.nodes()),
+            resolved.iter().filter(|_| kind.is_disk_error()).flat_map(|(disruption, _)| disruption.nodes()),
         );
         self.active.push(Active { id, kind, is_background, hit });
         match resolved {
@@ -297,7 +297,7 @@ impl ClosedLoop {
 
     fn heal(&mut self, position: usize) -> FaultCommand {
         let Active { id, kind, hit, .. } = self.active.remove(position);
-        self.restarting.extend(hit.into_iter().filter(|_| is_crash(kind)));
+        self.restarting.extend(hit.into_iter().filter(|_| kind.is_crash()));
         FaultCommand::Heal { id }
     }
 
@@ -390,7 +390,7 @@ impl ClosedLoop {
 /// The nodes that a disruption takes away from the others. Of a partition, those that no longer reach a majority.
 fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
     let links = match disruption {
-        _ if !is_outage(disruption.kind()) => return Vec::new(),
+        _ if !disruption.kind().is_outage() => return Vec::new(),
         Disruption::Links { links, .. } => links,
         _ => return disruption.nodes().to_vec(),
     };

@@ -67,25 +67,6 @@ pub(super) struct Cycles {
     others: Bag<FaultKind>,
 }
 
-/// Whether a fault ends processes, which start again when it is healed.
-pub(super) fn is_crash(kind: FaultKind) -> bool {
-    matches!(
-        kind,
-        FaultKind::Kill | FaultKind::PowerOff | FaultKind::Stop | FaultKind::Restart | FaultKind::Wipe
-    )
-}
-
-/// Whether a fault takes nodes away from the others, or may do so.
-pub(super) fn is_outage(kind: FaultKind) -> bool {
-    is_crash(kind)
-        || matches!(kind, FaultKind::Partition | FaultKind::Isolate | FaultKind::Pause | FaultKind::Custom(_))
-}
-
-/// Whether writes or syncs fail. Many programs then stop serving on purpose, until an operator restarts them.
-pub(super) fn is_disk_error(kind: FaultKind) -> bool {
-    matches!(kind, FaultKind::FullDisk | FaultKind::FsyncError)
-}
-
 impl Cycles {
     pub(super) fn new(plan: &Random) -> Cycles {
         let bag = |fits: fn(FaultKind) -> bool| {
@@ -100,10 +81,10 @@ impl Cycles {
                 Pattern::Escalation,
                 Pattern::Chase,
             ]),
-            outages: bag(is_outage),
-            crashes: bag(is_crash),
-            cuts: bag(|kind| is_outage(kind) && !is_crash(kind)),
-            others: bag(|kind| !is_outage(kind)),
+            outages: bag(FaultKind::is_outage),
+            crashes: bag(FaultKind::is_crash),
+            cuts: bag(|kind| kind.is_outage() && !kind.is_crash()),
+            others: bag(|kind| !kind.is_outage()),
         }
     }
 
@@ -116,7 +97,7 @@ impl Cycles {
             FaultKind::Clock => {
                 (0..10).flat_map(|_| [self.any(kind, rng), pause(500, rng), Step::Heal]).collect()
             }
-            _ if is_disk_error(kind) => vec![
+            _ if kind.is_disk_error() => vec![
                 self.any(kind, rng),
                 Step::Linger(100),
                 Step::Heal,
@@ -124,7 +105,7 @@ impl Cycles {
                 Step::Repair,
                 pause(250, rng),
             ],
-            _ if is_outage(kind) => {
+            _ if kind.is_outage() => {
                 vec![self.at_leader(kind, rng), Step::React { may_repeat: true }, linger(rng)]
             }
             _ => vec![self.any(kind, rng), Step::Linger(100)],
@@ -148,7 +129,7 @@ impl Cycles {
             && let Some(other) = self.others.draw(rng)
         {
             // These take nodes down themselves, for as long as they need.
-            if outage.is_none() || other.is_operational() || is_disk_error(other) {
+            if outage.is_none() || other.is_operational() || other.is_disk_error() {
                 return self.plain(other, rng);
             }
             steps.extend([Step::Background(self.choices.fault(other, rng)), pause(500, rng)]);

@@ -6,7 +6,8 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rashomon_core::{
-    AnyProbe, Cluster, Disruption, Fault, FaultId, FaultKind, NodeId, Rng, Skew, SyncBegins, Target, Time,
+    AnyProbe, Cluster, Disruption, Downtime, Fault, FaultId, FaultKind, NodeId, Rng, Skew, SyncBegins,
+    Target, Time,
 };
 
 use super::FaultCommand;
@@ -276,8 +277,9 @@ impl RandomFaults {
         let lasting = match disruption.kind() {
             FaultKind::Restart => RESTART,
             // A node that comes back at once is in the same term as before.
-            FaultKind::Kill | FaultKind::PowerOff | FaultKind::Wipe
-                if self.triggered && rng.random_bool(0.5) =>
+            kind if kind.spec().downtime == Downtime::UntilHealed
+                && self.triggered
+                && rng.random_bool(0.5) =>
             {
                 up_to(REACTION * 2, rng)
             }

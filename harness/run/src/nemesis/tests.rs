@@ -262,7 +262,7 @@ fn every_kind_occurs_within_fifteen_seconds() {
 #[test]
 fn what_is_injected_is_healed_and_never_twice() {
     let mut open = BTreeSet::new();
-    let all = FaultKind::ALL.iter().map(|(kind, ..)| *kind).collect();
+    let all = FaultKind::general().collect();
     for (at, order) in commands(&mut random(all, 3), Duration::from_mins(2)) {
         match order {
             FaultCommand::Inject { id, .. } => assert!(open.insert(id), "{id:?} twice at {at}"),

@@ -1,6 +1,6 @@
 //! Which kinds of fault a world can inject.
 
-use rashomon_core::{Disruption, Fault, FaultKind, Link, NodeId, Shape, Target};
+use rashomon_core::{Disruption, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
 use rashomon_live::{FabricKind, program};
 
 /// Why a world cannot inject some faults, and what can.
@@ -89,46 +89,17 @@ impl Capabilities {
 
     /// Whether the world can inject faults of this kind. `of_clients` says whether they affect the links of clients.
     pub(crate) fn supports(&self, kind: FaultKind, of_clients: bool) -> Result<(), Unsupported> {
-        match kind {
-            FaultKind::Isolate => self.node_links.and(self.client_links),
-            FaultKind::Partition
-            | FaultKind::Delay
-            | FaultKind::Jitter
-            | FaultKind::Loss
-            | FaultKind::Duplicate
-            | FaultKind::Reorder
-            | FaultKind::Corrupt
-            | FaultKind::Bandwidth => {
-                if of_clients {
-                    self.client_links
-                } else {
-                    self.node_links
-                }
-            }
-            FaultKind::PowerOff => self.power,
-            FaultKind::FullDisk => self.space,
-            FaultKind::SlowDisk | FaultKind::FsyncError => self.disks,
-            FaultKind::Clock => self.clocks,
-            // Every world has processes. Members change by requests to the system.
-            FaultKind::Kill
-            | FaultKind::Pause
-            | FaultKind::Restart
-            | FaultKind::Wipe
-            | FaultKind::SlowNode
-            | FaultKind::Stop
-            | FaultKind::RollingRestart
-            | FaultKind::RollingUpgrade
-            | FaultKind::BitFlip
-            | FaultKind::Truncate
-            | FaultKind::Custom(_)
-            | FaultKind::Membership => Ok(()),
+        match kind.spec().needs {
+            Need::Processes => Ok(()),
+            Need::Links if of_clients => self.client_links,
+            Need::Links => self.node_links,
+            Need::AllLinks => self.node_links.and(self.client_links),
+            Need::Power => self.power,
+            Need::Space => self.space,
+            Need::Syncs => self.disks,
+            Need::Clocks => self.clocks,
         }
     }
-}
-
-/// Whether this kind of fault changes single messages, and can affect those of clients instead of those between nodes.
-pub(crate) fn changes_messages(kind: FaultKind) -> bool {
-    kind.is_link() && !matches!(kind, FaultKind::Partition | FaultKind::Isolate)
 }
 
 /// Whether a fault of a plan names the clients.

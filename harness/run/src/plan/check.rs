@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{
-    Disruption, Fault, FaultKind, NodeId, Reconfiguration, Roles, Shape, SystemInfo, Target,
+    DataLoss, Disruption, Family, Fault, FaultKind, NodeId, Reconfiguration, Roles, Shape, SystemInfo, Target,
 };
 
-use super::capabilities::{Capabilities, affects_clients, changes_messages, names_clients};
+use super::capabilities::{Capabilities, affects_clients, names_clients};
 use super::{Nemesis, ProbeMatch, RecordedFault, programs};
 use crate::registry;
 
@@ -43,7 +43,9 @@ pub(super) fn nemesis(
             }
             random.kinds.iter().try_for_each(|kind| {
                 kind_fits(*kind, false)?;
-                if random.clients && changes_messages(*kind) { kind_fits(*kind, true) } else { Ok(()) }
+                // Random faults may hit every node at once.
+                survives_on_every_node(*kind, system)?;
+                if random.clients && kind.changes_messages() { kind_fits(*kind, true) } else { Ok(()) }
             })
         }
         Nemesis::Recorded(faults) => {
@@ -209,12 +211,12 @@ fn kind_fits(
         let what = if of_clients { format!("{kind} on links of clients") } else { kind.to_string() };
         return Err((token, format!("{what} cannot be injected: {reason}")));
     }
-    let of_nodes = kind.is_link() && !of_clients && kind != FaultKind::Isolate;
-    if of_nodes && nodes < 2 {
+    if kind.is_link() && !of_clients && nodes < kind.spec().min_nodes {
         return Err((token, format!("{kind} needs at least two nodes")));
     }
-    if kind == FaultKind::Wipe && !super::makes_sense(kind, system, nodes) {
-        let hint = if system.file.is_some() { "; see `survives-wipes`" } else { "" };
+    if kind.spec().destroys == DataLoss::Everything && !super::is_applicable(kind, system, nodes) {
+        let hint =
+            if system.file.is_some() { " with this number of nodes; see `survives-wipes`" } else { "" };
         return Err((token, format!("no role of {} promises to survive a wipe{hint}", system.name)));
     }
     if kind == FaultKind::Membership {
@@ -225,20 +227,32 @@ fn kind_fits(
             );
             return Err((token, reason));
         }
-        if nodes < 3 {
+        if nodes < kind.spec().min_nodes {
             return Err((
                 token,
                 "membership needs at least three nodes: one leaves, and a majority stays".into(),
             ));
         }
     }
-    if matches!(kind, FaultKind::PowerOff | FaultKind::SlowDisk | FaultKind::FullDisk) && !system.durable {
+    if (kind.spec().family == Family::Disk || kind.spec().destroys != DataLoss::None) && !system.durable {
         return Err((
             token,
             format!("{kind} needs a system that stores its state on disk; {} does not", system.name),
         ));
     }
-    Ok(())
+    if nodes == 1 { survives_on_every_node(kind, system) } else { Ok(()) }
+}
+
+/// Refuses to end every process of a program that keeps its state only in memory.
+fn survives_on_every_node(kind: FaultKind, system: &SystemInfo) -> Result<(), (String, String)> {
+    if system.durable || system.file.is_none() || !kind.ends_process() {
+        return Ok(());
+    }
+    let reason = format!(
+        "{kind} would lose the data of {}, which has `durable = false`; a script can target a part of a cluster",
+        system.name
+    );
+    Err((format!("\"{kind}\""), reason))
 }
 
 /// Checks that the nodes of a recorded fault exist: its run may have had more nodes.

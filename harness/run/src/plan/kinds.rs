@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use rashomon_core::{FaultKind, SystemInfo};
+use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles, SystemInfo};
 
 use super::{Capabilities, DEFAULT_KINDS, programs};
 use crate::registry;
@@ -13,60 +13,56 @@ pub(super) fn default_kinds(system: &SystemInfo, nodes: u16, world: &Capabilitie
     kinds.filter(|kind| is_possible(*kind, system, nodes, world)).collect()
 }
 
-/// Whether this cluster and its world support a kind of fault, and it makes sense.
+/// Whether this cluster and its world support a kind of fault, and it is applicable.
 pub(crate) fn is_possible(kind: FaultKind, system: &SystemInfo, nodes: u16, world: &Capabilities) -> bool {
-    makes_sense(kind, system, nodes)
+    is_applicable(kind, system, nodes)
         && world.supports(kind, false).is_ok()
         && programs::supports(kind, system).is_ok()
 }
 
-/// Whether a kind of fault can reveal anything about a system with this many nodes.
-pub(crate) fn makes_sense(kind: FaultKind, system: &SystemInfo, nodes: u16) -> bool {
-    match kind {
-        FaultKind::Isolate | FaultKind::Pause | FaultKind::Clock => true,
-        FaultKind::Wipe => system.roles.iter().any(|role| role.survives_wipes > 0),
-        FaultKind::Membership => system.membership && nodes > 2,
-        FaultKind::Kill
-        | FaultKind::PowerOff
-        | FaultKind::Restart
-        | FaultKind::SlowDisk
-        | FaultKind::FullDisk => system.durable,
-        FaultKind::Partition
-        | FaultKind::Delay
-        | FaultKind::Jitter
-        | FaultKind::Loss
-        | FaultKind::Duplicate
-        | FaultKind::Reorder
-        | FaultKind::Corrupt
-        | FaultKind::Bandwidth
-        | FaultKind::SlowNode => nodes > 1,
-        FaultKind::Stop
-        | FaultKind::RollingRestart
-        | FaultKind::RollingUpgrade
-        | FaultKind::BitFlip
-        | FaultKind::Truncate
-        | FaultKind::FsyncError
-        | FaultKind::Custom(_) => programs::supports(kind, system).is_ok(),
+/// Whether a system with this many nodes promises to survive a kind of fault, and the fault can reveal a bug.
+pub(crate) fn is_applicable(kind: FaultKind, system: &SystemInfo, nodes: u16) -> bool {
+    let spec = kind.spec();
+    let has_wipeable_node =
+        || Roles::assign(system.roles, &NodeId::first(nodes)).is_ok_and(|roles| !roles.wipeable().is_empty());
+    nodes >= spec.min_nodes
+        && (system.durable || !kind.ends_process() && spec.family != Family::Disk)
+        && (spec.destroys != DataLoss::Everything || has_wipeable_node())
+        && (kind != FaultKind::Membership || system.membership)
+}
+
+/// The kinds of fault in a list such as `all,wipe`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KindList {
+    /// Every kind, in order.
+    pub kinds: Vec<FaultKind>,
+    /// The kinds that come only from `all` or `default`. A plan leaves these out if they are not possible. For any
+    /// other kind, that is an error.
+    pub implied: Vec<FaultKind>,
+}
+
+impl KindList {
+    /// Removes the implied kinds that this cluster or its world does not support.
+    pub(super) fn restrict(&mut self, system: &SystemInfo, nodes: u16, world: &Capabilities) {
+        self.kinds.retain(|kind| {
+            // Few programs survive a wipe without an operator.
+            let needs_operator = kind.spec().destroys == DataLoss::Everything && system.file.is_some();
+            !self.implied.contains(kind) || is_possible(*kind, system, nodes, world) && !needs_operator
+        });
     }
 }
 
-/// Parses a list like `partition,kill`. `none` means no faults, `default` the default ones, `packet` all faults of
-/// single messages, and `all` every kind.
-pub fn parse_kinds(text: &str) -> Result<Vec<FaultKind>, String> {
-    parse_kinds_with(text, &[])
-}
-
-/// The same for a system with these custom faults.
-pub fn parse_kinds_with(text: &str, custom: &[FaultKind]) -> Result<Vec<FaultKind>, String> {
+/// Parses a list like `partition,kill` for a system with these `custom` faults. `none` means no faults, `default`
+/// the default ones, `packet` the faults of single messages, and `all` every kind that is not operational.
+pub fn parse_kinds(text: &str, custom: &[FaultKind]) -> Result<KindList, String> {
+    let mut implied = Vec::new();
     let mut kinds = Vec::new();
     for name in text.split(',').map(str::trim) {
         match name {
             "none" => {}
             name if let Some(kind) = custom.iter().find(|kind| kind.name() == name) => kinds.push(*kind),
-            "default" => kinds.extend(DEFAULT_KINDS),
-            "all" => {
-                kinds.extend(FaultKind::ALL.iter().map(|(kind, ..)| *kind).chain(custom.iter().copied()));
-            }
+            "default" => implied.extend(DEFAULT_KINDS),
+            "all" => implied.extend(FaultKind::general().chain(custom.iter().copied())),
             "packet" => kinds.extend([
                 FaultKind::Delay,
                 FaultKind::Jitter,
@@ -78,17 +74,19 @@ pub fn parse_kinds_with(text: &str, custom: &[FaultKind]) -> Result<Vec<FaultKin
             name => kinds.push(FaultKind::from_str(name).map_err(|_| {
                 let words = ["none", "default", "packet", "all"];
                 let known = FaultKind::builtin()
-                    .map(|(_, name, _)| name)
+                    .map(FaultKind::name)
                     .chain(custom.iter().map(|kind| kind.name()))
                     .chain(words);
                 registry::unknown("fault", name, known)
             })?),
         }
     }
+    implied.retain(|kind| !kinds.contains(kind));
+    kinds.extend(&implied);
     if text.split(',').any(|name| name.trim() == "none") && !kinds.is_empty() {
         return Err("`none` goes with no other fault".to_owned());
     }
     kinds.sort_unstable();
     kinds.dedup();
-    Ok(kinds)
+    Ok(KindList { kinds, implied })
 }

@@ -28,8 +28,8 @@ use rashomon_sim::Timing;
 
 use crate::registry;
 use crate::sweep::{Feature, Profile};
+pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
-pub(crate) use capabilities::{Capabilities, changes_messages};
 pub(crate) use check::{LEAST_LATE, exists, recorded as check_recorded};
 pub use file::{
     Nemesis, PlanError, PlanFile, ProbeMatch, Random, RecordedFault, Script, ScriptStep, Simulation, parse,
@@ -38,8 +38,8 @@ pub use file::{
 pub(crate) use file::{line_of, plain};
 pub use input::Input;
 use kinds::default_kinds;
-pub(crate) use kinds::{is_possible, makes_sense};
-pub use kinds::{parse_kinds, parse_kinds_with};
+pub use kinds::{KindList, parse_kinds};
+pub(crate) use kinds::{is_applicable, is_possible};
 pub use measure::Measure;
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
 
@@ -57,7 +57,7 @@ const MAX_CONCURRENCY: usize = 1000;
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
     /// The kinds of fault to draw from, instead of those in the file.
-    pub kinds: Option<Vec<FaultKind>>,
+    pub kinds: Option<KindList>,
     /// The mean interval of random faults.
     pub interval: Option<Duration>,
     /// Where the run happens, which decides which faults are possible.
@@ -68,30 +68,20 @@ impl Faults {
     fn on_top_of(
         self,
         base: Option<Nemesis>,
-        default: Vec<FaultKind>,
+        nodes: u16,
         system: &SystemInfo,
         options: &Map<String, Value>,
         time_limit: Option<Duration>,
         world: &Capabilities,
     ) -> Result<Nemesis, &'static str> {
         let base = match self.kinds {
-            Some(mut kinds) => {
-                // `all` means every kind that the system and the world support.
-                if FaultKind::ALL.iter().all(|(kind, ..)| kinds.contains(kind)) {
-                    // Few programs survive a wipe without an operator.
-                    kinds.retain(|kind| {
-                        (*kind != FaultKind::Wipe || system.file.is_none())
-                            && programs::supports(*kind, system).is_ok()
-                    });
-                    kinds.retain(|kind| *kind != FaultKind::Membership || system.membership);
-                    kinds.retain(|kind| *kind != FaultKind::Wipe || makes_sense(*kind, system, system.nodes));
-                    kinds.retain(|kind| world.supports(*kind, false).is_ok());
-                }
+            Some(mut list) => {
+                list.restrict(system, nodes, world);
                 let random = match base {
                     Some(Nemesis::Random(random)) => random,
                     Some(Nemesis::Script(_) | Nemesis::Recorded(_)) | None => Random::default(),
                 };
-                Some(Nemesis::Random(Random { kinds, interval: None, ..random }))
+                Some(Nemesis::Random(Random { kinds: list.kinds, interval: None, ..random }))
             }
             None => base,
         };
@@ -107,7 +97,7 @@ impl Faults {
             Some(Nemesis::Random(random)) => random,
             Some(other) => return Ok(other),
             None => Random {
-                kinds: timetable.fitting(default),
+                kinds: timetable.fitting(default_kinds(system, nodes, world)),
                 retries: !system.recovery.black_box,
                 ..Random::default()
             },
@@ -293,7 +283,7 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &SystemInfo, faults:
         drawn = crate::sweep::with_extremes(drawn, system);
     }
     if let (Some(Nemesis::Random(random)), Some(nodes)) = (&mut drawn.nemesis, asked.nodes.or(drawn.nodes)) {
-        random.kinds.retain(|kind| makes_sense(*kind, system, nodes));
+        random.kinds.retain(|kind| is_applicable(*kind, system, nodes));
     }
     overlay(drawn, asked)
 }
@@ -428,14 +418,7 @@ impl Plan {
         });
         let world = Capabilities::of(faults.environment, fabric, system.file.is_some());
         let nemesis = faults
-            .on_top_of(
-                asked.nemesis.take(),
-                default_kinds(&system, nodes, &world),
-                &system,
-                &asked.options,
-                asked.time_limit,
-                &world,
-            )
+            .on_top_of(asked.nemesis.take(), nodes, &system, &asked.options, asked.time_limit, &world)
             .map_err(|reason| PlanError::of_flags(reason.to_owned()))?;
         let time_limit = asked.time_limit.unwrap_or_else(|| default_time_limit(&nemesis, &system));
         check::time_limit(time_limit).map_err(|reason| wrong("\"time-limit\"", reason))?;

@@ -5,7 +5,7 @@ use rashomon_live::FabricKind;
 use rashomon_live::program::{PlanDefault, Program};
 use serde_json::json;
 
-use super::{Environment, Faults, Nemesis, PlanError, PlanFile, overlay, parse_kinds_with, plain};
+use super::{Environment, Faults, Nemesis, PlanError, PlanFile, overlay, parse_kinds, plain};
 use crate::registry;
 
 /// The system of that name, or the program that this file describes.
@@ -49,7 +49,12 @@ pub(super) fn complete(
                 continue;
             }
             ("nemesis", Value::String(kinds)) => {
-                json!({ "kinds": parse_kinds_with(kinds, &custom).map_err(wrong)? })
+                let list = parse_kinds(kinds, &custom).map_err(wrong)?;
+                let nemesis = json!({ "kinds": list.kinds });
+                if asked.nemesis.is_none() {
+                    faults.kinds.get_or_insert(list);
+                }
+                nemesis
             }
             ("nemesis", kinds @ Value::Array(_)) => json!({ "kinds": kinds }),
             (_, value) => value.clone(),
@@ -122,11 +127,7 @@ pub(super) fn supports(kind: FaultKind, system: &SystemInfo) -> Result<(), Strin
     match kind {
         FaultKind::Custom(name) => {
             let custom = program.map(Program::custom_faults).unwrap_or_default();
-            Err(registry::unknown(
-                "fault",
-                name,
-                FaultKind::builtin().map(|(kind, ..)| kind).chain(custom).map(FaultKind::name),
-            ))
+            Err(registry::unknown("fault", name, FaultKind::builtin().chain(custom).map(FaultKind::name)))
         }
         _ if program.is_some() && system.roles.iter().all(|role| !role.faults) => Err(only_custom(kind)),
         FaultKind::RollingUpgrade if program.is_some() => {
@@ -162,7 +163,8 @@ pub(super) fn supports_at(
     named.into_iter().filter_map(|node| roles.of(node)).try_for_each(|role| match kind {
         FaultKind::Custom(_) if role.operations.contains(&kind) => Ok(()),
         FaultKind::Custom(_) => Err(format!("{kind} is no fault of the role {}", role.name)),
-        _ if role.faults => Ok(()),
+        // The harness can stop exactly the roles that it starts.
+        _ if role.operations.contains(&FaultKind::Stop) => Ok(()),
         _ => Err(only_custom(kind)),
     })
 }

@@ -115,7 +115,8 @@ fn errors_name_file_line_and_reason() {
 fn all_means_every_kind_that_the_system_supports() {
     let kinds = |system: &str| {
         let flags = PlanFile { system: Some(system.into()), ..PlanFile::default() };
-        let faults = Faults { kinds: Some(parse_kinds("all").unwrap()), interval: None, ..Faults::default() };
+        let faults =
+            Faults { kinds: Some(parse_kinds("all", &[]).unwrap()), interval: None, ..Faults::default() };
         Plan::assemble(flags, None, None, faults, 1).unwrap().kinds()
     };
     assert!(kinds("raft").contains(&FaultKind::Membership));
@@ -158,13 +159,14 @@ fn a_fault_that_the_world_cannot_inject_is_refused_with_the_reason() {
     // `all` means those that the world supports.
     let flags = PlanFile { system: Some("raft".into()), ..PlanFile::default() };
     let all = |environment| {
-        let faults = Faults { kinds: Some(parse_kinds("all").unwrap()), environment, ..Faults::default() };
+        let faults =
+            Faults { kinds: Some(parse_kinds("all", &[]).unwrap()), environment, ..Faults::default() };
         Plan::assemble(flags.clone(), None, None, faults, 1).unwrap().kinds()
     };
     assert!(all(Environment::Simulation).contains(&FaultKind::Isolate));
     assert_eq!(
         all(Environment::Processes).len(),
-        FaultKind::ALL.len() - 3,
+        FaultKind::general().count() - 3,
         "not isolate, full-disk and wipe"
     );
 }
@@ -188,6 +190,7 @@ fn clients_are_no_node() {
 
 #[test]
 fn kinds_are_a_list_of_names() {
+    let parse_kinds = |text| parse_kinds(text, &[]).map(|list| list.kinds);
     assert_eq!(parse_kinds("kill,partition"), Ok(vec![FaultKind::Partition, FaultKind::Kill]));
     assert_eq!(parse_kinds("none"), Ok(vec![]));
     assert_eq!(parse_kinds("packet,loss").unwrap().len(), 6);
@@ -250,4 +253,36 @@ fn renamed_fields_are_still_read() {
         serde_json::json!(serde_json::from_value::<PlanFile>(plan).unwrap())
     };
     assert_eq!(read(FORMER_NAMES), read(["triggered", "delayed-messages", "stale-duplicates"]));
+}
+
+#[test]
+fn a_program_gets_the_faults_that_it_promises_to_survive_and_none_is_dropped_silently() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("promises.toml");
+    let text = r#"name = "promises"
+        workloads = ["read-write"]
+        node = { command = "sh", ready = "tcp://{ip}:1" }
+        client.command.command = "sh"
+        variants.cache.durable = false"#;
+    std::fs::write(&path, text).unwrap();
+    let plan = |variant: &str, nodes, list| {
+        let system = Some(format!("{}{variant}", path.display()));
+        let flags = PlanFile {
+            system,
+            nodes: Some(nodes),
+            fabric: Some(FabricKind::Loopback),
+            ..PlanFile::default()
+        };
+        let faults = Faults { kinds: Some(parse_kinds(list, &[]).unwrap()), ..Faults::default() };
+        Plan::assemble(flags, None, None, faults, 1).map_err(|error| error.to_string())
+    };
+    assert!(!plan("", 3, "all").unwrap().kinds().contains(&FaultKind::Wipe));
+    assert!(plan("", 3, "all,wipe").unwrap().kinds().contains(&FaultKind::Wipe));
+    assert!(plan("", 1, "all,wipe").unwrap_err().contains("survives-wipes"));
+    assert!(plan("", 3, "all,rolling-upgrade").unwrap_err().contains("upgrade-to"));
+    assert!(plan(":cache", 3, "stop").unwrap_err().contains("durable = false"));
+    let cache = plan(":cache", 3, "all").unwrap();
+    for name in ["kill", "restart", "stop", "rolling-restart", "fsync-error", "bit-flip"] {
+        assert!(!is_applicable(name.parse().unwrap(), &cache.system, 3), "{name}");
+    }
 }

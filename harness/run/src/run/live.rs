@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use rashomon_core::client::Policy;
-use rashomon_core::{FaultKind, NodeId, RunId, Validity};
+use rashomon_core::{DataLoss, FaultKind, Need, NodeId, RunId, Validity};
 use rashomon_live::{Config, LiveWorld, program};
 use rashomon_results::RunFolder;
 
@@ -70,8 +70,8 @@ pub fn live(
 }
 
 fn needs_own_disk(kind: FaultKind) -> bool {
-    matches!(kind, FaultKind::PowerOff | FaultKind::FullDisk)
-        || kind == FaultKind::FsyncError && program::check_own_disks().is_ok()
+    matches!(kind.spec().needs, Need::Power | Need::Space)
+        || kind.spec().destroys == DataLoss::Unsynced && program::check_own_disks().is_ok()
 }
 
 /// The id of a new run.

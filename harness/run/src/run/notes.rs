@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Class, FaultKind, NodeId, Time, Verdict};
+use rashomon_core::{Class, NodeId, Time, Verdict};
 use rashomon_live::{LogFindings, LogMatches};
 use rashomon_results::{Ended, Note, NoteKind};
 
@@ -38,35 +38,9 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
 /// Marks the faults that were active while there was nothing to affect. `messages` went between nodes in the whole run.
 pub(super) fn idle_faults(messages: u64, record: &mut Record) {
     for fault in record.coverage.values_mut().filter(|fault| fault.injected > 0 && fault.took_effect == 0) {
-        let reason = match fault.kind {
-            kind if kind.is_link() && messages == 0 => "the nodes never sent each other a message",
-            FaultKind::Partition
-            | FaultKind::Isolate
-            | FaultKind::Delay
-            | FaultKind::Jitter
-            | FaultKind::SlowNode => "no message used its links",
-            FaultKind::Kill
-            | FaultKind::PowerOff
-            | FaultKind::Pause
-            | FaultKind::Restart
-            | FaultKind::Wipe => "no request or message needed its nodes",
-            FaultKind::SlowDisk | FaultKind::FsyncError => "its nodes synced nothing",
-            FaultKind::FullDisk => "its nodes needed no more space",
-            FaultKind::Clock => "its nodes were not seen to read the wall clock",
-            // These may have let messages pass by chance, or were not carried out.
-            FaultKind::Loss
-            | FaultKind::Duplicate
-            | FaultKind::Reorder
-            | FaultKind::Corrupt
-            | FaultKind::Bandwidth
-            | FaultKind::Membership
-            | FaultKind::Stop
-            | FaultKind::RollingRestart
-            | FaultKind::RollingUpgrade
-            | FaultKind::BitFlip
-            | FaultKind::Truncate
-            | FaultKind::Custom(_) => continue,
-        };
+        let silence =
+            (fault.kind.is_link() && messages == 0).then_some("the nodes never sent each other a message");
+        let Some(reason) = silence.or(fault.kind.spec().idle_reason) else { continue };
         fault.idle = true;
         record
             .notes

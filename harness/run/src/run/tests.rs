@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 
-use rashomon_core::{FaultKind, Time, Validity};
+use rashomon_core::{Counter, FaultKind, Time, Validity};
 use serde_json::json;
 
 use super::{SimulatedRun, Source, simulate};
@@ -21,7 +21,7 @@ fn plan(system: &str, seed: u64, kinds: &[FaultKind], interval: &str) -> Plan {
 
 /// A plan with all faults that Raft can have in a simulation.
 fn all_faults(seed: u64) -> Plan {
-    let mut kinds = FaultKind::ALL.map(|(kind, ..)| kind).to_vec();
+    let mut kinds: Vec<FaultKind> = FaultKind::general().collect();
     kinds.retain(|kind| !matches!(kind, FaultKind::FullDisk | FaultKind::Wipe));
     plan("raft", seed, &kinds, "300ms")
 }
@@ -45,7 +45,7 @@ fn the_correct_system_is_valid_under_faults() {
         // This includes that every kind of fault took effect.
         assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {}", verdict.summary);
         assert!(verdict.totals.ok > 100, "seed {seed}");
-        lost_bytes += verdict.coverage.iter().map(|fault| fault.lost_bytes).sum::<u64>();
+        lost_bytes += verdict.coverage.iter().map(|fault| fault.counts.get(Counter::LostBytes)).sum::<u64>();
     }
     assert!(lost_bytes > 0, "no power failure lost anything");
 }

@@ -10,7 +10,7 @@ use rashomon_core::{DurationRange, FaultKind, Map, NodeId, OptionInfo, Rng, Role
 use rashomon_sim::Timing;
 
 use super::{Feature, Profile};
-use crate::plan::{Nemesis, Plan, PlanFile, Random, Simulation, Timetable, makes_sense};
+use crate::plan::{Nemesis, Plan, PlanFile, Random, Simulation, Timetable, is_applicable};
 
 /// The shortest mean time between the faults of a sweep.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(100);
@@ -24,20 +24,18 @@ pub fn draw(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> Pla
     let mut rng = Seed(seed).split("swarm").rng();
     let profile = Profile::of(seed);
     let nodes = nodes(system, &mut rng);
-    let mut kinds: Vec<FaultKind> = FaultKind::ALL
-        .iter()
-        .map(|(kind, ..)| *kind)
+    let mut kinds: Vec<FaultKind> = FaultKind::general()
         // Only the disk of a program can be full. The other two are for systems that ask for them.
         .filter(|kind| !matches!(kind, FaultKind::FullDisk | FaultKind::SlowNode | FaultKind::Wipe))
         .chain(system.extra_faults.iter().copied())
-        .filter(|kind| makes_sense(*kind, system, nodes))
+        .filter(|kind| is_applicable(*kind, system, nodes))
         // With every kind of fault at once, a system rarely makes progress.
         .filter(|_| rng.random_range(0..3_u8) == 0)
         .collect();
     let delayed_messages = profile.has(Feature::DelayedMessages);
     if delayed_messages {
         kinds = kinds_with_delayed_messages(seed, profile);
-        kinds.retain(|kind| makes_sense(*kind, system, nodes));
+        kinds.retain(|kind| is_applicable(*kind, system, nodes));
     }
     let mut of = |values: &[u64]| *values.choose(&mut rng).expect("there is something to choose from");
     let mut interval = Duration::from_millis(of(&[200, 400, 700, 1000, 1500]));

@@ -178,7 +178,7 @@ mod tests {
                 concurrency: Some(50),
                 ..PlanFile::default()
             };
-            let faults = Faults { kinds: Some(Vec::new()), ..Faults::default() };
+            let faults = Faults { kinds: Some(crate::plan::KindList::default()), ..Faults::default() };
             let mut plan = Plan::assemble(flags, None, None, faults, 1).unwrap();
             plan.simulation.timing.message = rashomon_core::DurationRange::micros(20_000, 40_000);
             plan.simulation.small_limits = small_limits;

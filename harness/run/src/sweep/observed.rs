@@ -7,28 +7,13 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::FaultKind::{
-    self, Bandwidth, Clock, Corrupt, Delay, Duplicate, FsyncError, FullDisk, Isolate, Jitter, Kill, Loss,
-    Membership, Partition, Pause, PowerOff, Reorder, Restart, RollingRestart, RollingUpgrade, SlowDisk,
-    SlowNode, Stop,
-};
 use rashomon_core::generator::KeySizes;
+use rashomon_core::{FaultKind, SearchGroup};
 
 use super::{Feature, Profile, draw};
 use crate::plan::{Capabilities, Environment, Nemesis, Plan, PlanFile, Random, is_possible};
 use crate::registry;
 
-/// A run has at most one kind of each family. Faults that destroy data are left out, since few systems promise to survive them.
-const FAMILIES: [&[FaultKind]; 8] = [
-    &[Partition],
-    &[Kill],
-    &[Pause],
-    &[PowerOff],
-    &[Clock],
-    &[Delay, Jitter, Loss, Duplicate, Reorder, Corrupt, Bandwidth],
-    &[SlowDisk, FullDisk, FsyncError, SlowNode, Isolate],
-    &[Restart, Stop, RollingRestart, RollingUpgrade, Membership],
-];
 /// The least length of a run.
 const LENGTH: Duration = Duration::from_secs(30);
 
@@ -42,18 +27,21 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
         .map_or_else(|| system.extra_faults.to_vec(), registry::Program::custom_faults);
     let is_late = profile.has(Feature::DelayedMessages);
     let (mut kinds, mut spare) = (Vec::new(), Vec::new());
-    for family in FAMILIES.into_iter().chain(own.chunks(1)) {
+    let mut builtin: Vec<FaultKind> =
+        FaultKind::builtin().filter(|kind| kind.spec().group.is_some()).collect();
+    builtin.sort_by_key(|kind| kind.spec().group);
+    for group in builtin.chunk_by(|one, other| one.spec().group == other.spec().group).chain(own.chunks(1)) {
         let possible: Vec<FaultKind> =
-            family.iter().copied().filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();
+            group.iter().copied().filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();
         let Some(kind) = possible.choose(rng).copied() else { continue };
-        let is_required = match family[0] {
-            Delay => is_late,
-            Clock => profile.has(Feature::UnevenClocks),
-            Partition | Kill => profile.has(Feature::Failover),
+        let is_required = match kind.spec().group {
+            Some(SearchGroup::Messages) => is_late,
+            Some(SearchGroup::Clock) => profile.has(Feature::UnevenClocks),
+            Some(SearchGroup::Partition | SearchGroup::Kill) => profile.has(Feature::Failover),
             _ => false,
         };
-        // After a wrong clock, a failed recovery may prove nothing.
-        if is_required || rng.random_ratio(if kind == Clock { 1 } else { 2 }, 3) {
+        // After a wrong clock, a failed recovery needs a second run to find its cause.
+        if is_required || rng.random_ratio(if kind == FaultKind::Clock { 1 } else { 2 }, 3) {
             kinds.push(kind);
         } else {
             spare.push(kind);
@@ -64,7 +52,7 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     kinds.dedup();
     let random = Random {
         kinds,
-        clients: world.supports(Delay, true).is_ok() && rng.random_bool(0.5),
+        clients: world.supports(FaultKind::Delay, true).is_ok() && rng.random_bool(0.5),
         late: Some(Duration::from_millis(if is_late { 2000 } else { 200 })),
         closed_loop: true,
         at_least: Some(if profile.has(Feature::LongRun) { LENGTH * 3 } else { LENGTH }),
@@ -189,9 +177,9 @@ mod tests {
     fn seeds_draw_every_supported_kind_and_nothing_from_the_plan_of_a_bug() {
         let flags = file(r#""bugs": ["commit-earlier-term"]"#);
         let plans: Vec<Plan> = (0..100).map(|seed| plan_of(seed, &flags).unwrap()).collect();
-        for (kind, ..) in FaultKind::ALL {
+        for kind in FaultKind::general() {
             let is_drawn = plans.iter().any(|plan| plan.kinds().contains(&kind));
-            assert_eq!(is_drawn, !matches!(kind, FullDisk | FaultKind::Wipe), "{kind}");
+            assert_eq!(is_drawn, !matches!(kind, FaultKind::FullDisk | FaultKind::Wipe), "{kind}");
         }
         for plan in plans {
             assert!(plan.options.is_empty() && plan.nemesis.closed_loop().is_some());

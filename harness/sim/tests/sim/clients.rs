@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use rashomon_core::client::Policy;
 use rashomon_core::switch::LinkRule;
-use rashomon_core::{Disruption, FaultId, FaultKind, Link, NodeId, Outcome, Seed, TraceEvent, World};
+use rashomon_core::{
+    Counter, Disruption, FaultId, FaultKind, Link, NodeId, Outcome, Seed, TraceEvent, World,
+};
 use rashomon_sim::{Config, Override};
 use serde_json::json;
 
@@ -39,7 +41,7 @@ fn a_lost_request_has_no_effect_and_a_lost_reply_hides_one() {
         assert!(is_timeout(&outcome), "{link}: {outcome:?}");
         cluster.ok(2, json!({"type": "write", "value": 8}));
         let impact = cluster.world.heal(FAULT).unwrap();
-        assert!(impact.took_effect && impact.messages == 1, "{link}: {impact:?}");
+        assert!(impact.took_effect && impact.counts.get(Counter::Messages) == 1, "{link}: {impact:?}");
         assert_eq!(cluster.values(1), written, "{link}");
     }
 }

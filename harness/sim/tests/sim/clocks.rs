@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Disruption, FaultId, NodeId, Skew, Time, WallClock, World};
+use rashomon_core::{Counter, Disruption, FaultId, NodeId, Skew, Time, WallClock, World};
 use serde_json::json;
 
 use crate::test_system::{MILLISECOND, TestCluster, config};
@@ -48,7 +48,7 @@ fn a_clock_that_jumps_fires_no_timer() {
     assert!(at(100) < when && when < at(110), "{when:?}");
     assert_eq!(ahead, 3_600_000_000_000);
     let impact = cluster.world.heal(FAULT).unwrap();
-    assert!(impact.took_effect && impact.clocks == 1, "{impact:?}");
+    assert!(impact.took_effect && impact.counts.get(Counter::Clocks) == 1, "{impact:?}");
     cluster.world.verify_healed().unwrap();
     set_timer(&mut cluster, 2, 1);
     cluster.pass(10 * MILLISECOND);
@@ -108,7 +108,7 @@ fn a_wrong_clock_without_a_process_has_no_effect() {
     cluster.world.inject(FAULT, &clock(Skew::Ahead(HOUR))).unwrap();
     cluster.pass(100 * MILLISECOND);
     let impact = cluster.world.heal(FAULT).unwrap();
-    assert_eq!((impact.took_effect, impact.clocks), (false, 0), "there was no process");
+    assert_eq!((impact.took_effect, impact.counts.get(Counter::Clocks)), (false, 0), "there was no process");
 }
 
 #[test]

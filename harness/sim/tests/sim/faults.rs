@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
-    Disruption, DurationRange, Event, FaultId, FaultKind, Link, NodeId, Outcome, ProbeRecord, Time,
+    Counter, Disruption, DurationRange, Event, FaultId, FaultKind, Link, NodeId, Outcome, ProbeRecord, Time,
     WallClock, World,
 };
 use rashomon_sim::{Config, Timing};
@@ -48,7 +48,7 @@ fn effects_after_a_record_wait_until_it_is_durable() {
     assert_eq!(cluster.values(1), [1, 2]);
     assert!(cluster.world.now() >= begun + 5 * MILLISECOND);
     let impact = cluster.world.heal(FAULT).unwrap();
-    assert!(impact.took_effect && impact.slow_syncs == 2, "{impact:?}");
+    assert!(impact.took_effect && impact.counts.get(Counter::SlowSyncs) == 2, "{impact:?}");
     let begun = cluster.world.now();
     cluster.ok(1, json!({"type": "write", "value": 3}));
     assert!(cluster.world.now() < begun + 5 * MILLISECOND);
@@ -102,7 +102,7 @@ fn interrupted(seed: u64, request: &str, fault: &Disruption) -> (Vec<u64>, u64, 
     cluster.pass(3 * MILLISECOND);
     cluster.world.inject(FaultId(1), fault).unwrap();
     cluster.pass(MILLISECOND * 100);
-    let lost = cluster.world.heal(FaultId(1)).unwrap().lost_bytes;
+    let lost = cluster.world.heal(FaultId(1)).unwrap().counts.get(Counter::LostBytes);
     cluster.world.heal(FAULT).unwrap();
     cluster.world.verify_healed().unwrap();
     cluster.pass(Duration::from_secs(2));
@@ -191,7 +191,7 @@ fn a_dead_node_refuses_requests_and_starts_again_with_its_log() {
     assert!(matches!(outcome, Outcome::Ok(NodeId(2), _)), "refused by n1, served by n2: {outcome:?}");
     cluster.pass(100 * MILLISECOND);
     let impact = cluster.world.heal(FAULT).unwrap();
-    assert!(impact.took_effect && impact.processes == 1, "{impact:?}");
+    assert!(impact.took_effect && impact.counts.get(Counter::Processes) == 1, "{impact:?}");
     assert_eq!(cluster.world.heal(FAULT).unwrap(), impact);
     cluster.world.verify_healed().unwrap();
     assert_eq!(cluster.world.running().len(), 3);
@@ -360,7 +360,7 @@ fn a_damaged_message_is_lost_and_counted() {
     assert_eq!(node.received, 100 + link.duplicated - node.damaged);
     assert_eq!(cluster.probes("received").len() as u64, node.received);
     let impact = cluster.world.heal(FAULT).unwrap();
-    assert!(impact.took_effect && impact.messages > node.damaged);
+    assert!(impact.took_effect && impact.counts.get(Counter::Messages) > node.damaged);
 }
 
 #[test]
@@ -395,7 +395,7 @@ fn requests_and_messages_count_as_missed_only_during_a_fault() {
     cluster.world.inject(FaultId(1), &Disruption::Pause { nodes: n1() }).unwrap();
     cluster.pass(MILLISECOND);
     let impact = cluster.world.heal(FaultId(1)).unwrap();
-    assert!(impact.took_effect && impact.processes == 1, "{impact:?}");
+    assert!(impact.took_effect && impact.counts.get(Counter::Processes) == 1, "{impact:?}");
 }
 
 /// A cluster whose processes start within a millisecond. Requests take this long.

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::{
-    Cluster, Event, Fault, FaultId, Impact, Outcome, RoleInfo, Roles, Seed, Skew, Target, Value, World,
+    Cluster, Counter, Event, Fault, FaultId, Impact, Outcome, RoleInfo, Roles, Seed, Skew, Target, Value,
+    World,
 };
 use serde_json::json;
 
@@ -13,7 +14,10 @@ use crate::test_system::{MILLISECOND, TestCluster, config};
 
 /// The fields of an impact that worlds set, as text.
 fn impact_text(impact: &Impact) -> String {
-    let Impact { took_effect, messages, processes, lost_bytes, slow_syncs, clocks, .. } = impact;
+    let took_effect = impact.took_effect;
+    let [messages, processes, lost_bytes, slow_syncs, clocks] =
+        [Counter::Messages, Counter::Processes, Counter::LostBytes, Counter::SlowSyncs, Counter::Clocks]
+            .map(|counter| impact.counts.get(counter));
     format!(
         r#"{{"took_effect":{took_effect},"messages":{messages},"processes":{processes},"lost_bytes":{lost_bytes},"slow_syncs":{slow_syncs},"clocks":{clocks}}}"#
     )

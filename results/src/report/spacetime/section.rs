@@ -144,7 +144,11 @@ fn causes(diagram: &Diagram, trace: &Trace, spans: &[FaultSpan], is_minimal: boo
             Some(to) => Some(format!("until {}", milliseconds(to))),
             None => Some("still active at the end".to_owned()),
         };
-        let effect = span.impact.as_ref().filter(|impact| impact.took_effect).map(describe::effect);
+        let effect = span
+            .impact
+            .as_ref()
+            .filter(|impact| impact.took_effect)
+            .map(|impact| describe::effect(&impact.counts));
         Entry {
             at: span.from,
             class: span.family(),

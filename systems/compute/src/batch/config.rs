@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{
     BootError, FaultKind, Node, NodeId, OptionInfo, RoleInfo, Scenario, Serves, Setup, SystemInfo, Unit,
+    Wipes,
 };
 use rashomon_kit::files::FileRecord;
 
@@ -30,7 +31,7 @@ pub(crate) const STORE: RoleInfo = RoleInfo {
 };
 pub(crate) const WORKER: RoleInfo = RoleInfo {
     serves: Serves::Nothing,
-    survives_wipes: u16::MAX,
+    survives_wipes: Wipes::UpTo(u16::MAX),
     ..RoleInfo::new("worker", "runs tasks, and serves their output from its local disk")
 };
 

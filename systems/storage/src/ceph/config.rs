@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{BootError, NodeId, OptionInfo, RoleInfo, Serves, Setup, Unit};
+use rashomon_core::{BootError, NodeId, OptionInfo, RoleInfo, Serves, Setup, Unit, Wipes};
 
 use super::crush::RACKS;
 use super::map::MAX_OSDS;
@@ -22,7 +22,7 @@ pub(super) const OSD: RoleInfo = RoleInfo {
     at_least: 3,
     at_most: MAX_OSDS,
     serves: Serves::Nothing,
-    survives_wipes: 1,
+    survives_wipes: Wipes::UpTo(1),
     ..RoleInfo::new("osd", "stores, replicates and recovers placement groups")
 };
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_adapters::{ClientProtocol, Template};
-use rashomon_core::{Value, unknown};
+use rashomon_core::{Value, Wipes, unknown};
 
 use super::Folder;
 use super::commands::{CommandTemplate, Pattern, Sign};
@@ -75,7 +75,7 @@ pub(crate) struct Role {
     pub(crate) stop_timeout: Duration,
     pub(crate) join: Option<CommandTemplate>,
     pub(crate) leave: Option<CommandTemplate>,
-    pub(crate) survives_wipes: u16,
+    pub(crate) survives_wipes: Wipes,
     pub(crate) data_files: Option<Pattern>,
 }
 
@@ -219,7 +219,6 @@ impl Role {
             Sign::Log(_) if !hosts.is_empty() => Err(field.error("the harness has no log of `hosts`")),
             sign => Ok(sign),
         };
-        let minority = if count == 2 { 1 } else { (count - 1) / 2 };
         let role = Role {
             name: String::new(),
             after: Vec::new(),
@@ -256,7 +255,7 @@ impl Role {
             leave: table.read("leave", CommandTemplate::read)?,
             survives_wipes: table
                 .read("survives-wipes", |field| field.number(0..MAX_NODES + 1))?
-                .unwrap_or(minority),
+                .map_or(Wipes::Minority, |wipes| Wipes::Of(wipes, count)),
             data_files: table.read("data-files", Pattern::read)?,
             count,
             hosts,

@@ -1,0 +1,112 @@
+//! The complete list of reasons for which a failure may be no violation.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A reason for which the end of a process, or a missed deadline, may be no violation.
+///
+/// Only the verdict function in `rashomon-run` applies excuses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Excuse {
+    /// A program ends because it received its stop signal.
+    AskedToStop,
+    /// A program ends because it is no longer a member.
+    LeftCluster,
+    /// A program ends because its disk is full.
+    FullDisk,
+    /// A program ends because a sync has failed.
+    FailedSync,
+    /// A program refuses to start from a damaged file.
+    RefusedDamagedFile,
+    /// The system file allows the exit.
+    RestartPolicy,
+    /// A program may have found the damage later.
+    DamagedFile,
+    /// A timer may be waiting for a wall clock that was set back.
+    ClockSetBack,
+    /// Other work on the machine delayed the system.
+    Starvation,
+}
+
+/// The description of an excuse, for verdicts and for the reference page.
+#[derive(Clone, Copy, Debug)]
+pub struct ExcuseSpec {
+    /// Whether the run can still be valid. Otherwise it is `unknown` at best.
+    pub allows: bool,
+    /// The observations that it covers.
+    pub covers: &'static str,
+    /// The span of time in which it applies.
+    pub span: &'static str,
+    /// The clause that a verdict prints.
+    pub reason: &'static str,
+}
+
+impl Excuse {
+    /// Its description.
+    pub fn spec(self) -> ExcuseSpec {
+        match self {
+            Excuse::AskedToStop => ExcuseSpec {
+                allows: true,
+                covers: "an exit status, the `stop-signal` or SIGTERM",
+                span: "from the signal until `stop-timeout`",
+                reason: "it was asked to stop",
+            },
+            Excuse::LeftCluster => ExcuseSpec {
+                allows: true,
+                covers: "an exit status or SIGTERM",
+                span: "from `leave` until 5 s after `join`",
+                reason: "it was asked to leave the cluster",
+            },
+            Excuse::FullDisk => ExcuseSpec {
+                allows: true,
+                covers: "the end of a process that ran during the fault",
+                span: "until 5 s after the fault",
+                reason: "its disk was full",
+            },
+            Excuse::FailedSync => ExcuseSpec {
+                allows: true,
+                covers: "the end of a process that had a failed sync",
+                span: "until 5 s after the fault",
+                reason: "a sync had failed",
+            },
+            Excuse::RefusedDamagedFile => ExcuseSpec {
+                allows: true,
+                covers: "the end of a process that has served no request, at most 5 s after it got ready",
+                span: "until the file is restored",
+                reason: "it may refuse to start from a damaged file",
+            },
+            Excuse::RestartPolicy => ExcuseSpec {
+                allows: true,
+                covers: "the exits that `restart` names, if the node gets ready again",
+                span: "the whole run",
+                reason: "`restart` in the system file allows that",
+            },
+            Excuse::DamagedFile => ExcuseSpec {
+                allows: false,
+                covers: "a later end of a process, or a failed recovery",
+                span: "until the file is restored",
+                reason: "a program may refuse to serve from a damaged file",
+            },
+            Excuse::ClockSetBack => ExcuseSpec {
+                allows: false,
+                covers: "a failed recovery of a program",
+                span: "until the clock has caught up",
+                reason: "a timer may be waiting for a clock that was set back",
+            },
+            Excuse::Starvation => ExcuseSpec {
+                allows: false,
+                covers: "a missed deadline or limit, if the measured delay is large enough to explain it",
+                span: "while the system was late",
+                reason: "the machine was starved",
+            },
+        }
+    }
+}
+
+impl fmt::Display for Excuse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}

@@ -1,0 +1,105 @@
+//! Counters for the effects of a fault.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::FaultKind;
+
+/// One kind of effect that faults have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Counter {
+    /// Messages that were dropped, delayed, duplicated or corrupted.
+    Messages,
+    /// Dead, paused or slow processes that had pending requests or messages.
+    Processes,
+    /// Unsynced bytes that were lost.
+    LostBytes,
+    /// Fsyncs that were delayed.
+    SlowSyncs,
+    /// Nodes that used a wrong clock.
+    Clocks,
+    /// Nodes that used up the last block of a full disk.
+    FullDisks,
+    /// Programs that were asked to stop.
+    Stops,
+    /// Data files that were damaged.
+    DamagedFiles,
+    /// Fsyncs that failed.
+    FailedSyncs,
+    /// Commands of a custom fault that succeeded.
+    Commands,
+    /// Membership changes that the system acknowledged.
+    Changes,
+}
+
+impl Counter {
+    /// The words that follow its value in output: singular and plural.
+    pub fn unit(self) -> (&'static str, &'static str) {
+        match self {
+            Counter::Messages => ("message affected", "messages affected"),
+            Counter::Processes => {
+                ("unavailable process had pending requests", "unavailable processes had pending requests")
+            }
+            Counter::LostBytes => ("byte lost from a log", "bytes lost from logs"),
+            Counter::SlowSyncs => ("slow fsync", "slow fsyncs"),
+            Counter::Clocks => ("wrong clock", "wrong clocks"),
+            Counter::FullDisks => ("disk used up", "disks used up"),
+            Counter::Stops => ("stop signal sent", "stop signals sent"),
+            Counter::DamagedFiles => ("file damaged", "files damaged"),
+            Counter::FailedSyncs => ("fsync failed", "fsyncs failed"),
+            Counter::Commands => ("command succeeded", "commands succeeded"),
+            Counter::Changes => ("change of membership", "changes of membership"),
+        }
+    }
+}
+
+/// The values of counters. Those that are zero are not stored.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Counts(BTreeMap<Counter, u64>);
+
+impl Counts {
+    /// The value of a counter.
+    pub fn get(&self, counter: Counter) -> u64 {
+        self.0.get(&counter).copied().unwrap_or(0)
+    }
+
+    /// Increases a counter.
+    pub fn add(&mut self, counter: Counter, count: u64) {
+        if count > 0 {
+            *self.0.entry(counter).or_default() += count;
+        }
+    }
+
+    /// The counters that are above zero.
+    pub fn iter(&self) -> impl Iterator<Item = (Counter, u64)> {
+        self.0.iter().map(|(counter, count)| (*counter, *count)).filter(|(_, count)| *count > 0)
+    }
+}
+
+/// The effects of one fault while it was active.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Impact {
+    /// Whether one of the counters in the [`evidence`](super::FaultSpec::evidence) of its kind is above zero.
+    pub took_effect: bool,
+    /// Its counters.
+    #[serde(flatten)]
+    pub counts: Counts,
+    /// Descriptions of what an operational fault did at each node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<String>,
+}
+
+impl Impact {
+    /// The impact of a fault of this kind with these counts.
+    pub fn new(kind: FaultKind, counts: impl IntoIterator<Item = (Counter, u64)>) -> Impact {
+        let mut impact = Impact::default();
+        for (counter, count) in counts {
+            impact.counts.add(counter, count);
+            impact.took_effect |= count > 0 && kind.spec().evidence.contains(&counter);
+        }
+        impact
+    }
+}
