@@ -32,4 +32,4 @@ pub use store::{
     ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
 };
 pub use suite::{Case, Shard, Signature, Suite};
-pub use verdict::{Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeenControl, Totals};
+pub use verdict::{Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeenControl, Totals, UsedExcuse};

@@ -2,11 +2,12 @@
 //!
 //! `UPDATE_DOCS=1 cargo test --test book` writes them.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_core::SystemInfo;
+use rashomon_core::{Excuse, ExcuseSpec, FaultKind, SystemInfo};
 use regex_lite::{Captures, Regex};
 
 fn root() -> PathBuf {
@@ -100,4 +101,22 @@ fn the_tables_list_each_system() {
         }
         assert_part_current(file, ["<!-- systems -->", "\n<!-- /systems -->"], &table);
     }
+}
+
+#[test]
+fn the_reference_lists_every_excuse() {
+    let mut faults = BTreeMap::from([(Excuse::RestartPolicy, Vec::new()), (Excuse::Starvation, Vec::new())]);
+    for kind in FaultKind::builtin() {
+        for excuse in kind.spec().excuses {
+            faults.entry(*excuse).or_default().push(format!("`{kind}`"));
+        }
+    }
+    let mut table =
+        "\n\n| excuse | faults | what it covers | when | result |\n|---|---|---|---|---|\n".to_owned();
+    for (excuse, faults) in faults {
+        let ExcuseSpec { allows, covers, span, .. } = excuse.spec();
+        let result = if allows { "allowed" } else { "inconclusive" };
+        writeln!(table, "| `{excuse}` | {} | {covers} | {span} | {result} |", faults.join(", ")).unwrap();
+    }
+    assert_part_current("docs/reference/verdicts.md", ["<!-- excuses -->", "\n<!-- /excuses -->"], &table);
 }

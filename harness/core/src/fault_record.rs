@@ -228,6 +228,11 @@ impl FaultRecord {
         !self.active.is_empty()
     }
 
+    /// Whether an active fault may keep the cluster from working. A restart does not, once its node runs again.
+    pub fn is_disruptive(&self) -> bool {
+        self.active().any(|(_, kind)| !matches!(kind.spec().downtime, Downtime::Restart | Downtime::Rolling))
+    }
+
     /// The active faults.
     pub fn active(&self) -> impl Iterator<Item = (FaultId, FaultKind)> {
         self.active.iter().map(|(id, fault)| (*id, fault.disruption.kind()))

@@ -44,6 +44,7 @@ mod trace;
 mod world;
 
 mod errors;
+mod exit;
 mod plain;
 mod suggestion;
 
@@ -58,6 +59,7 @@ pub use client::{Fallback, Outcome};
 pub use clock::{MonotonicClock, Skew, TRUE_RATE, WallClock};
 pub use erased::AnySystem;
 pub use errors::{ErrorCount, ErrorTally};
+pub use exit::ProcessExit;
 pub use fault::{
     Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Excuse, ExcuseSpec, Family, Fault,
     FaultKind, FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target,

@@ -13,6 +13,9 @@ pub struct Recovery {
     /// How long the system may take to serve the final reads, and then a new write.
     #[serde(with = "humantime_serde")]
     pub timeout: Duration,
+    /// Whether `timeout` is only a default, which grows if the first start is slow.
+    #[serde(skip)]
+    pub is_adaptive: bool,
     /// How often each key is read through each node. If nodes differ, one pass can be explained by a write of unknown outcome
     /// that takes effect between two reads.
     pub passes: usize,
@@ -23,9 +26,11 @@ pub struct Recovery {
 
 impl Recovery {
     /// For a system in Rust, whose invariants compare its nodes.
-    pub const DEFAULT: Recovery = Recovery { timeout: Duration::from_secs(10), passes: 1, black_box: false };
+    pub const DEFAULT: Recovery =
+        Recovery { timeout: Duration::from_secs(10), is_adaptive: false, passes: 1, black_box: false };
     /// For an external program.
-    pub const PROGRAM: Recovery = Recovery { timeout: Duration::from_secs(30), passes: 2, black_box: true };
+    pub const PROGRAM: Recovery =
+        Recovery { timeout: Duration::from_secs(30), is_adaptive: false, passes: 2, black_box: true };
 }
 
 /// Faults with an expectation. A scenario follows the faults of the plan, and has its own row in the verdict.

@@ -59,6 +59,8 @@ pub enum Cause {
     Vacuous,
     /// A limit of time or memory was reached.
     Budget,
+    /// The system failed, and a fault that it may not survive can explain that.
+    Inconclusive,
     /// The machine was too busy for a system to keep its deadlines.
     Starved,
     /// The run was interrupted.

@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use crate::client::{Fallback, Outcome, Policy};
 use crate::rpc::Body;
-use crate::{AnyProbe, Disruption, FaultId, Impact, Link, NodeId, Time};
+use crate::{AnyProbe, Disruption, FaultId, Impact, Link, NodeId, ProcessExit, Time};
 
 /// A request that a client process makes.
 #[derive(Clone, Debug)]
@@ -102,18 +102,26 @@ pub enum Event {
         /// The assertion, with its location.
         report: String,
     },
-    /// A node ended although no fault killed it.
+    /// A node that has no system file ended although no fault killed it. It stays down.
     Crash {
         /// The node.
         node: NodeId,
         /// How it ended, and the last lines of its log.
         report: String,
     },
-    /// A program ended as it is allowed to, and is started again.
+    /// A program ended although no fault killed it. It stays down until [`World::revive`], unless it was asked to end
+    /// or its system file restarts it.
     Exit {
-        /// The node.
-        node: NodeId,
-        /// How it ended.
+        /// The circumstances.
+        exit: Box<ProcessExit>,
+        /// How it ended, and the last lines of its log.
+        report: String,
+    },
+    /// A program did not stop when it was asked to, and was killed.
+    NotStopped {
+        /// The time that it had.
+        timeout: Duration,
+        /// The node, and the last lines of its log.
         report: String,
     },
     /// A node did not get ready in time after a restart. It was ended, and stays down.
@@ -199,6 +207,25 @@ pub trait World {
 
     /// Checks that no fault is active any more: every node runs, every link is clear, every clock is right.
     fn verify_healed(&mut self) -> Result<(), WorldError>;
+
+    /// Starts a program again after an [`Event::Exit`], as an operator would. Returns false if it has refused to start
+    /// from a damaged file that cannot be restored.
+    fn revive(&mut self, _node: NodeId) -> bool {
+        true
+    }
+
+    /// Sets how long a program may take to get ready after a restart.
+    fn set_recovery_timeout(&mut self, _timeout: Duration) {}
+
+    /// The nodes with a file that a fault has damaged, and that was not restored.
+    fn damaged(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
+    /// The ids of the processes of the nodes on this machine.
+    fn process_ids(&self) -> Vec<i32> {
+        Vec::new()
+    }
 
     /// Makes every sync an [`Event::Sync`] from now on, if the world knows when a sync begins.
     fn report_syncs(&mut self) {}

@@ -50,4 +50,4 @@ pub use fabric::{FabricKind, JournalSummary};
 pub use log_watch::{LogFindings, LogMatches};
 pub use sdk::{FalseAssertion, SdkFindings};
 pub use tun::{Access, MachineCounters, acquire as acquire_tun, try_out as try_tun};
-pub use world::{LiveWorld, Network};
+pub use world::{LiveWorld, Network, cpu_time_below};

@@ -244,9 +244,23 @@ pub(crate) fn pipes(child: &mut Child) -> (ChildStdin, ChildStdout, ChildStderr)
 
 /// How a process ended, for people.
 pub(crate) fn describe(status: ExitStatus) -> String {
+    let name = match fatal_signal(status) {
+        Some(libc::SIGILL) => " (SIGILL)",
+        Some(libc::SIGABRT) => " (SIGABRT)",
+        Some(libc::SIGBUS) => " (SIGBUS)",
+        Some(libc::SIGFPE) => " (SIGFPE)",
+        Some(libc::SIGSEGV) => " (SIGSEGV)",
+        Some(libc::SIGTERM) => " (SIGTERM)",
+        _ => "",
+    };
     match (status.code(), status.signal()) {
-        (Some(code), _) => format!("exited with status {code}"),
-        (None, Some(signal)) => format!("was ended by signal {signal}"),
+        (Some(code), _) => format!("exited with status {code}{name}"),
+        (None, Some(signal)) => format!("was ended by signal {signal}{name}"),
         (None, None) => "ended".to_owned(),
     }
+}
+
+/// The signal that ended a process. Shells and the first process of a PID namespace report it as status 128 + N.
+pub(crate) fn fatal_signal(status: ExitStatus) -> Option<i32> {
+    status.signal().or(status.code().map(|code| code - 128).filter(|signal| (1..32).contains(signal)))
 }

@@ -24,6 +24,7 @@ pub mod shrink;
 mod starvation;
 pub mod sweep;
 mod threads;
+mod verdict;
 mod world;
 pub mod zoo;
 

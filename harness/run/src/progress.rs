@@ -23,6 +23,8 @@ pub enum Phase {
     Stopping,
     /// The checkers verify the history.
     Checking,
+    /// An inconclusive run is repeated.
+    Repeating,
     /// The report is written.
     Reporting,
 }
@@ -40,6 +42,7 @@ impl Phase {
             Phase::FinalReads => "final reads",
             Phase::Stopping => "stopping nodes",
             Phase::Checking => "checking",
+            Phase::Repeating => "inconclusive: repeating the run without the suspected cause",
             Phase::Reporting => "writing the report",
         }
     }

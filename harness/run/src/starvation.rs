@@ -1,125 +1,130 @@
-//! Measures whether the machine gives processes the time that they need.
+//! Measures how much time other work on the machine takes away from a run.
 //!
-//! A correct system misses its deadlines on a machine that is overloaded, swapping or suspended. So a run in real time reports a
-//! liveness violation only with evidence against that: how late a sleeping thread of the harness woke up, how many tasks
-//! competed for each CPU, and the kernel's pressure stall information where it has that.
+//! A correct system misses deadlines on a machine that is overloaded, swapping or suspended. A thread therefore sleeps
+//! again and again, and records how late it wakes up. The system under test can cause such delays itself, so each
+//! delay is reduced by the share of the CPUs that its nodes are using.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fmt, fs, thread};
 
-/// The time between two samples.
-const INTERVAL: Duration = Duration::from_millis(50);
-/// The most samples that are kept: those of about ten minutes.
-const MAX_SAMPLES: usize = 12_000;
+/// The length of one sleep.
+const INTERVAL: Duration = Duration::from_millis(10);
+/// An idle machine also wakes a thread this late.
+const SLACK: Duration = Duration::from_millis(1);
+/// Reading the CPU time of the nodes is expensive, so it happens once for this much delay.
+const DELAY_PER_READING: Duration = Duration::from_millis(100);
+/// Maximum number of delays in memory: at least those of the last 15 minutes.
+const MAX_DELAYS: usize = 100_000;
 
-/// How easily a busy machine makes a check fail.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Sensitivity {
-    /// The check fails after many seconds without any success.
-    Low,
-    /// One late operation or heartbeat is enough.
-    High,
+/// Measures scheduling delays in a thread, until it is dropped.
+pub(crate) struct Monitor(Arc<Mutex<Samples>>);
+
+#[derive(Default)]
+struct Samples {
+    /// When each delay ended, and its length.
+    delays: VecDeque<(Instant, Duration)>,
+    /// When the thread should wake up next.
+    due: Option<Instant>,
+    /// The process ids of the nodes.
+    nodes: Vec<i32>,
 }
-
-/// The state of the machine during some time.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Load {
-    /// The share of the time for which the harness could not run.
-    delayed: f64,
-    /// The share for which all tasks waited for memory or a disk.
-    stalled: f64,
-    /// The mean number of runnable tasks for each CPU.
-    runnable: f64,
-}
-
-impl Load {
-    /// Whether it can explain that a check has failed.
-    pub(crate) fn starves(self, sensitivity: Sensitivity) -> bool {
-        match sensitivity {
-            Sensitivity::Low => self.delayed > 0.25 || self.stalled > 0.5 || self.runnable > 12.0,
-            Sensitivity::High => self.delayed > 0.02 || self.stalled > 0.1 || self.runnable > 1.0,
-        }
-    }
-}
-
-impl fmt::Display for Load {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (delayed, stalled, runnable) = (100.0 * self.delayed, 100.0 * self.stalled, self.runnable);
-        write!(
-            f,
-            "{delayed:.0}% scheduling delay, {stalled:.0}% stalled, {runnable:.1} runnable tasks per CPU"
-        )
-    }
-}
-
-#[derive(Clone, Copy)]
-struct Sample {
-    at: Instant,
-    /// For how long all tasks have waited for memory or a disk since the machine started.
-    stalled: Duration,
-    runnable: f64,
-}
-
-impl Sample {
-    fn take(cpus: usize) -> Sample {
-        let stalled = |resource: &str| {
-            let text = fs::read_to_string(format!("/proc/pressure/{resource}")).ok()?;
-            let (_, total) = text.lines().find(|line| line.starts_with("full"))?.split_once("total=")?;
-            total.parse().ok().map(Duration::from_micros)
-        };
-        let loadavg = fs::read_to_string("/proc/loadavg").unwrap_or_default();
-        let tasks: f64 = loadavg.split([' ', '/']).nth(3).and_then(|count| count.parse().ok()).unwrap_or(1.0);
-        let stalled = ["io", "memory"].into_iter().filter_map(stalled).sum();
-        // This thread is one of the tasks.
-        Sample { at: Instant::now(), stalled, runnable: (tasks - 1.0).max(0.0) / cpus as f64 }
-    }
-}
-
-/// Samples the machine in a thread, until it is dropped.
-pub(crate) struct Monitor(Arc<Mutex<VecDeque<Sample>>>);
 
 impl Monitor {
     pub(crate) fn start() -> Monitor {
-        // Tasks are counted over the whole machine, also in a container. The first line is the sum of all CPUs.
-        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        let cpus = stat.lines().skip(1).filter(|line| line.starts_with("cpu")).count().max(1);
-        let samples = Arc::new(Mutex::new(VecDeque::from([Sample::take(cpus)])));
-        let shared = Arc::downgrade(&samples);
+        let monitor = Monitor(Arc::default());
+        let shared = Arc::downgrade(&monitor.0);
         thread::spawn(move || {
-            while let Some(samples) = shared.upgrade() {
-                thread::sleep(INTERVAL);
-                let sample = Sample::take(cpus);
-                let mut samples = samples.lock().unwrap_or_else(PoisonError::into_inner);
-                samples.push_front(sample);
-                samples.truncate(MAX_SAMPLES);
+            let mut own = OwnShare::default();
+            while let Some(monitor) = shared.upgrade().map(Monitor) {
+                monitor.sample(&mut own);
             }
         });
-        Monitor(samples)
+        monitor
     }
 
-    /// The load during the last `period`.
-    pub(crate) fn load(&self, period: Duration) -> Load {
-        let samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let now = Instant::now();
-        // From the last sample before the period. Each sample that is missing since then is a delay.
-        let count = samples.partition_point(|sample| now - sample.at < period).min(samples.len() - 1) + 1;
-        let (first, last) = (samples[count - 1], samples[0]);
-        let length = (now - first.at).max(INTERVAL);
-        Load {
-            delayed: length.saturating_sub(INTERVAL * count as u32).div_duration_f64(length),
-            stalled: last.stalled.saturating_sub(first.stalled).div_duration_f64(length),
-            runnable: samples.iter().take(count).map(|sample| sample.runnable).sum::<f64>() / count as f64,
+    fn samples(&self) -> MutexGuard<'_, Samples> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn sample(&self, own: &mut OwnShare) {
+        let due = Instant::now() + INTERVAL + SLACK;
+        self.samples().due = Some(due);
+        thread::sleep(INTERVAL);
+        let mut samples = self.samples();
+        let delay = due.elapsed();
+        samples.due = None;
+        if delay.is_zero() {
+            return;
         }
+        if samples.delays.len() == MAX_DELAYS {
+            samples.delays.pop_front();
+        }
+        samples.delays.push_back((due + delay, delay.mul_f64(1.0 - own.share)));
+        let nodes = samples.nodes.clone();
+        drop(samples);
+        own.update(delay, &nodes);
     }
 
-    /// A monitor of a machine that has had this many runnable tasks for each CPU.
+    /// Sets the processes of the system under test.
+    pub(crate) fn set_nodes(&self, pids: Vec<i32>) {
+        self.samples().nodes = pids;
+    }
+
+    /// The largest total delay in any `window` of the last `period`.
+    pub(crate) fn delay(&self, period: Duration, window: Duration) -> Duration {
+        let (samples, now) = (self.samples(), Instant::now());
+        // After a suspension, the caller may run before the sleeping thread does.
+        let current = samples.due.map(|due| (now, now - due));
+        let delays: Vec<_> =
+            samples.delays.iter().copied().chain(current).filter(|(at, _)| now - *at <= period).collect();
+        let (mut first, mut sum, mut largest) = (0, Duration::ZERO, Duration::ZERO);
+        for (at, delay) in &delays {
+            sum += *delay;
+            while *at - delays[first].0 > window {
+                sum -= delays[first].1;
+                first += 1;
+            }
+            largest = largest.max(sum);
+        }
+        largest.min(window)
+    }
+
+    /// A monitor that has measured these delays, each at a number of seconds.
     #[cfg(test)]
-    pub(crate) fn with_tasks(runnable: f64) -> Monitor {
-        // A sample in the future shows no delay, however long the test takes.
-        let at = Instant::now() + Duration::from_hours(1);
-        Monitor(Arc::new(Mutex::new([Sample { at, stalled: Duration::ZERO, runnable }].into())))
+    pub(crate) fn with_delays(delays: &[(u64, Duration)]) -> Monitor {
+        // Samples in the future stay recent, however long the test takes.
+        let start = Instant::now() + Duration::from_hours(1);
+        let delays = delays.iter().map(|(at, delay)| (start + Duration::from_secs(*at), *delay)).collect();
+        Monitor(Arc::new(Mutex::new(Samples { delays, ..Samples::default() })))
+    }
+}
+
+/// The share of all CPUs that the nodes have used recently.
+#[derive(Default)]
+struct OwnShare {
+    share: f64,
+    /// The last reading of their CPU time, and the delay since then.
+    reading: Option<(Instant, Duration)>,
+    delay: Duration,
+}
+
+impl OwnShare {
+    fn update(&mut self, delay: Duration, nodes: &[i32]) {
+        self.delay += delay;
+        if self.delay < DELAY_PER_READING {
+            return;
+        }
+        self.delay = Duration::ZERO;
+        let used = rashomon_live::cpu_time_below(nodes);
+        // The total falls when a node is killed.
+        if let Some((at, before)) = self.reading.replace((Instant::now(), used))
+            && let Some(used) = used.checked_sub(before)
+        {
+            let cpus = thread::available_parallelism().map_or(1, usize::from);
+            self.share = (used.div_duration_f64(at.elapsed()) / cpus as f64).min(1.0);
+        }
     }
 }
 
@@ -128,10 +133,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_harness_that_was_suspended_is_starved() {
-        let monitor = Monitor::with_tasks(0.0);
-        assert!(!monitor.load(INTERVAL).starves(Sensitivity::High));
-        monitor.0.lock().unwrap()[0].at = Instant::now().checked_sub(INTERVAL * 10).unwrap();
-        assert!(monitor.load(INTERVAL).starves(Sensitivity::Low));
+    fn delays_add_up_only_within_a_window() {
+        let monitor = Monitor::with_delays(&[(0, INTERVAL), (10, INTERVAL), (11, INTERVAL), (20, INTERVAL)]);
+        let delay = |window| monitor.delay(Duration::MAX, Duration::from_secs(window));
+        assert_eq!([delay(2), delay(30)], [INTERVAL * 2, INTERVAL * 4]);
+    }
+
+    #[test]
+    fn a_suspension_counts_before_the_thread_has_woken_up() {
+        let monitor = Monitor::with_delays(&[]);
+        monitor.samples().due = Instant::now().checked_sub(INTERVAL * 10);
+        assert_eq!(monitor.delay(INTERVAL, INTERVAL), INTERVAL);
     }
 }

@@ -13,7 +13,6 @@ pub struct Finished {
     pub(crate) network: Network,
     /// The messages to and from Maelstrom's services, in a world that has them.
     pub(crate) service_messages: Option<u64>,
-    pub(crate) logs: BTreeMap<NodeId, LogFindings>,
 }
 
 /// A world in which a run can take place.
@@ -33,8 +32,13 @@ pub trait RunWorld: World {
         None
     }
 
+    /// The findings in the output of each node.
+    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
+        BTreeMap::new()
+    }
+
     /// Stops the nodes.
-    fn finish(self: Box<Self>) -> Result<Finished, WorldError>;
+    fn finish(&mut self) -> Result<Finished, WorldError>;
 }
 
 impl std::fmt::Debug for dyn RunWorld {
@@ -52,7 +56,7 @@ impl RunWorld for SimWorld {
         false
     }
 
-    fn finish(self: Box<Self>) -> Result<Finished, WorldError> {
+    fn finish(&mut self) -> Result<Finished, WorldError> {
         let counts = self.network();
         let nodes = counts
             .nodes
@@ -63,26 +67,30 @@ impl RunWorld for SimWorld {
                 ..NodeReport::new(node)
             })
             .collect();
-        Ok(Finished {
-            network: Network::new(counts.links, nodes),
-            service_messages: None,
-            logs: BTreeMap::new(),
-        })
+        Ok(Finished { network: Network::new(counts.links, nodes), service_messages: None })
     }
 }
 
 impl RunWorld for LiveWorld {
+    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
+        LiveWorld::logs(self)
+    }
+
     fn snapshot(&mut self) -> Option<Result<Finished, WorldError>> {
         Some(self.network().map(|network| report((network, JournalSummary::default()))))
     }
 
-    fn finish(self: Box<Self>) -> Result<Finished, WorldError> {
+    fn finish(&mut self) -> Result<Finished, WorldError> {
         self.shutdown().map(report)
     }
 }
 
 impl RunWorld for MaelstromWorld {
-    fn finish(self: Box<Self>) -> Result<Finished, WorldError> {
+    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
+        MaelstromWorld::logs(self)
+    }
+
+    fn finish(&mut self) -> Result<Finished, WorldError> {
         self.shutdown().map(report)
     }
 }
@@ -107,5 +115,5 @@ fn report((counts, journal): (rashomon_live::Network, JournalSummary)) -> Finish
         unsent: unsent.collect(),
         ..Network::new(counts.links, nodes)
     };
-    Finished { network, service_messages: counts.service_messages, logs: counts.logs }
+    Finished { network, service_messages: counts.service_messages }
 }

@@ -5,7 +5,9 @@ mod totals;
 
 use std::time::{Duration, SystemTime};
 
-use rashomon_core::{Assertion, Cause, Class, FaultKind, Problem, Validity, Verdict};
+use rashomon_core::{
+    Assertion, Cause, Class, Excuse, FaultId, FaultKind, NodeId, Problem, Time, Validity, Verdict,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::measurement::Measurement;
@@ -32,8 +34,11 @@ pub struct RunVerdict {
     #[serde(default)]
     pub coverage: Vec<Coverage>,
     /// Why the run is unknown at best: the test fell short.
-    #[serde(default, deserialize_with = "problems")]
+    #[serde(default)]
     pub problems: Vec<Problem>,
+    /// The failures that did not count as violations, each with its excuse.
+    #[serde(default)]
+    pub excuses: Vec<UsedExcuse>,
     /// What a reader should know, whatever the verdict is.
     #[serde(default)]
     pub notes: Vec<Note>,
@@ -58,13 +63,27 @@ pub struct RunVerdict {
     pub info: RunInfo,
 }
 
-/// Reads problems, also those of older files, which are strings without a cause.
-fn problems<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Problem>, D::Error> {
-    let problem = |value| match value {
-        serde_json::Value::String(text) => Ok(Problem::new(Cause::Harness, text)),
-        other => serde_json::from_value(other).map_err(serde::de::Error::custom),
-    };
-    Vec::deserialize(deserializer)?.into_iter().map(problem).collect()
+/// An excuse that a verdict has applied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsedExcuse {
+    /// The excuse.
+    pub excuse: Excuse,
+    /// The kind of fault that it depends on, if any.
+    pub fault: Option<FaultKind>,
+    /// The number of that fault in the schedule.
+    pub id: Option<FaultId>,
+    /// The nodes of the fault. Empty if the excuse is about the whole machine.
+    pub nodes: Vec<NodeId>,
+    /// When the excuse began to apply.
+    #[serde(rename = "from_ns")]
+    pub from: Time,
+    /// When the last failure that it covers occurred.
+    #[serde(rename = "until_ns")]
+    pub until: Time,
+    /// A description of the failure.
+    pub observed: String,
+    /// How often the failure occurred.
+    pub count: u64,
 }
 
 /// A fact about a run that does not change its verdict.
@@ -98,6 +117,8 @@ pub enum NoteKind {
     NodesDoNotServe,
     /// A node exited as it is allowed to, and was started again.
     Exits,
+    /// An inconclusive run was repeated without the suspected cause of its failure.
+    Experiment,
     /// A log has the report of a sanitizer, a race detector or a panic.
     SuspiciousLog,
     /// What an operational fault did at a node, or why it did nothing.
@@ -232,6 +253,7 @@ impl RunVerdict {
             version: 1,
             valid,
             class: invalid.map(|verdict| verdict.class).min(),
+            excuses: Vec::new(),
             notes: Vec::new(),
             errors: Vec::new(),
             summary,

@@ -21,8 +21,10 @@ pub(super) fn hold(mut world: Box<dyn RunWorld>, run: &Path, interrupted: &Atomi
         program()
     );
     while !interrupted.load(Ordering::Relaxed) {
-        if let Some(Event::Crash { node, report }) = world.poll(world.now() + Duration::from_millis(100)) {
-            errln!("{node} {report}");
+        match world.poll(world.now() + Duration::from_millis(100)) {
+            Some(Event::Crash { node, report }) => errln!("{node} {report}"),
+            Some(Event::Exit { exit, report }) => errln!("{} {report}", exit.node),
+            _ => {}
         }
     }
 }

@@ -505,7 +505,7 @@ impl MaelstromWorld {
     }
 
     /// Ends every process, closes the journal, and returns what happened over the whole run.
-    pub fn shutdown(mut self) -> Result<(Network, JournalSummary), WorldError> {
+    pub fn shutdown(&mut self) -> Result<(Network, JournalSummary), WorldError> {
         self.end_processes();
         let counters = |node: &NodeId| (*node, NodeCounters::default());
         let network = Network {
@@ -515,10 +515,14 @@ impl MaelstromWorld {
             machines: BTreeMap::new(),
             strays: 0,
             service_messages: Some(self.service_messages),
-            logs: self.hosts.iter().map(|(node, host)| (*node, host.watch.findings())).collect(),
         };
         let journal = self.network.stop().map_err(doing("closing the message journal"))?;
         Ok((network, journal))
+    }
+
+    /// The findings in the log of each node.
+    pub fn logs(&self) -> BTreeMap<NodeId, crate::LogFindings> {
+        self.hosts.iter().map(|(node, host)| (*node, host.watch.findings())).collect()
     }
 }
 

@@ -116,8 +116,8 @@ pub struct Program {
     pub isolation: Option<String>,
     /// How long it needs to converge once all faults are healed.
     pub settle: Duration,
-    /// How long it may take to serve clients: at first, and once all faults are healed.
-    pub recovery_timeout: Duration,
+    /// How long it may take to serve clients: at first, and once all faults are healed. `None` for the default.
+    pub recovery_timeout: Option<Duration>,
     /// How long the slowest node may take until it is ready.
     pub start_timeout: Duration,
     /// How long an operation of a client may take.

@@ -53,10 +53,15 @@ pub(crate) fn state(pid: i32) -> Option<char> {
 
 /// The processes below `root` that have not ended, parents before their children.
 pub(crate) fn descendants(root: i32) -> io::Result<Vec<i32>> {
-    Ok(below(root)?.into_iter().map(|(pid, _)| pid).collect())
+    Ok(below(&[root])?.into_iter().map(|(pid, _)| pid).collect())
 }
 
-fn below(root: i32) -> io::Result<Vec<(i32, Entry)>> {
+/// These processes and all that are below them.
+pub(crate) fn with_descendants(roots: &[i32]) -> io::Result<Vec<i32>> {
+    Ok(below(roots)?.into_iter().map(|(pid, _)| pid).chain(roots.iter().copied()).collect())
+}
+
+fn below(roots: &[i32]) -> io::Result<Vec<(i32, Entry)>> {
     let mut children: BTreeMap<i32, Vec<(i32, Entry)>> = BTreeMap::new();
     for entry in std::fs::read_dir("/proc")? {
         let name = entry?.file_name();
@@ -66,7 +71,7 @@ fn below(root: i32) -> io::Result<Vec<(i32, Entry)>> {
             children.entry(entry.parent).or_default().push((pid, entry));
         }
     }
-    let (mut found, mut parents) = (Vec::new(), VecDeque::from([root]));
+    let (mut found, mut parents) = (Vec::new(), VecDeque::from(roots.to_vec()));
     while let Some(parent) = parents.pop_front() {
         for (pid, mut entry) in children.remove(&parent).unwrap_or_default() {
             entry.has_stopped_child =
@@ -100,7 +105,7 @@ pub(crate) fn kill_with_host(host: &mut Child) -> io::Result<ExitStatus> {
 
 /// Sends a signal to everything below `root`, and does not wait for its effect.
 pub(crate) fn signal(root: i32, signal: Signal) -> io::Result<()> {
-    below(root)?.into_iter().try_for_each(|(pid, entry)| send(pid, entry.parent, signal))
+    below(&[root])?.into_iter().try_for_each(|(pid, entry)| send(pid, entry.parent, signal))
 }
 
 /// Stops everything below `root`, and returns when all of it has stopped.
@@ -119,7 +124,7 @@ fn until_all(root: i32, signal: Signal, done: impl Fn(Entry) -> bool) -> io::Res
     let start = Instant::now();
     let mut is_first = true;
     loop {
-        let mut open = below(root)?;
+        let mut open = below(&[root])?;
         // Each process gets the signal once in any case: the host process may have stopped it for a moment.
         open.retain(|(_, entry)| is_first || !done(*entry));
         is_first = false;

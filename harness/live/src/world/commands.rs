@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use rashomon_core::{Counter, Event, FaultId, FaultKind, Map, MembershipChange, NodeId, Outcome, WorldError};
 
 use super::deployment::log;
-use super::faults::SHUTDOWN;
 use super::job::{Job, JobResult};
 use super::{LiveWorld, POLL, doing};
 use crate::program::file::commands::CustomFault;
@@ -207,10 +206,10 @@ impl LiveWorld {
         self.commands.changes.pop_front();
         self.log_command(node, if joins { "join" } else { "leave" }, &result);
         if joins && result.is_ok() {
-            let (now, timeout) = (self.clock.now(), self.restart_timeout());
+            let (now, timeout) = (self.clock.now(), self.restart_timeout);
             let host = self.host_mut(node);
             (host.has_left, host.ready_by) = (false, now + timeout);
-            host.may_exit_until = host.may_exit_until.max(now + SHUTDOWN);
+            host.joined_at = Some(now);
             // The final reads report a node that stays down.
             let _ = self.start_unless_down(node);
         }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
-    DurationRange, FaultActions, FaultId, FaultKind, FaultRecord, Impact, Killed, Link, NodeId, Skew, Time,
-    WorldError,
+    DurationRange, Event, FaultActions, FaultId, FaultKind, FaultRecord, Impact, Killed, Link, NodeId, Skew,
+    Time, WorldError,
 };
 
 use super::host::ProcessState;
@@ -17,8 +17,6 @@ use crate::wal;
 
 /// How long the nodes may take to acknowledge a new setting of their disk or clock.
 const SETTING_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a program may need to stop because of a broken disk, or because it has left the cluster.
-pub(super) const SHUTDOWN: Duration = Duration::from_secs(5);
 
 impl FaultActions for LiveWorld {
     fn faults(&mut self) -> &mut FaultRecord {
@@ -92,7 +90,7 @@ impl FaultActions for LiveWorld {
     }
 
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        let ready_by = self.clock.now() + self.config.ready_timeout;
+        let ready_by = self.clock.now() + self.restart_timeout;
         let host = self.host_mut(node);
         if !host.paused {
             return Ok(());
@@ -116,7 +114,6 @@ impl FaultActions for LiveWorld {
     }
 
     fn fill_disk(&mut self, node: NodeId, full: bool) -> Result<bool, WorldError> {
-        self.host_mut(node).may_exit_until = if full { Time::MAX } else { self.clock.now() + SHUTDOWN };
         let used_up = self.host_mut(node).with_disk(move |disk| {
             let used_up = disk.is_used_up()?;
             if full {
@@ -233,6 +230,10 @@ impl LiveWorld {
         let mut starting = self.nodes.clone();
         loop {
             starting.retain(|node| self.hosts[node].is_starting() || self.hosts[node].restart_at().is_some());
+            // The other nodes may be waiting for one that the caller has yet to revive.
+            if self.events.iter().any(|event| matches!(event, Event::Exit { exit, .. } if !exit.restarts)) {
+                return not_healed("a program has exited".to_owned());
+            }
             if starting.is_empty() {
                 break;
             }

@@ -50,8 +50,15 @@ pub(super) struct Host {
     pub(super) ready: bool,
     /// When it must have reported that.
     pub(super) ready_by: Time,
-    /// Until when it may exit because its disk is or was full.
-    pub(super) may_exit_until: Time,
+    /// When the process started, and when it got ready.
+    pub(super) started_at: Time,
+    pub(super) ready_at: Time,
+    /// Whether the process has served a request.
+    pub(super) has_served: bool,
+    /// When it last joined the cluster after a `leave`.
+    pub(super) joined_at: Option<Time>,
+    /// Whether it has refused to start from a damaged file that cannot be restored.
+    pub(super) is_beyond_repair: bool,
     /// Watches what its processes print.
     pub(super) watch: LogWatch,
     /// Whether a fault pauses the process.
@@ -117,7 +124,11 @@ impl Host {
             process: ProcessState::Killed,
             ready: false,
             ready_by: Time::MAX,
-            may_exit_until: Time::ZERO,
+            started_at: Time::ZERO,
+            ready_at: Time::MAX,
+            has_served: false,
+            joined_at: None,
+            is_beyond_repair: false,
             watch: LogWatch::default(),
             paused: false,
             disk_delay: None,

@@ -46,6 +46,7 @@ use crate::program::redactor::Redactor;
 use crate::program::site::Site;
 use crate::tun::MachineCounters;
 use host::{Host, ProcessState};
+pub use usage::cpu_time_below;
 
 /// How many reports may wait for the world.
 const MAX_NOTICES: usize = 64 * 1024;
@@ -98,6 +99,8 @@ pub struct LiveWorld {
     term: u64,
     /// Whether syncs and restarts are events.
     reports_events: bool,
+    /// How long a node may take to get ready again, once all faults are healed.
+    restart_timeout: Duration,
 }
 
 /// What the network and the nodes did.
@@ -117,8 +120,6 @@ pub struct Network {
     pub strays: u64,
     /// Requests to Maelstrom's services, and their replies, in a world that has them.
     pub service_messages: Option<u64>,
-    /// What the output of each node shows. It is complete when the nodes have ended.
-    pub logs: BTreeMap<NodeId, LogFindings>,
 }
 
 /// Adds to an error what the harness was doing.
@@ -156,14 +157,12 @@ impl LiveWorld {
         let dir = std::path::absolute(&config.dir).map_err(doing("finding the run's folder"))?;
         let config = Config { dir, ..config };
         let nodes = NodeId::first(config.nodes);
-        let mut machines = BTreeMap::new();
         let machine = |endpoint: NodeId| {
             let machine = config.fabric.machine(endpoint.to_string());
             machine.map_err(doing(format!("starting the machine of {endpoint}")))
         };
-        for node in &nodes {
-            machines.insert(*node, machine(*node)?);
-        }
+        let machines = nodes.iter().map(|node| Ok((*node, machine(*node)?)));
+        let machines: BTreeMap<_, _> = machines.collect::<Result<_, WorldError>>()?;
         let clients = Arc::new(machine(NodeId::CLIENTS)?);
         let presence: Arc<BTreeMap<NodeId, Presence>> =
             Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
@@ -238,6 +237,7 @@ impl LiveWorld {
             claims: Vec::new(),
             leader: None,
             term: 0,
+            restart_timeout: config.ready_timeout,
             reports_events: config.program.is_some(),
             ips,
             clients_machine,
@@ -281,22 +281,25 @@ impl LiveWorld {
             machines,
             nodes: self.hosts.values().map(|host| (host.node, host.counters())).collect(),
             starts: self.hosts.values().map(|host| (host.node, host.incarnation.into())).collect(),
-            logs: self.hosts.values().map(|host| (host.node, host.watch.findings())).collect(),
             strays,
             ..Network::default()
         })
     }
 
     /// Ends every process, closes the journal, and returns what happened over the whole run.
-    pub fn shutdown(mut self) -> Result<(Network, JournalSummary), WorldError> {
+    pub fn shutdown(&mut self) -> Result<(Network, JournalSummary), WorldError> {
         // A node that does not answer keeps the counters that it reported before.
         self.ping(LAST_COUNTERS);
         self.heal_external();
-        let mut network = self.network()?;
+        let network = self.network();
         self.end_processes();
-        network.logs = self.hosts.values().map(|host| (host.node, host.watch.findings())).collect();
         let journal = self.fabric.stop().map_err(doing("closing the message journal"))?;
-        Ok((network, journal))
+        Ok((network?, journal))
+    }
+
+    /// The findings in the output of each node. They are complete after [`shutdown`](Self::shutdown), even if that fails.
+    pub fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
+        self.hosts.values().map(|host| (host.node, host.watch.findings())).collect()
     }
 
     /// Waits for reports no later than `until`, and handles all that there are.
@@ -391,13 +394,39 @@ impl World for LiveWorld {
 
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
         let impact = FaultRecord::heal(self, id);
-        let ready_by = self.clock.now() + self.restart_timeout();
+        let ready_by = self.clock.now() + self.restart_timeout;
         self.hosts.values_mut().for_each(|host| host.ready_by = ready_by);
         impact
     }
 
     fn verify_healed(&mut self) -> Result<(), WorldError> {
         self.verify_recovered()
+    }
+
+    fn revive(&mut self, node: NodeId) -> bool {
+        let at = self.clock.now() + processes::RESTART_DELAY;
+        let host = self.host_mut(node);
+        if let ProcessState::Crashed(_) = host.process {
+            if host.is_beyond_repair {
+                return false;
+            }
+            host.process = ProcessState::Exited(at);
+        }
+        true
+    }
+
+    fn set_recovery_timeout(&mut self, timeout: Duration) {
+        if self.config.program.is_some() {
+            self.restart_timeout = timeout;
+        }
+    }
+
+    fn damaged(&self) -> Vec<NodeId> {
+        self.hosts.values().filter(|host| !host.damage.is_empty()).map(|host| host.node).collect()
+    }
+
+    fn process_ids(&self) -> Vec<i32> {
+        self.pids().into_values().collect()
     }
 
     fn running(&self) -> Vec<NodeId> {

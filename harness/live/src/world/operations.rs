@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rashomon_core::{Counter, FaultActions, FaultId, FaultKind, Impact, NodeId, Time, WorldError};
+use rashomon_core::{
+    Counter, Event, FaultActions, FaultId, FaultKind, Impact, NodeId, Time, World, WorldError,
+};
 use rustix::process::Signal;
 
-use super::faults::SHUTDOWN;
 use super::host::ProcessState;
 use super::{LiveWorld, doing};
 use crate::control::Order;
@@ -36,8 +37,12 @@ pub(super) struct Operations {
 /// A process that was asked to stop.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stopping {
-    fault: FaultId,
-    kill_at: Time,
+    pub(super) fault: FaultId,
+    pub(super) signal: i32,
+    timeout: Duration,
+    sent: Time,
+    /// Whether the process was still starting when it got the signal, or another fault was active since.
+    was_disturbed: bool,
 }
 
 impl LiveWorld {
@@ -110,14 +115,7 @@ impl LiveWorld {
     pub(super) fn advance_operations(&mut self) {
         let now = self.clock.now();
         for node in self.nodes.clone() {
-            if let Some(stopping) = self.hosts[&node].stopping.filter(|stopping| stopping.kill_at <= now) {
-                self.count(stopping.fault, |impact| {
-                    impact.details.push(format!("{node} did not stop in time, and was killed"));
-                });
-                self.host_mut(node).stopping = None;
-                // Verifying that all faults are healed reports a node that stays down.
-                let _ = self.kill_process(node, false).and_then(|_| self.start_unless_down(node));
-            }
+            self.await_stop(node, now);
             self.throttle(node, now);
         }
         self.roll(now);
@@ -128,10 +126,35 @@ impl LiveWorld {
         let Some(role) = self.site(node).filter(|_| self.hosts[&node].is_alive()).map(Site::role) else {
             return;
         };
-        let (signal, kill_at) = (role.stop_signal, self.clock.now() + role.stop_timeout);
-        self.host_mut(node).stopping = Some(Stopping { fault, kill_at });
+        let (signal, timeout, sent) = (role.stop_signal, role.stop_timeout, self.clock.now());
+        let host = self.host_mut(node);
+        host.stopping = Some(Stopping { fault, signal, timeout, sent, was_disturbed: !host.ready });
         self.order(node, |id| Order::Signal { id, signal });
         self.count(fault, |impact| impact.counts.add(Counter::Stops, 1));
+    }
+
+    /// Kills a program that has not stopped in time. If it was disturbed, it gets the signal and the time again.
+    fn await_stop(&mut self, node: NodeId, now: Time) {
+        if self.hosts[&node].stopping.is_none() {
+            return;
+        }
+        let has_other_fault = self.faults.active().any(|(id, _)| !self.is_in_progress(id));
+        let Some(stopping) = &mut self.host_mut(node).stopping else { return };
+        stopping.was_disturbed |= has_other_fault;
+        let Stopping { signal, timeout, sent, was_disturbed, .. } = *stopping;
+        if now < sent + timeout {
+            return;
+        }
+        if was_disturbed {
+            (stopping.sent, stopping.was_disturbed) = (now, false);
+            return self.order(node, |id| Order::Signal { id, signal });
+        }
+        let log = self.last_output(node);
+        let report = format!("{node} did not stop within {timeout:?} (`stop-timeout`), and was killed{log}");
+        self.events.push_back(Event::NotStopped { timeout, report });
+        // Verifying that all faults are healed reports a node that stays down.
+        let _ = self.kill_process(node, false).and_then(|_| self.start_unless_down(node));
+        self.host_mut(node).stopping = None;
     }
 
     fn roll(&mut self, now: Time) {
@@ -217,11 +240,9 @@ impl LiveWorld {
 
     /// Ends the failures. A node that had one restarts, and loses what it has not synced: Linux does not write that again.
     fn repair_syncs(&mut self, node: NodeId, impact: &mut Impact) -> Result<(), WorldError> {
-        let now = self.clock.now();
         let host = self.host_mut(node);
         let Some(before) = host.failing_syncs.take() else { return Ok(()) };
         let (failed, has_disk) = (host.counters().failed_syncs - before, host.disk.is_some());
-        host.may_exit_until = host.may_exit_until.max(now + SHUTDOWN);
         if failed == 0 {
             self.order(node, |id| Order::FailSyncs { id, fail: false });
             return Ok(());

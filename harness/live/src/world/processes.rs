@@ -5,19 +5,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Event, Link, NodeId, ProbeKind, ProbeRecord, Time, WorldError};
+use rashomon_core::{
+    AnyProbe, Event, Link, NodeId, Outcome, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
+};
 
 use super::host::{Host, ProcessState};
 use super::{LiveWorld, doing};
 use crate::control::{NodeCounters, Order, Report};
 use crate::node::{NodeConfig, Peer, VERSION};
 use crate::notice::{Notice, OutputLine};
-use crate::process::{Launch, NodeProcess, describe};
+use crate::process::{Launch, NodeProcess, describe, fatal_signal};
 use crate::program::Restart;
 use crate::program::host::HOST;
 
 /// The pause before a program that has exited is started again.
-const RESTART_DELAY: Duration = Duration::from_millis(200);
+pub(super) const RESTART_DELAY: Duration = Duration::from_millis(200);
 
 impl LiveWorld {
     pub(super) fn host_mut(&mut self, node: NodeId) -> &mut Host {
@@ -27,7 +29,9 @@ impl LiveWorld {
     /// Starts a node's process. It reports later that it is ready.
     pub(super) fn launch(&mut self, node: NodeId) -> Result<(), WorldError> {
         let program = self.hosted(node)?;
-        let ready_by = self.clock.now() + self.start_timeout(node);
+        let now = self.clock.now();
+        let is_first = self.hosts[&node].incarnation == 0;
+        let ready_by = now + if is_first { self.start_timeout(node) } else { self.restart_timeout };
         let link = |from, to| Link { from, to };
         let others = self.nodes.iter().filter(|other| **other != node);
         let addresses = self.fabric.addresses();
@@ -80,6 +84,9 @@ impl LiveWorld {
         host.process = ProcessState::Running(process);
         host.ready = false;
         host.ready_by = ready_by;
+        host.started_at = now;
+        host.ready_at = Time::MAX;
+        host.has_served = false;
         Ok(())
     }
 
@@ -129,18 +136,11 @@ impl LiveWorld {
             .map_or(self.config.ready_timeout, |site| site.role().timeout)
     }
 
-    /// How long a node may take to get ready again, once all faults are healed.
-    pub(super) fn restart_timeout(&self) -> Duration {
-        self.config
-            .ready_timeout
-            .max(self.config.program.map_or(Duration::ZERO, |program| program.recovery_timeout))
-    }
-
     /// When the next starting node must be ready. There is no limit during a fault: the node may need a quorum for it.
     pub(super) fn next_ready_by(&self) -> Option<Time> {
         self.hosts
             .values()
-            .filter(|host| host.is_starting() && !self.faults.is_active())
+            .filter(|host| host.is_starting() && !self.faults.is_disruptive())
             .map(|host| host.ready_by)
             .min()
     }
@@ -156,10 +156,14 @@ impl LiveWorld {
         let late: Vec<NodeId> = self.hosts.values().filter(late).map(|host| host.node).collect();
         for node in late {
             let is_first = self.hosts[&node].incarnation == 1;
-            let timeout = if is_first { self.start_timeout(node) } else { self.restart_timeout() };
+            let timeout = if is_first { self.start_timeout(node) } else { self.restart_timeout };
+            let key = match (self.config.program, is_first) {
+                (Some(_), false) => " (`recovery-timeout`)",
+                _ => "",
+            };
             let missing = self.host_mut(node).checks.take().and_then(|mut checks| checks.finish().err());
             let mut report = format!(
-                "was not ready within {timeout:?}{}",
+                "was not ready within {timeout:?}{key}{}",
                 missing.map(|reason| format!(": {reason}")).unwrap_or_default()
             );
             if let Some(process) = self.host_mut(node).process() {
@@ -195,70 +199,71 @@ impl LiveWorld {
         }
     }
 
-    /// Handles the end of a process that no fault has killed. Unless the program may exit, it has crashed.
+    /// Reports the end of a process that no fault has killed.
     fn ended_by_itself(&mut self, node: NodeId, status: ExitStatus) {
-        let (now, timeout, has_faults) = (self.clock.now(), self.restart_timeout(), self.faults.is_active());
-        if self.ended_as_expected(node, status) {
-            return;
-        }
-        let restarts = match self.site(node).map_or(Restart::Never, |site| site.role().restart) {
-            Restart::Never => false,
-            Restart::OnFailure => !status.success(),
-            Restart::Always => true,
-        };
-        let host = self.host_mut(node);
-        if host.ready {
-            host.ready_by = now + timeout;
-        }
-        let has_failed_init = host.incarnation == 1 && !host.is_prepared;
-        let may_exit =
-            restarts && !has_failed_init || now < host.may_exit_until || host.failing_syncs.is_some();
-        // Giving up a little early shows the log of a start that failed, and not of one that the timeout cut short.
-        if may_exit && (has_faults || now + timeout / 4 < host.ready_by) {
-            self.remove_process(node, ProcessState::Exited(now + RESTART_DELAY));
-            return self.events.push_back(Event::Exit { node, report: describe(status) });
-        }
-        let when = match (host.ready || host.incarnation == 1, may_exit) {
-            (_, true) => " again and again, without getting ready",
-            (false, false) => " while it restarted",
-            (true, false) => "",
-        };
-        let Some(process) = host.process() else { return };
-        let report = process.exit_report(&(describe(status) + when));
-        self.remove_process(node, ProcessState::Crashed(report.clone()));
-        self.events.push_back(Event::Crash { node, report });
-    }
-
-    /// Handles the end of a program that was asked to stop or to leave, or whose files are damaged. Returns false for others.
-    fn ended_as_expected(&mut self, node: NodeId, status: ExitStatus) -> bool {
         if let Some(process) = self.host_mut(node).process() {
             process.await_reports();
         }
         self.handle_notices();
-        let (host, now, end) = (&self.hosts[&node], self.clock.now(), describe(status));
+        let (host, now) = (&self.hosts[&node], self.clock.now());
         if host.has_lost_control {
-            // This is no crash of the program. An event has reported it already.
+            // The harness has ended the program, and an event has reported that already.
             let reason = "the harness lost control of its clock or disk, and ended it; see its log";
-            self.remove_process(node, ProcessState::Crashed(reason.to_owned()));
-        } else if host.has_left || host.stopping.is_some() {
-            let state = if host.has_left { ProcessState::Killed } else { ProcessState::Exited(now) };
-            self.remove_process(node, state);
-        } else if host.damage.is_empty() {
-            return false;
-        } else if self.repair_files(node) {
-            self.remove_process(node, ProcessState::Exited(now + RESTART_DELAY));
-            self.events
-                .push_back(Event::Exit { node, report: format!("{end} and got its damaged files restored") });
-        } else {
-            // It may refuse to run, so this is no crash. But the run cannot show any more that the system is healthy.
-            let end = format!(
-                "{end} after a fault damaged a file, which it has changed since, so that it cannot be restored"
-            );
-            let report = self.host_mut(node).process().map(|process| process.exit_report(&end));
-            self.remove_process(node, ProcessState::Crashed(report.unwrap_or(end)));
+            return self.remove_process(node, ProcessState::Crashed(reason.to_owned()));
         }
-        self.host_mut(node).ready_by = now + self.restart_timeout();
-        true
+        let mut exit = ProcessExit {
+            node,
+            started: host.started_at,
+            at: now,
+            signal: fatal_signal(status),
+            ready_for: now.since(host.ready_at),
+            has_served: host.has_served,
+            has_failed_sync: host.latest.failed_syncs > 0,
+            has_damage: !host.damage.is_empty(),
+            stop_request: host.stopping.map(|stopping| (stopping.fault, stopping.signal)),
+            last_outside: if host.has_left { Some(now) } else { host.joined_at },
+            restarts: false,
+        };
+        let is_restored =
+            exit.has_damage && host.stopping.is_none() && !host.has_left && self.repair_files(node);
+        let (restarts, timeout) = (self.restarts_after(node, status), self.restart_timeout);
+        let has_faults = self.faults.is_disruptive();
+        let host = self.host_mut(node);
+        if host.ready || is_restored || host.stopping.is_some() {
+            host.ready_by = now + timeout;
+        }
+        host.is_beyond_repair = exit.has_damage && !is_restored && !exit.has_served;
+        let (state, when) = if host.has_left {
+            (Some(ProcessState::Killed), " after `leave`")
+        } else if host.stopping.is_some() {
+            (Some(ProcessState::Exited(now)), " while it stopped")
+        } else if !restarts || host.is_beyond_repair {
+            (None, if host.ready || host.incarnation == 1 { "" } else { " while it restarted" })
+        } else if has_faults || now + timeout / 4 < host.ready_by {
+            exit.restarts = true;
+            (Some(ProcessState::Exited(now + RESTART_DELAY)), "")
+        } else {
+            // Giving up a little early shows the log of a failed start, and not of one that the timeout cut short.
+            (None, " again and again, without getting ready")
+        };
+        let Some(process) = host.process() else { return };
+        let report = process.exit_report(&(describe(status) + when));
+        self.remove_process(node, state.unwrap_or_else(|| ProcessState::Crashed(report.clone())));
+        self.events.push_back(match self.config.program {
+            Some(_) => Event::Exit { exit: Box::new(exit), report },
+            None => Event::Crash { node, report },
+        });
+    }
+
+    /// Whether `restart` in the system file applies to this exit. It never does to a failed `init`.
+    fn restarts_after(&self, node: NodeId, status: ExitStatus) -> bool {
+        let host = &self.hosts[&node];
+        match self.site(node).map_or(Restart::Never, |site| site.role().restart) {
+            _ if host.incarnation == 1 && !host.is_prepared => false,
+            Restart::Never => false,
+            Restart::OnFailure => !status.success(),
+            Restart::Always => true,
+        }
     }
 
     /// Removes a process that has ended from its host.
@@ -305,6 +310,10 @@ impl LiveWorld {
     pub(super) fn handle_notice(&mut self, notice: Notice) {
         match notice {
             Notice::Completion(process, outcome) => {
+                if let Outcome::Ok(node, _) = outcome {
+                    let host = self.host_mut(node);
+                    host.has_served |= host.ready;
+                }
                 self.events.push_back(Event::Completion { process, outcome });
             }
             Notice::Exit(node) => self.exited.push(node),
@@ -331,6 +340,7 @@ impl LiveWorld {
     }
 
     fn handle_report(&mut self, node: NodeId, incarnation: u32, report: Report) {
+        let now = self.clock.now();
         let host = self.host_mut(node);
         if host.incarnation != incarnation || !(host.is_alive() || host.is_external()) {
             return;
@@ -346,6 +356,7 @@ impl LiveWorld {
             }
             Report::Ready => {
                 host.ready = true;
+                host.ready_at = now;
                 host.acknowledge(host.configured);
                 if !host.paused {
                     self.returned(node);

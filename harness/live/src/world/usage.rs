@@ -1,6 +1,7 @@
 //! What the nodes use of network, disk, CPU and memory.
 
 use std::fs;
+use std::time::Duration;
 
 use rashomon_core::Usage;
 use rashomon_core::switch::LinkCounts;
@@ -42,6 +43,13 @@ impl LiveWorld {
             memory: of_nodes(peak_memory).max(),
         }
     }
+}
+
+/// The CPU time of these processes and their descendants. Processes that cannot be read are left out.
+pub fn cpu_time_below(pids: &[i32]) -> Duration {
+    Duration::from_nanos(
+        tree::with_descendants(pids).unwrap_or_default().into_iter().filter_map(cpu_time).sum(),
+    )
 }
 
 /// The CPU time of a process and of its children that have ended, in nanoseconds.

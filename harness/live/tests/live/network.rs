@@ -164,7 +164,7 @@ fn the_journal_has_the_fate_of_each_message() {
     cluster.ok(1, &json!({"type": "broadcast", "value": "missed"}));
     cluster.until("forwarded", |cluster| cluster.world.network().unwrap().links[&ONE_TO_TWO].sent == 3);
     cluster.heal(kill);
-    let TestCluster { world, dir, .. } = cluster;
+    let TestCluster { mut world, dir, .. } = cluster;
     let (network, summary) = world.shutdown().unwrap();
     assert_eq!(network.links[&ONE_TO_TWO].delivered, 2);
     let file = std::fs::File::open(dir.path().join("messages.jsonl.gz")).unwrap();

@@ -60,7 +60,7 @@ fn a_kill_ends_everything_that_a_program_started() {
     cluster.world.verify_healed().unwrap();
     let second = pids(cluster.dir.path());
     assert!(second.iter().all(|pid| is_alive(*pid) && !first.contains(pid)));
-    assert!(!cluster.events.iter().any(|event| matches!(event, Event::Crash { .. })));
+    assert!(!cluster.events.iter().any(|event| matches!(event, Event::Exit { .. })));
     cluster.world.shutdown().unwrap();
     assert!(!second.iter().any(|pid| is_alive(*pid)));
 }

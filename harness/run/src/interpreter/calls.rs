@@ -147,6 +147,17 @@ impl Interpreter<'_> {
             );
         }
         self.observe_write(&open, &op, is_success);
+        let is_write = self.clients.inner().is_write(&open.invocation);
+        // A compare-and-set that finds another value does not show that writes work.
+        if self.plan.system.recovery.black_box && (is_success || op.kind != Kind::Ok) {
+            self.watch_recovery(&open, &op, is_write, answered.is_some());
+        }
+        if self.last_ok.is_some() {
+            self.record.operations.count(answered.is_some());
+            if is_write {
+                self.record.writes.count(answered.is_some());
+            }
+        }
         self.observe_op(&open, &op, answered)?;
         if let Some(meter) = &mut self.meter {
             meter.ended(process, &op);

@@ -14,6 +14,7 @@ use super::{Failure, Halt, Interpreter, InterpreterError, Step, TICK};
 use crate::nemesis::FaultCommand;
 use crate::progress::{Event, Phase};
 use crate::scenarios::{self, Stage};
+use crate::verdict::Deadline;
 
 /// How long invariants about recovery may be broken, requests unanswered, and the membership unchanged: several times the longest
 /// timeout of a system.
@@ -62,7 +63,7 @@ impl Interpreter<'_> {
 
     /// Runs the [closing phase](rashomon_workloads::Workload::close) of the workload, if it has one.
     fn close(&mut self) -> Step {
-        let timeout = self.plan.system.recovery.timeout;
+        let timeout = self.recovery_timeout;
         if !self.clients.inner_mut().close(timeout) {
             return Ok(());
         }
@@ -71,8 +72,10 @@ impl Interpreter<'_> {
         self.clients.set_mean(Duration::ZERO);
         let start = self.world.now();
         let end = self.run_clients(timeout * 20);
-        self.record.closing_load =
-            self.monitor.as_ref().map(|monitor| monitor.load(self.world.now().since(start)));
+        let length = self.world.now().since(start);
+        self.record.closing = Some(
+            [Deadline::Timeout(timeout), Deadline::Operation].map(|deadline| self.late(deadline, length)),
+        );
         match end {
             Err(Halt::Ended(Ended::Complete)) => return Ok(()),
             Ok(()) => self.problem(Cause::Budget, "the closing phase of the workload did not end in time"),
@@ -99,13 +102,20 @@ impl Interpreter<'_> {
 
     /// Heals every fault and verifies that.
     pub(crate) fn heal(&mut self) -> Step {
+        let mut is_ending = false;
         for id in self.faults.active() {
+            is_ending |= !self.world.prepare_heal(id);
             self.carry_out(FaultCommand::Heal { id })?;
         }
-        if let Err(error) = self.world.verify_healed() {
-            // A node that stays down has an event with the reason.
+        while let Err(error) = self.world.verify_healed() {
+            // A node that is down has an event with the reason. A program may be revived then.
+            let mut has_exit = false;
             while let Some(event) = self.world.poll(Time::ZERO) {
+                has_exit |= matches!(event, rashomon_core::Event::Exit { .. });
                 self.handle_event(event)?;
+            }
+            if has_exit && self.crashed.is_empty() {
+                continue;
             }
             if let WorldError::Node { .. } = error {
                 return Err(Failure::liveness("not-ready", RECOVERY, &error.to_string()).into());
@@ -114,6 +124,9 @@ impl Interpreter<'_> {
                 self.problem(Cause::Harness, &error.to_string());
             }
             return Err(Halt::Reported);
+        }
+        if is_ending {
+            self.faults.disturb(self.world.now());
         }
         self.await_membership("restored", Clients::Wait)?;
         if let Some(arrived) = self.faults.expect_late_changes() {
@@ -138,7 +151,7 @@ impl Interpreter<'_> {
     /// Changes the membership until it is as the active faults want it. Without any, every node is a member.
     pub(crate) fn await_membership(&mut self, goal: &str, clients: Clients) -> Step {
         let recovery = self.plan.system.recovery;
-        let timeout = if recovery.black_box { recovery.timeout } else { RECOVERY };
+        let timeout = if recovery.black_box { self.recovery_timeout } else { RECOVERY };
         let end = self.calm_from() + timeout;
         while !self.faults.membership_is_settled() {
             self.check_interruption()?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::{AnyProbe, Cause, NodeId, ProbeKind, StateView, Time};
 
 use super::Interpreter;
-use crate::plan::Nemesis;
+use crate::plan::ProbeMatch;
 
 /// The most names of fields that are kept for an event.
 const MAX_FIELDS: usize = 256;
@@ -68,25 +68,20 @@ impl Interpreter<'_> {
         fields.extend(event.fields.keys().take(MAX_FIELDS - fields.len()).cloned());
     }
 
-    /// Reports the events that a script has waited for, and that never came. Their names may be misspelled.
-    pub(super) fn report_missing_events(&mut self) {
-        let Nemesis::Script(script) = &self.plan.nemesis else { return };
-        for on in script.steps.iter().filter_map(|step| step.on.as_ref()) {
-            let (missing, seen): (_, Vec<_>) = match self.events.get(&on.probe) {
-                None => ("the event".to_owned(), self.events.keys().cloned().collect()),
-                Some(fields) => {
-                    let Some(field) = on.fields.keys().find(|field| !fields.contains(*field)) else {
-                        continue;
-                    };
-                    (format!("the field `{field}` of the event"), fields.iter().cloned().collect())
-                }
+    /// Reports the steps of the plan that never fired.
+    pub(super) fn report_unfired_steps(&mut self) {
+        let seen = |on: &ProbeMatch| {
+            let (what, names): (_, Vec<String>) = match self.events.get(&on.probe) {
+                Some(fields) => (
+                    "it came with other values or at other nodes, and has the fields",
+                    fields.iter().cloned().collect(),
+                ),
+                None => ("seen", self.events.keys().cloned().collect()),
             };
-            let seen = if seen.is_empty() { "none".to_owned() } else { seen.join(", ") };
-            let text = format!(
-                "vacuous: the script waits for {missing} `{}`, which never came (seen: {seen:.500})",
-                on.probe
-            );
-            self.problem(Cause::Vacuous, &text);
+            if names.is_empty() { String::new() } else { format!(" ({what}: {:.500})", names.join(", ")) }
+        };
+        for step in self.faults.scheduler.unfired(self.plan.time_limit, seen) {
+            self.problem(Cause::Vacuous, &format!("vacuous: {step}"));
         }
     }
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Cluster, Counter, Disruption, FaultId, Impact, Kind, Link, NodeId, Op, Outcome, Process, Roles,
-    Skew, SyncBegins, SystemInfo, Time, Value, World,
+    AnyProbe, Cluster, Counter, Disruption, Downtime, FaultId, Impact, Kind, Link, NodeId, Op, Outcome,
+    Process, Roles, Skew, SyncBegins, SystemInfo, Time, Value, World,
 };
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, disruption};
 
@@ -13,6 +13,7 @@ use super::membership::Membership;
 use super::{InterpreterError, Record, Sink};
 use crate::nemesis::{FaultCommand, FaultScheduler};
 use crate::progress::{Event, Observer};
+use crate::verdict::InjectedFault;
 
 /// How often the world is asked whether it has ended a fault.
 const ENDING_POLL: Duration = Duration::from_millis(20);
@@ -22,8 +23,8 @@ pub struct Faults {
     pub(super) scheduler: FaultScheduler,
     /// When a fault last began or ended.
     pub(super) changed: Time,
-    /// When every wall clock is past the highest time that it has shown.
-    pub(super) clocks_catch_up: Time,
+    /// When a fault or a membership change last disturbed the system.
+    disturbed: Option<Time>,
     stopped: bool,
     nodes: Vec<NodeId>,
     /// The same as a set, to describe partitions as groups.
@@ -57,7 +58,7 @@ impl Faults {
         Faults {
             scheduler,
             changed: Time::ZERO,
-            clocks_catch_up: Time::ZERO,
+            disturbed: None,
             stopped: true,
             all: nodes.iter().copied().collect(),
             membership: Membership::new(nodes.clone()),
@@ -90,9 +91,41 @@ impl Faults {
         self.stopped = false;
     }
 
-    /// Whether a fault is due, but has no leader to target.
-    pub(super) fn waits_for_leader(&self) -> bool {
-        self.scheduler.waits_for_leader()
+    /// Since when the system has been left to recover. `None` before the first fault, and during a fault.
+    pub(super) fn calm_since(&self) -> Option<Time> {
+        let is_calm = self.membership.is_settled() && self.active.values().all(is_instant);
+        self.disturbed.filter(|_| is_calm)
+    }
+
+    /// Records that a fault disturbs the system until this time.
+    pub(super) fn disturb(&mut self, until: Time) {
+        self.disturbed = self.disturbed.max(Some(until));
+    }
+
+    /// Keeps a fault for the verdict, if it may excuse a failure.
+    fn record_injection(&self, id: FaultId, disruption: &Disruption, from: Time, record: &mut Record) {
+        let kind = disruption.kind();
+        let mut fault = InjectedFault {
+            id,
+            kind,
+            nodes: disruption.nodes().to_vec(),
+            from,
+            until: Time::MAX,
+            sets_back: Duration::ZERO,
+        };
+        match disruption {
+            _ if kind.spec().excuses.is_empty() => return,
+            Disruption::Clock { skew: Skew::Ahead(by) | Skew::Strobe { by, .. }, .. } => {
+                fault.sets_back = *by;
+            }
+            Disruption::Membership { steps } => {
+                fault.nodes.extend(
+                    self.nodes.iter().filter(|node| steps.iter().any(|members| !members.contains(node))),
+                );
+            }
+            _ => {}
+        }
+        record.faults.push(fault);
     }
 
     /// Whether the nemesis has not begun, or has ended.
@@ -171,7 +204,7 @@ impl Faults {
         // A closed loop waits for the successor of a dead leader, and must not take its predecessor for that.
         let leader = self.leader(if self.scheduler.closed_loop().is_some() { &self.nodes } else { &running });
         let is_settled = self.ending.0.is_empty() && self.membership.is_settled();
-        self.scheduler.observe_ready(|| if is_settled { world.ready() } else { Vec::new() });
+        self.scheduler.observe_ready(is_settled, || world.ready());
         let cluster =
             Cluster { nodes: &self.nodes, roles: &self.roles, running: &running, leader, source: None };
         let mut commands = self.scheduler.due(now, &cluster);
@@ -221,7 +254,11 @@ impl Faults {
 
     /// Handles the end of a call. Returns false if a client made it.
     pub(super) fn completed(&mut self, now: Time, process: u64, outcome: &Outcome) -> bool {
-        self.membership.completed(now, process, outcome)
+        let is_change = self.membership.completed(now, process, outcome);
+        if is_change {
+            self.disturb(now);
+        }
+        is_change
     }
 
     /// Whether the membership is as the active faults want it.
@@ -292,6 +329,7 @@ impl Faults {
                 let begun = op(world.now(), "start", &disruption, &description);
                 // Active from the first attempt: an injection that fails half-way is healed as well.
                 self.active.insert(id, disruption.clone());
+                self.record_injection(id, &disruption, world.now(), record);
                 if let Err(error) = world.inject(id, &disruption) {
                     let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Failed);
                     entry.note = Some(error.to_string());
@@ -302,6 +340,7 @@ impl Faults {
                     self.membership.inject(id, steps);
                 }
                 sink.schedule(&ScheduleEntry::new(world.now(), id, ScheduleEvent::Injected))?;
+                self.disturb(world.now());
                 observer.event(&Event::Injected(id, disruption.kind(), &description));
                 Ok(vec![begun, op(world.now(), "start", &disruption, &description)])
             }
@@ -314,11 +353,13 @@ impl Faults {
                 let Some(disruption) = self.active.remove(&id) else { return Ok(Vec::new()) };
                 let description = disruption::resolved(&disruption, &self.all);
                 let begun = op(world.now(), "stop", &disruption, &description);
-                if let Disruption::Clock { skew: Skew::Ahead(by) | Skew::Strobe { by, .. }, .. } = disruption
-                {
-                    self.clocks_catch_up = self.clocks_catch_up.max(world.now() + by);
-                }
                 let mut impact = world.heal(id)?;
+                if let Some(fault) = record.faults.iter_mut().rfind(|fault| fault.id == id) {
+                    fault.until = world.now();
+                }
+                if !is_instant(&disruption) {
+                    self.disturb(world.now().max(self.last_arrival));
+                }
                 if let Disruption::Membership { .. } = disruption {
                     impact = Impact::new(disruption.kind(), [(Counter::Changes, self.membership.heal(id))]);
                     if !self.roles.supporting(disruption.kind()).is_empty() {
@@ -337,6 +378,11 @@ impl Faults {
             }
         }
     }
+}
+
+/// Whether a fault is over as soon as it is injected.
+fn is_instant(disruption: &Disruption) -> bool {
+    disruption.kind().spec().downtime == Downtime::Restart
 }
 
 /// The event of a fault in the history: `start-kill` or `stop-kill`, before and after the action, as in Jepsen.

@@ -32,7 +32,7 @@ impl Interpreter<'_> {
     /// how many reads succeeded.
     pub(crate) fn final_reads(&mut self, killed: &[NodeId]) -> Step<usize> {
         let mut readers = self.readers(killed);
-        let (start, timeout) = (self.calm_from(), self.plan.system.recovery.timeout);
+        let (start, timeout) = (self.calm_from(), self.recovery_timeout);
         let (mut done, mut last_done) = (0, start);
         loop {
             let now = self.world.now();
@@ -68,10 +68,11 @@ impl Interpreter<'_> {
             let Some(op) = &reader.failed else { continue };
             let (waited, home) = (op.time.since(reader.last_ok), self.threads[*thread].home);
             let text = format!(
-                "`{}` through {home} kept failing for {:.0} s after {}; {missing_text}{}",
+                "`{}` through {home} kept failing for {:.0} s after {}{}; {missing_text}{}",
                 op.f,
                 waited.as_secs_f64(),
                 after(killed),
+                self.timeout_key(),
                 self.evidence(&reader.left[0], op)
             );
             return Err(Failure::liveness("unreadable", waited, &text).shown_by(op).into());

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Anomaly, Cause, Class, Counter, Kind, Map, NodeId, Op, Serves, Value, Verdict};
+use rashomon_core::{Anomaly, Cause, Class, Kind, Map, NodeId, Op, ProcessExit, Serves, Value, Verdict};
 use rashomon_results::Ended;
 
 use super::{Interpreter, InterpreterError, Open, names};
 use crate::progress::Event;
-use crate::starvation::Sensitivity;
+use crate::verdict::{Deadline, Guarantees, Late, Observation, Symptom, excuse};
 
 /// The row of the verdict that says whether the system is healthy at the end.
 pub(super) const RECOVERY_CHECK: &str = "recovery";
@@ -49,8 +49,8 @@ impl From<Failure> for Halt {
 pub(crate) struct Failure {
     class: Class,
     pub(crate) anomaly: Anomaly,
-    /// For how long it has not done what was expected, if a starved machine could explain that.
-    waited: Option<Duration>,
+    /// The deadline that the system has missed, and for how long it was observed.
+    missed: Option<(Deadline, Duration)>,
 }
 
 impl Failure {
@@ -59,12 +59,17 @@ impl Failure {
         let mut lines = text.lines().map(rashomon_live::program::secrets::redact);
         let (name, because, evidence) = (name.to_owned(), lines.next().unwrap_or_default(), lines.collect());
         let anomaly = Anomaly { name, key: None, events: Vec::new(), evidence, because, details: Map::new() };
-        Failure { class, anomaly, waited: None }
+        Failure { class, anomaly, missed: None }
     }
 
     /// Something has not happened in the time up to now.
     pub(crate) fn liveness(name: &str, waited: Duration, text: &str) -> Failure {
-        Failure { waited: Some(waited), ..Failure::new(Class::Liveness, name, text) }
+        Failure::late(name, Deadline::Timeout(waited), waited, text)
+    }
+
+    /// The system has missed a deadline during the last `period`.
+    pub(crate) fn late(name: &str, deadline: Deadline, period: Duration, text: &str) -> Failure {
+        Failure { missed: Some((deadline, period)), ..Failure::new(Class::Liveness, name, text) }
     }
 
     /// The same, with the operation that shows it.
@@ -116,39 +121,73 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Records a violation, unless a starved machine can explain it.
-    fn report(&mut self, check: &str, Failure { class, mut anomaly, waited }: Failure) {
-        let text = format!("{}: {}", anomaly.name, anomaly.because);
-        if waited.is_some()
-            && self.record.coverage.values().any(|fault| fault.counts.get(Counter::DamagedFiles) > 0)
-        {
-            return self.problem(
-                Cause::Vacuous,
-                &format!("a program may refuse to serve from damaged files, which may explain {text}"),
-            );
-        }
-        // A closed loop sets clocks back by more than a system has time to recover.
-        if waited.is_some_and(|waited| self.faults.clocks_catch_up + waited / 2 > self.world.now())
-            && self.plan.nemesis.closed_loop().is_some()
-        {
-            let cause = "a timer may still wait for a clock that was set back";
-            return self.problem(Cause::Vacuous, &format!("{cause}, which may explain {text}"));
-        }
-        // A scenario fails if one operation is slow. Recovery fails only after many seconds without any success.
-        let sensitivity = if check == RECOVERY_CHECK { Sensitivity::Low } else { Sensitivity::High };
-        if let (Some(monitor), Some(waited)) = (&self.monitor, waited) {
-            let load = monitor.load(waited);
-            if load.starves(sensitivity) {
-                return self.problem(
-                    Cause::Starved,
-                    &format!("the machine was starved ({load}), which may explain {text}"),
-                );
-            }
-            anomaly.evidence.insert(0, format!("the machine was not starved: {load}"));
-        }
+    /// Records a failure. The verdict decides later whether a missed deadline has an excuse.
+    pub(super) fn report(&mut self, check: &str, Failure { class, mut anomaly, missed }: Failure) {
         anomaly.details.insert("time".to_owned(), self.world.now().0.into());
+        if let Some((deadline, period)) = missed {
+            self.observe(check, Symptom::Late(self.late(deadline, period)), anomaly);
+            return;
+        }
+        let text = format!("{}: {}", anomaly.name, anomaly.because);
         if self.record.add_anomaly(check, class, anomaly) {
             self.observer.event(&Event::Violation(&text));
+        }
+    }
+
+    /// The circumstances of a deadline during the last `period`.
+    pub(super) fn late(&self, deadline: Deadline, period: Duration) -> Late {
+        let until = self.world.now();
+        let delay = self.monitor.as_ref().map(|monitor| monitor.delay(period, deadline.window()));
+        Late { deadline, from: until - period, until, delay, damaged: self.world.damaged() }
+    }
+
+    /// Records an observation. Returns whether the verdict will have an excuse for it, so that the run can go on.
+    fn observe(&mut self, check: &str, symptom: Symptom, anomaly: Anomaly) -> bool {
+        let excuse_for = |symptom: &Symptom| {
+            excuse(symptom, Guarantees::of(self.plan), &self.record.faults).map(|used| (used.excuse, used.id))
+        };
+        let (used, text) = (excuse_for(&symptom), format!("{}: {}", anomaly.name, anomaly.because));
+        // A program may exit several times a second.
+        let is_same = |other: &&mut Observation| {
+            other.anomaly.because == anomaly.because && excuse_for(&other.symptom) == used
+        };
+        if let Some(same) = self.record.observations.iter_mut().rev().take(self.nodes.len() * 2).find(is_same)
+        {
+            same.count += 1;
+            same.symptom = symptom;
+            return used.is_some();
+        }
+        self.record.observations.push(Observation { check: check.to_owned(), symptom, anomaly, count: 1 });
+        if used.is_none_or(|(excuse, _)| !excuse.spec().allows) {
+            self.record.has_failed = true;
+            self.observer.event(&if used.is_some() {
+                Event::Problem(&text)
+            } else {
+                Event::Violation(&text)
+            });
+        }
+        used.is_some()
+    }
+
+    pub(super) fn report_exit(&mut self, exit: &ProcessExit, report: &str) {
+        let node = exit.node;
+        let mut anomaly = Failure::new(Class::Crash, "crash", &format!("{node} {report}")).anomaly;
+        anomaly.details.insert("time".to_owned(), exit.at.0.into());
+        if !self.observe("nodes", Symptom::Exit(exit.clone()), anomaly.clone()) {
+            self.crashed.insert(node);
+        } else if self.world.revive(node) {
+            if exit.has_damage && exit.stop_request.is_none() {
+                // The recovery begins when the files are restored.
+                self.faults.disturb(exit.at);
+            }
+        } else {
+            self.crashed.insert(node);
+            anomaly.because += ", and stays down: it has changed a damaged file, which cannot be restored";
+            self.observe(
+                "nodes",
+                Symptom::Late(self.late(Deadline::Timeout(Duration::ZERO), Duration::ZERO)),
+                anomaly,
+            );
         }
     }
 
@@ -160,7 +199,7 @@ impl Interpreter<'_> {
     pub(super) fn report_late_start(&mut self, node: NodeId, report: &str) {
         let failure = Failure::liveness(
             "not-ready",
-            self.plan.system.recovery.timeout,
+            self.recovery_timeout,
             &format!("after a restart, {node} {report}"),
         );
         self.report(RECOVERY_CHECK, failure);
@@ -251,7 +290,7 @@ impl Interpreter<'_> {
         }
         let needed = if self.writes.is_symmetric { self.servers().len() } else { 1 };
         (self.writes, self.is_recording) = (Writes::default(), false);
-        let timeout = self.plan.system.recovery.timeout;
+        let timeout = self.recovery_timeout;
         // A system may be healthy, and too slow for its clients. So in the second half they send less and wait longer.
         // At last each client sends often, since its session may expire between two requests.
         let (usual, often) = (WRITE_INTERVAL / needed as u32, WRITE_INTERVAL / self.clients_at_a_time as u32);
@@ -277,8 +316,9 @@ impl Interpreter<'_> {
         let evidence =
             self.writes.last_failed.as_ref().map(|(write, op)| self.evidence(write, op)).unwrap_or_default();
         let text = format!(
-            "{} accepted no write for {timeout:?} after all faults were healed{evidence}",
-            names(&others)
+            "{} accepted no write for {timeout:?} after all faults were healed{}{evidence}",
+            names(&others),
+            self.timeout_key()
         );
         Err(Failure::liveness("unwritable", timeout, &text).into())
     }

@@ -1,9 +1,12 @@
 //! Checks a measurement against the limits of the plan. Each limit is a row of the verdict.
 
+use std::time::Duration;
+
 use rashomon_core::{Class, Verdict};
 use rashomon_results::measurement::{Measurement, Metric, Observations, Reading, Recovery};
 
 use super::{Failure, Interpreter, InterpreterError};
+use crate::verdict::Deadline;
 
 impl Interpreter<'_> {
     pub(super) fn check_limits(
@@ -24,9 +27,12 @@ impl Interpreter<'_> {
             let is_in_time = |recovery: &Recovery| recovery.served_after.is_some_and(|time| time <= limit);
             if reading.value > Reading::time(limit).value {
                 let text = format!("{found}, above the limit of {allowed}");
+                let deadline =
+                    Deadline::Limit { measured: Duration::from_secs_f64(reading.value / 1e3), limit };
                 self.halted(
                     name,
-                    Failure::liveness("limit-exceeded", seen.end.since(seen.start), &text).into(),
+                    Failure::late("limit-exceeded", deadline, self.world.now().since(seen.start), &text)
+                        .into(),
                 )?;
             } else if !reading.lower_bound {
                 self.conclude(name, Ok(format!("{found}, within the limit of {allowed}")))?;

@@ -18,6 +18,7 @@ mod observation;
 mod ending;
 mod final_reads;
 mod health;
+mod recovery;
 
 mod limits;
 mod measure;
@@ -101,6 +102,11 @@ pub struct Interpreter<'a> {
     /// When another node may serve a final read in place of each node. By default only after a redirection.
     fallbacks: BTreeMap<NodeId, Fallback>,
     writes: Writes,
+    /// How long the system may take to recover.
+    recovery_timeout: Duration,
+    recovery: recovery::RecoveryWatch,
+    /// The position of the first slow recovery among the observations.
+    slow_recovery: Option<usize>,
     observation: observation::Observation,
     events: events::SeenEvents,
     /// Whether new operations are written to the history.
@@ -174,7 +180,12 @@ impl<'a> Interpreter<'a> {
         workload.set_nodes(&|request| roles.serving(request));
         let timeouts = Timeouts {
             run: plan.time_limit,
-            recovery: plan.system.recovery.timeout,
+            // A long time to start says little about the time to notice a failure.
+            recovery: if plan.system.recovery.is_adaptive {
+                rashomon_core::Recovery::PROGRAM.timeout
+            } else {
+                plan.system.recovery.timeout
+            },
             request: world.call_limit(),
         };
         let scheduler = FaultScheduler::observing(&plan.nemesis, timeouts, plan.seed.split("nemesis").rng());
@@ -192,6 +203,9 @@ impl<'a> Interpreter<'a> {
             avoided: Vec::new(),
             fallbacks: BTreeMap::new(),
             writes: Writes::default(),
+            recovery_timeout: plan.system.recovery.timeout,
+            recovery: recovery::RecoveryWatch::default(),
+            slow_recovery: None,
             observation: observation::Observation::new(plan),
             events: BTreeMap::new(),
             is_recording: true,
@@ -234,7 +248,7 @@ impl<'a> Interpreter<'a> {
         self
     }
 
-    /// Reports a system that does not serve its clients only if the machine was not the cause. This is for runs in real time.
+    /// Records the scheduling delay with each missed deadline. This is for runs in real time.
     pub(crate) fn with_monitor(self, monitor: Option<Monitor>) -> Interpreter<'a> {
         Interpreter { monitor, ..self }
     }
@@ -250,6 +264,20 @@ impl<'a> Interpreter<'a> {
         }
         if self.record.ended == Ended::TimeLimit && self.has_no_faults_left() {
             self.record.ended = Ended::FaultsDone;
+        }
+        if let Some(position) = self.slow_recovery {
+            // If the system never recovered, the report should say that first.
+            self.record.observations[position..].rotate_left(1);
+        }
+        if !self.record.has_failed
+            && self.faults.scheduler.closed_loop().is_some_and(|closed| closed.reached.gave_up)
+        {
+            let text = format!(
+                "inconclusive: the faults ended early, since no recovery was seen within {:?}{}",
+                self.recovery_timeout,
+                self.timeout_key()
+            );
+            self.problem(Cause::Inconclusive, &text);
         }
         self.record.totals.leader_changes = self.faults.leader_changes();
         (self.record, failure)
@@ -288,14 +316,8 @@ impl<'a> Interpreter<'a> {
         };
         self.report_observations();
         (self.record.totals.tested, self.last_ok) = (Time::ZERO + self.world.now().since(start), None);
-        if result.is_ok() && self.plan.system.recovery.black_box {
-            self.report_missing_events();
-        }
-        if result.is_ok() && self.faults.waits_for_leader() {
-            self.problem(
-                Cause::Vacuous,
-                "vacuous: a fault of the script targets the leader, and there was none",
-            );
+        if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
+            self.report_unfired_steps();
         }
         result
     }
@@ -419,6 +441,9 @@ impl<'a> Interpreter<'a> {
         if now.since(self.last_flush) >= TICK {
             self.last_flush = now;
             self.observe_traffic(now);
+            if let Some(monitor) = &self.monitor {
+                monitor.set_nodes(self.world.process_ids());
+            }
             self.sink.flush()?;
             self.observer.event(&Event::Tick(now));
         }
@@ -485,7 +510,10 @@ impl<'a> Interpreter<'a> {
             WorldEvent::NotReady { node, report } => self.report_late_start(node, &report),
             WorldEvent::LostControl { node } => self.report_lost_control(node),
             WorldEvent::InvalidOutput { node, line } => self.report_output(node, &line),
-            WorldEvent::Exit { node, report } => *self.record.exits.entry((node, report)).or_default() += 1,
+            WorldEvent::Exit { exit, report } => self.report_exit(&exit, &report),
+            WorldEvent::NotStopped { timeout, report } => {
+                self.report("stops", Failure::liveness("stop-timeout", timeout, &report));
+            }
             WorldEvent::Overload { node } => {
                 self.problem(
                     Cause::Starved,

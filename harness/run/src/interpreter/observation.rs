@@ -64,7 +64,7 @@ impl Interpreter<'_> {
     ) -> Result<(), InterpreterError> {
         let is_closed_loop = self.plan.nemesis.closed_loop().is_some();
         if self.last_ok.is_none()
-            || !(is_closed_loop || self.plan.both_sides || self.observation.inference.is_some())
+            || !(is_closed_loop || self.plan.both_sides || self.plan.system.recovery.black_box)
         {
             return Ok(());
         }
@@ -74,7 +74,7 @@ impl Interpreter<'_> {
             state.last_write = op.time;
         }
         let Some(node) = answered else {
-            if is_closed_loop
+            if (is_closed_loop || self.plan.system.recovery.black_box)
                 && is_write
                 && op.kind == Kind::Fail
                 && op.time.since(state.last_ack.max(self.faults.changed)) > STALL
@@ -154,7 +154,7 @@ impl Interpreter<'_> {
             self.record.notes.extend(leader.map(|text| Note::new(NoteKind::Reached, text.to_owned())));
             return;
         };
-        let Reached { failovers, restarts, triggered, no_reaction, no_recovery } = &closed.reached;
+        let Reached { failovers, restarts, triggered, no_reaction, .. } = &closed.reached;
         (self.record.totals.failovers, self.record.totals.restarts) = (Some(*failovers), Some(*restarts));
         let leader = leader.or(self.faults.leader(&self.nodes).map(|_| "the system reported its leader"));
         let disk = if self.plan.system.durable { " from disk" } else { "" };
@@ -177,7 +177,6 @@ impl Interpreter<'_> {
         missed.extend(
             no_reaction.iter().map(|(kind, time)| format!("a reaction to {kind} within {}", seconds(time))),
         );
-        missed.extend(no_recovery.map(|time| format!("one recovery within {}", seconds(&time))));
         if !missed.is_empty() && !self.observer.has_violation() {
             self.record
                 .notes

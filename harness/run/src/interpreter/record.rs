@@ -14,6 +14,7 @@ use rashomon_results::{
 
 use super::MAX_KEPT;
 use super::state::StateRecorder;
+use crate::verdict::{InjectedFault, Late, Observation, Work};
 
 /// Where the events of a run are written.
 pub trait Sink {
@@ -58,8 +59,19 @@ impl Sink for Files {
 /// The facts about a run that are not in its history or schedule.
 #[derive(Clone, Debug)]
 pub struct Record {
-    /// The load of the machine during the closing phase of the workload, in real time.
-    pub(crate) closing_load: Option<crate::starvation::Load>,
+    /// The exits of programs and the missed deadlines.
+    pub(crate) observations: Vec<Observation>,
+    /// Whether one of the observations rules out a valid verdict.
+    pub(crate) has_failed: bool,
+    /// The faults that may excuse an observation.
+    pub(crate) faults: Vec<InjectedFault>,
+    /// The circumstances of the workload's closing phase, for a missed timeout and for a single late operation.
+    pub(crate) closing: Option<[Late; 2]>,
+    /// The operations from the end of the warm-up to the time limit, and the writes among them.
+    pub(crate) operations: Work,
+    pub(crate) writes: Work,
+    /// The number of messages between nodes, if it is known.
+    pub(crate) messages: Option<u64>,
     /// Its statistics.
     pub totals: Totals,
     /// What was measured, if the plan asks for that.
@@ -84,8 +96,6 @@ pub struct Record {
     pub notes: Vec<Note>,
     /// The errors of operations.
     pub errors: ErrorTally,
-    /// How often each node ended in each way that it is allowed to.
-    pub exits: BTreeMap<(NodeId, String), u64>,
     /// Why it ended.
     pub ended: Ended,
     /// The kind of fault of each note with details.
@@ -102,13 +112,18 @@ impl Record {
             controls: Vec::new(),
             assertions: Vec::new(),
             probes: 0,
-            closing_load: None,
+            observations: Vec::new(),
+            has_failed: false,
+            faults: Vec::new(),
+            closing: None,
+            operations: Work::default(),
+            writes: Work::default(),
+            messages: None,
             problems: Vec::new(),
             is_unsafe: false,
             checks: Vec::new(),
             notes: Vec::new(),
             errors: ErrorTally::default(),
-            exits: BTreeMap::new(),
             ended: Ended::TimeLimit,
             detailed: Vec::new(),
         }

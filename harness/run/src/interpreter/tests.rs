@@ -156,9 +156,19 @@ fn interpret(plan: &Plan, world: &mut FakeWorld, invariants: Vec<Invariant<AnyPr
     (record, memory)
 }
 
+fn verdict(record: &Record) -> rashomon_results::RunVerdict {
+    let guarantees = crate::verdict::Guarantees { is_black_box: true, availability: None };
+    crate::verdict::decide(Vec::new(), record.clone(), guarantees, None)
+}
+
 /// The names of the violations that the interpreter has found itself.
-fn anomalies(record: &Record) -> Vec<&str> {
-    record.checks.iter().flat_map(|check| &check.anomalies).map(|anomaly| anomaly.name.as_str()).collect()
+fn anomalies(record: &Record) -> Vec<String> {
+    verdict(record)
+        .checkers
+        .into_iter()
+        .flat_map(|check| check.anomalies)
+        .map(|anomaly| anomaly.name)
+        .collect()
 }
 
 #[test]
@@ -341,23 +351,23 @@ fn a_system_that_never_answers_again_has_not_recovered_unless_the_machine_is_sta
             Some((MS * 50, outcome))
         })
     };
-    let with_tasks = |runnable| {
+    let with_delay = |delay| {
         let (plan, mut world, mut workload, mut observer) =
             (plan(CALM), world(), Register::new(), NoObserver);
         let (mut memory, never) = (Memory::default(), AtomicBool::new(false));
         let interpreter =
             Interpreter::new(&mut world, &mut workload, &plan, vec![], &mut memory, &mut observer, &never);
-        let (record, _) = interpreter.with_monitor(Some(Monitor::with_tasks(runnable))).run();
+        let (record, _) = interpreter.with_monitor(Some(Monitor::with_delays(&[(0, delay)]))).run();
         assert!(world.now > Time::ZERO + Duration::from_secs(11), "it was retried for ten seconds");
         record
     };
-    assert_eq!(anomalies(&with_tasks(2.0)), ["unreadable"]);
-    let starved = with_tasks(50.0);
-    assert_eq!((anomalies(&starved).len(), starved.problems[0].cause), (0, Cause::Starved));
+    assert_eq!(anomalies(&with_delay(MS * 1000)), ["unreadable"]);
+    let starved = with_delay(MS * 5000);
+    assert_eq!((anomalies(&starved).len(), verdict(&starved).problems[0].cause), (0, Cause::Starved));
 }
 
 #[test]
-fn a_failed_recovery_proves_nothing_after_a_closed_loop_has_set_clocks_back() {
+fn a_failed_recovery_is_inconclusive_after_clocks_were_set_back() {
     let after = |kind: &str| {
         let plan = plan(&format!(
             r#"{{"version":1,"system":"raft","black-box":true,"time-limit":"20s","rate":20,"nemesis":{{"kinds":["{kind}"]}}}}"#
@@ -368,9 +378,9 @@ fn a_failed_recovery_proves_nothing_after_a_closed_loop_has_set_clocks_back() {
         });
         interpret(&plan, &mut world, vec![]).0
     };
-    assert_eq!(anomalies(&after("pause")), ["unreadable"]);
+    assert_eq!(anomalies(&after("pause"))[0], "unreadable");
     let record = after("clock");
-    assert_eq!((anomalies(&record).len(), record.problems[0].cause), (0, Cause::Vacuous));
+    assert_eq!((anomalies(&record).len(), verdict(&record).problems[0].cause), (0, Cause::Inconclusive));
 }
 
 #[test]
@@ -463,4 +473,50 @@ fn crashes_invalid_output_and_violations_are_kept() {
     assert_eq!(anomalies(&record), ["crash", "invalid-output"]);
     assert_eq!(record.violations[0].1.because, "n4 booted");
     assert_eq!(record.totals.leader_changes, Some(1));
+}
+
+#[test]
+fn a_slow_recovery_is_a_violation_even_if_the_system_is_healthy_at_the_end() {
+    let text = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"50s","rate":10,
+        "nemesis":{"script":[{"at":"1s","do":{"fault":"kill"},"for":"1s"}]}}"#;
+    let down_until = |end: u32| {
+        let mut world = FakeWorld::new(move |now, call| {
+            let is_down = (MS * 1500..MS * end).contains(&now.since(Time::ZERO));
+            Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))
+        });
+        anomalies(&interpret(&plan(text), &mut world, vec![]).0).join(" ")
+    };
+    assert_eq!([down_until(31_000), down_until(35_000)], ["", "slow-recovery"]);
+}
+
+#[test]
+fn a_slow_first_start_lengthens_only_a_default_recovery_timeout() {
+    let text = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"2s","rate":10,"nemesis":{"kinds":[]}}"#;
+    let fails = |is_adaptive| {
+        let mut plan = plan(text);
+        plan.system.recovery.is_adaptive = is_adaptive;
+        let mut world = FakeWorld::new(|now, call| {
+            let is_down = (MS * 41_000..MS * 100_000).contains(&now.since(Time::ZERO));
+            Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))
+        });
+        world.now = Time::ZERO + MS * 40_000;
+        interpret(&plan, &mut world, vec![]).0.has_failed
+    };
+    assert_eq!([fails(true), fails(false)], [false, true]);
+}
+
+#[test]
+fn each_step_that_never_fires_is_a_problem() {
+    let text = r#"{"version":1,"system":"raft","time-limit":"2s","rate":10,"nemesis":{"script":[
+        {"at":"1s","do":{"fault":"kill"}}, {"at":"60s","do":{"fault":"kill"}},
+        {"on":{"probe":"leader"},"do":{"fault":"kill"}}]}}"#;
+    let (record, _) = interpret(&plan(text), &mut FakeWorld::new(|_, call| Some((MS, reply(call)))), vec![]);
+    let texts: Vec<&str> = record.problems.iter().map(|problem| problem.text.as_str()).collect();
+    assert_eq!(
+        texts,
+        [
+            "vacuous: step 2 of the script never fired: the run ended first",
+            "vacuous: step 3 of the script never fired: it waits for a matching event `leader`, which never came"
+        ]
+    );
 }

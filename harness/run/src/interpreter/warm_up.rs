@@ -25,6 +25,7 @@ impl Interpreter<'_> {
         if self.plan.system.recovery.black_box {
             self.observer.event(&Event::Phase(Phase::WarmingUp));
             self.await_first_write()?;
+            self.adapt_recovery_timeout();
             self.learn_fallbacks()?;
         }
         Ok(())
@@ -32,11 +33,12 @@ impl Interpreter<'_> {
 
     /// Runs one operation at a time until a write succeeds. If only reads do, the verdict will say that.
     fn await_first_write(&mut self) -> Step {
-        let timeout = self.plan.system.recovery.timeout;
+        let timeout = self.recovery_timeout;
         let (end, mut pause, mut evidence) = (self.world.now() + timeout, MAX_PAUSE / 64, String::new());
         while self.writes.keys.is_empty()
             && (self.writes.is_tried || self.record.totals.ok < READS)
             && self.record.checks.is_empty()
+            && !self.record.has_failed
             && self.world.now() < end
         {
             self.run_clients_until(timeout, &|run| !run.open.is_empty())?;
@@ -50,12 +52,13 @@ impl Interpreter<'_> {
                 (pause, evidence) = (MAX_PAUSE.min(pause * 2), self.evidence(&invocation, &op));
             }
         }
-        if self.record.totals.ok > 0 || !self.record.checks.is_empty() {
+        if self.record.totals.ok > 0 || !self.record.checks.is_empty() || self.record.has_failed {
             return Ok(());
         }
         let (tries, evidence) = (self.record.totals.ops, evidence.replace('\n', "\n  "));
         let text = format!(
-            "no request succeeded before the first fault, in {tries} tries over {timeout:?}. The last one:{evidence}"
+            "no request succeeded before the first fault, in {tries} tries over {timeout:?}{}. The last one:{evidence}",
+            self.timeout_key()
         );
         Err(InterpreterError::NoService(text).into())
     }

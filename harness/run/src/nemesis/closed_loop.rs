@@ -49,8 +49,8 @@ pub struct Reached {
     pub triggered: u64,
     /// The kinds to which the system never reacted, each with the longest wait for that.
     pub no_reaction: BTreeMap<FaultKind, Duration>,
-    /// The longest time for which it did not recover, if faults then stopped or had to go on.
-    pub no_recovery: Option<Duration>,
+    /// Whether the faults ended early because the system did not recover.
+    pub gave_up: bool,
 }
 
 #[derive(Debug)]
@@ -66,6 +66,12 @@ struct Active {
 #[derive(Debug)]
 pub struct ClosedLoop {
     timeouts: Timeouts,
+    /// How long the system may take to recover. It can grow beyond the initial value in `timeouts`.
+    pub(super) recovery_timeout: Duration,
+    /// Whether all healed faults have ended. Rolling restarts and commands take a while.
+    pub(super) is_settled: bool,
+    /// When one was last seen in progress.
+    last_unsettled: Time,
     at_least: Option<Duration>,
     reserve: Duration,
     cycles: Cycles,
@@ -110,6 +116,9 @@ impl ClosedLoop {
         pending.shuffle(rng);
         ClosedLoop {
             timeouts,
+            recovery_timeout: timeouts.recovery,
+            is_settled: true,
+            last_unsettled: Time::ZERO,
             at_least: plan.at_least,
             reserve: RESERVE.min(timeouts.run / (pending.len() as u32 + 1)),
             cycles: Cycles::new(plan),
@@ -375,11 +384,15 @@ impl ClosedLoop {
         if self.ready.len() == cluster.nodes.len() && self.has_progress(&BTreeSet::new()) {
             return now;
         }
-        let (waited, end) = (now.since(self.since), self.deadline(self.timeouts.recovery));
-        if now >= end {
-            self.reached.no_recovery = self.reached.no_recovery.max(Some(waited));
+        if !self.is_settled {
+            self.last_unsettled = now;
         }
-        if waited >= self.timeouts.recovery {
+        // Only a request that is sent after the timeout, and fails, shows that the recovery is too slow.
+        let limit =
+            self.last_unsettled.since(self.since) + self.recovery_timeout + self.timeouts.request * 2 + CALM;
+        let end = self.deadline(limit);
+        if now >= self.since + limit {
+            self.reached.gave_up = true;
             // Another restart could repair it, and so hide that from the check at the end.
             self.wake = None;
         }

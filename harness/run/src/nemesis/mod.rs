@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rashomon_core::{AnyProbe, Cluster, Disruption, Fault, FaultId, NodeId, Rng, SyncBegins, Time};
 
-use crate::plan::Nemesis;
+use crate::plan::{Nemesis, ProbeMatch};
 pub use closed_loop::{ClosedLoop, Reached, Timeouts};
 use random::RandomFaults;
 pub(crate) use random::{REACTION, up_to};
@@ -91,10 +91,11 @@ impl FaultScheduler {
         if let Kind::ClosedLoop(closed) = &self.kind { Some(closed) } else { None }
     }
 
-    /// Records which nodes are ready, for a closed loop.
-    pub fn observe_ready(&mut self, ready: impl FnOnce() -> Vec<NodeId>) {
+    /// Records which nodes are ready, and whether healed faults have ended completely, for a closed loop.
+    pub fn observe_ready(&mut self, is_settled: bool, ready: impl FnOnce() -> Vec<NodeId>) {
         if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.ready = ready();
+            closed.is_settled = is_settled;
+            closed.ready = if is_settled { ready() } else { Vec::new() };
         }
     }
 
@@ -111,9 +112,20 @@ impl FaultScheduler {
         self.start = now;
     }
 
-    /// Whether a fault of the script is due, but has no leader to target.
-    pub fn waits_for_leader(&self) -> bool {
-        matches!(&self.kind, Kind::Script(script) if !script.without_leader.is_empty())
+    /// Describes the faults of the plan that were never injected. `seen` describes the events that did occur.
+    pub fn unfired(&self, time_limit: Duration, seen: impl Fn(&ProbeMatch) -> String) -> Vec<String> {
+        match &self.kind {
+            Kind::Script(script) => script.unfired(seen),
+            Kind::Recorded(recorded) => recorded.unfired(time_limit),
+            Kind::ClosedLoop(_) | Kind::Random(_) => Vec::new(),
+        }
+    }
+
+    /// Sets how long a closed loop waits for a recovery.
+    pub fn set_recovery_timeout(&mut self, timeout: Duration) {
+        if let Kind::ClosedLoop(closed) = &mut self.kind {
+            closed.recovery_timeout = timeout;
+        }
     }
 
     /// Lets random faults begin again at `now`, after all were healed. Returns false for other faults.

@@ -1,6 +1,7 @@
 //! Recorded faults: the same nodes and links at the same times as in another run.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use rashomon_core::{FaultId, Time};
 
@@ -27,6 +28,18 @@ impl RecordedFaults {
         // The sort is stable, so a fault that starts and ends at one instant starts first.
         commands.sort_by_key(|(at, _)| *at);
         RecordedFaults { commands: commands.into() }
+    }
+
+    /// Describes each fault that is planned for after the time limit.
+    pub(super) fn unfired(&self, time_limit: Duration) -> Vec<String> {
+        let is_late = |(at, command): &&(Time, _)| {
+            *at > time_limit.into() && matches!(command, FaultCommand::Inject { .. })
+        };
+        self.commands
+            .iter()
+            .filter(is_late)
+            .map(|(at, _)| format!("the fault at {at} never fired: the run ended first"))
+            .collect()
     }
 
     pub(super) fn next_due(&self) -> Option<Time> {

@@ -18,7 +18,10 @@ pub(super) struct ScriptedFaults {
     /// The names of the steps that have been injected.
     injected: BTreeSet<String>,
     /// The positions of the steps that are due and wait for a leader.
-    pub(super) without_leader: BTreeSet<usize>,
+    without_leader: BTreeSet<usize>,
+    /// The positions of the steps that were carried out, and of those that found no target.
+    fired: BTreeSet<usize>,
+    skipped: BTreeSet<usize>,
     names: Names,
     next_id: u32,
 }
@@ -42,11 +45,38 @@ impl ScriptedFaults {
             steps,
             injected: BTreeSet::new(),
             without_leader: BTreeSet::new(),
+            fired: BTreeSet::new(),
+            skipped: BTreeSet::new(),
             names: Names::default(),
             next_id: 0,
         };
         faults.arm(Time::ZERO);
         faults
+    }
+
+    /// Describes each step that was never carried out. `seen` describes the events that could have triggered one.
+    pub(super) fn unfired(&self, seen: impl Fn(&ProbeMatch) -> String) -> Vec<String> {
+        let describe = |(position, (step, state)): (usize, &(ScriptStep, State))| {
+            let earlier = step.once_after.iter().find(|name| !self.injected.contains(*name));
+            let reason = match (earlier, &step.on) {
+                _ if self.without_leader.contains(&position) => {
+                    "it targets the leader, and there was none".to_owned()
+                }
+                _ if self.skipped.contains(&position) => "no node was left to target".to_owned(),
+                (Some(name), _) => format!("it waits for the step `{name}`"),
+                (None, Some(on)) if *state == State::Waiting => {
+                    format!("it waits for a matching event `{}`, which never came{}", on.probe, seen(on))
+                }
+                (None, _) => "the run ended first".to_owned(),
+            };
+            format!("step {} of the script never fired: {reason}", position + 1)
+        };
+        self.steps
+            .iter()
+            .enumerate()
+            .filter(|(position, _)| !self.fired.contains(position))
+            .map(describe)
+            .collect()
     }
 
     /// Triggers the steps that wait only for a time.
@@ -104,13 +134,18 @@ impl ScriptedFaults {
                                 matches!(fault.target(), Some(Target::Leader | Target::Follower))
                             })) =>
                 {
-                    self.without_leader.extend((!step.repeat).then_some(position));
+                    self.without_leader.insert(position);
                     self.steps[position].1 = State::Armed { at: now + LEADER_POLL, source };
                 }
                 State::Armed { source, .. } => {
                     self.without_leader.remove(&position);
                     let state = self.inject(&step, source, now, cluster, rng, &mut commands);
                     self.steps[position].1 = state;
+                    if step.fault.is_none() || matches!(state, State::Active { .. }) {
+                        self.fired.insert(position);
+                    } else {
+                        self.skipped.insert(position);
+                    }
                     if state != State::Waiting {
                         self.injected.extend(step.name);
                         self.arm(now);

@@ -134,7 +134,13 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
             durable: program.durable,
             isolation: program.isolation.as_deref(),
             settle: program.settle,
-            recovery: Recovery { timeout: program.recovery_timeout, ..Recovery::PROGRAM },
+            recovery: Recovery {
+                timeout: program
+                    .recovery_timeout
+                    .unwrap_or(program.start_timeout.max(Recovery::PROGRAM.timeout)),
+                is_adaptive: program.recovery_timeout.is_none(),
+                ..Recovery::PROGRAM
+            },
             tolerates: Some(|setup| {
                 Ok(setup
                     .roles

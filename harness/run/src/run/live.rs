@@ -14,9 +14,20 @@ use crate::plan::Plan;
 use crate::progress::Observer;
 use crate::registry;
 
-/// Runs the plan against real processes.
+/// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its failure.
 pub fn live(
     plan: &Plan,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<Outcome, RunError> {
+    // A failure may have two suspected causes, and each repetition removes one.
+    run(plan, 2, settings, observer, interrupted)
+}
+
+pub(super) fn run(
+    plan: &Plan,
+    repeats: u8,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
@@ -25,6 +36,7 @@ pub fn live(
     let rules = Rules::new(plan, folder.path(), &settings.executable);
     let custom_workload = rules.is_some();
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
+    let subject = Subject { repeats, ..subject };
     let mut follower;
     let observer = if settings.keep_going {
         observer

@@ -36,7 +36,8 @@ pub fn maelstrom(
     let MaelstromTest { plan, clients, checkers, availability, config } = test;
     let folder = RunFolder::create_fresh(&settings.out, plan.system.name)?;
     let (invariants, state_views): (_, StateViews) = (Vec::new(), |_| Vec::new());
-    let subject = Subject { rules: None, invariants, state_views, clients, checkers, availability };
+    let subject =
+        Subject { rules: None, repeats: 0, invariants, state_views, clients, checkers, availability };
     execute(Source::Plan(&plan), subject, folder, settings, observer, interrupted, |folder| {
         let (seed, run, dir) = (plan.seed, fresh_id(&plan), folder.to_owned());
         let executable = settings.executable.clone();

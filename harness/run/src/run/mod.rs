@@ -1,6 +1,7 @@
 //! One run, from creating its folder to writing its report, against processes or simulated.
 
 mod assertions;
+mod experiment;
 mod live;
 mod maelstrom;
 mod notes;
@@ -28,7 +29,8 @@ use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
 use crate::registry::{self, StateViews};
 use crate::schedule::Schedule;
-use crate::starvation::{Monitor, Sensitivity};
+use crate::starvation::Monitor;
+use crate::verdict::{Guarantees, decide};
 use crate::world::{Finished, RunWorld};
 pub use live::live;
 pub use maelstrom::{MaelstromTest, maelstrom};
@@ -175,6 +177,8 @@ pub(crate) struct Subject {
     availability: Option<f64>,
     /// The check and the model of a custom workload.
     rules: Option<Rules>,
+    /// How often an inconclusive run may be repeated, against real processes.
+    repeats: u8,
 }
 
 impl Subject {
@@ -187,6 +191,7 @@ impl Subject {
             checkers: &["stats", "availability"],
             availability: None,
             rules: Some(rules),
+            repeats: 0,
         }
     }
 
@@ -220,6 +225,7 @@ impl Subject {
             checkers: workload.checkers,
             availability: None,
             rules: None,
+            repeats: 0,
         }
     }
 }
@@ -247,7 +253,7 @@ fn execute(
         .map_err(|source| RunError::Start { source, folder: folder.path().to_owned() })?;
     let roles =
         Roles::assign(plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
-    let Subject { invariants, state_views, clients, checkers, availability, rules } = subject;
+    let Subject { invariants, state_views, clients, checkers, availability, rules, repeats } = subject;
     if plan.system.recovery.black_box {
         sink.state = StateRecorder::new(vec![event_view()]);
     } else if let Ok(setup) =
@@ -286,33 +292,35 @@ fn execute(
     }
 
     observer.event(&Event::Phase(Phase::Stopping));
-    let (finished, held) = match (settings.afterwards == Afterwards::Hold).then(|| world.snapshot()).flatten()
-    {
-        Some(snapshot) => (snapshot, Some(world)),
-        None => (world.finish(), None),
-    };
-    let server_messages = record_end(finished, &plan, &roles, &folder, &mut record)?;
+    let snapshot = (settings.afterwards == Afterwards::Hold).then(|| world.snapshot()).flatten();
+    let is_held = snapshot.is_some();
+    let finished = snapshot.unwrap_or_else(|| world.finish());
+    let logs = world.logs();
+    let held = is_held.then_some(world);
+    assertions::check(&logs, &mut record);
+    notes::logs(logs, &mut record);
+    let server_messages = record_end(finished, &roles, &folder, &mut record)?;
 
     observer.event(&Event::Phase(Phase::Checking));
-    let long = HistoryFile::longer_than(settings.limits.in_memory, folder.history_file())
-        .filter(|_| rules.is_none());
-    let (mut verdicts, history) = if let Some(file) = &long {
-        let streamed = check::ask_file(checkers, plan.isolation, file, settings.limits)
-            .map_err(|error| StoreError::history(&folder.history_file(), error))?;
-        (streamed.verdicts, streamed.excerpt)
-    } else {
-        let history = folder.history()?.unwrap_or_default();
-        (check::ask(checkers, plan.isolation, &history, settings.limits), history)
-    };
-    verdicts.splice(..0, rules.iter().flat_map(|rules| rules.verdicts(&history, settings.limits)));
+    let (mut verdicts, history, is_excerpt) =
+        check_history(&folder, &plan, checkers, rules.as_ref(), settings.limits)?;
     verdicts
         .extend(server_messages.map(|messages| notes::efficiency(messages, record.totals.ops, &verdicts)));
     if record.violations.is_empty()
+        && !record.has_failed
         && verdicts.iter().chain(&record.checks).all(|verdict| verdict.anomalies.is_empty())
     {
         notes::little_tested(&plan, &mut record);
     }
-    let verdict = conclude(&names, verdicts, availability, record);
+    verdicts.splice(..0, (!names.is_empty()).then(|| check::invariants(&names, &record)));
+    let guarantees = Guarantees { availability, ..Guarantees::of(&plan) };
+    let mut verdict = decide(verdicts.clone(), record.clone(), guarantees, None);
+    if !is_held
+        && let Some(second) =
+            experiment::run(&plan, repeats, &verdict, &folder, settings, observer, interrupted)?
+    {
+        verdict = decide(verdicts, record, guarantees, Some(&second));
+    }
     let info = RunInfo {
         run: Some(folder.path().display().to_string()),
         command: Some(settings.command.clone()),
@@ -324,7 +332,7 @@ fn execute(
     observer.event(&Event::Phase(Phase::Reporting));
     folder.write_verdict(&verdict)?;
     folder.write_junit(&verdict)?;
-    if long.is_some() {
+    if is_excerpt {
         folder.write_report_on(&history)?;
     } else {
         folder.write_report()?;
@@ -333,15 +341,35 @@ fn execute(
     Ok(Outcome { folder, plan: stored_plan, verdict, history, failure, held })
 }
 
-/// Records the counters and the logs of a world. Returns the messages between servers, if it has Maelstrom's services.
+/// Runs the checkers. Returns their verdicts, the history, and whether that is only an excerpt of a long history.
+fn check_history(
+    folder: &RunFolder,
+    plan: &Plan,
+    checkers: &[&str],
+    rules: Option<&Rules>,
+    limits: Limits,
+) -> Result<(Vec<Verdict>, History, bool), StoreError> {
+    let long = HistoryFile::longer_than(limits.in_memory, folder.history_file()).filter(|_| rules.is_none());
+    let (mut verdicts, history) = if let Some(file) = &long {
+        let streamed = check::ask_file(checkers, plan.isolation, file, limits)
+            .map_err(|error| StoreError::history(&folder.history_file(), error))?;
+        (streamed.verdicts, streamed.excerpt)
+    } else {
+        let history = folder.history()?.unwrap_or_default();
+        (check::ask(checkers, plan.isolation, &history, limits), history)
+    };
+    verdicts.splice(..0, rules.iter().flat_map(|rules| rules.verdicts(&history, limits)));
+    Ok((verdicts, history, long.is_some()))
+}
+
+/// Records the counters of a world. Returns the messages between servers, if it has Maelstrom's services.
 fn record_end(
     finished: Result<Finished, WorldError>,
-    plan: &Plan,
     roles: &Roles,
     folder: &RunFolder,
     record: &mut Record,
 ) -> Result<Option<u64>, StoreError> {
-    let Finished { network, service_messages, logs } = match finished {
+    let Finished { network, service_messages } = match finished {
         Ok(finished) => finished,
         Err(error) => {
             record
@@ -352,12 +380,7 @@ fn record_end(
     };
     let between_nodes = network.links.iter().filter(|report| !report.link.is_of_clients());
     let messages: u64 = between_nodes.map(|report| report.counts.sent).sum();
-    if plan.system.recovery.black_box {
-        notes::idle_faults(messages, record);
-    }
-    notes::exits(record);
-    assertions::check(&logs, record);
-    notes::logs(logs, record);
+    record.messages = Some(messages);
     folder.write_network(&network.with_roles(roles))?;
     Ok(service_messages.map(|more| messages + more))
 }
@@ -370,48 +393,5 @@ pub fn info(plan: &Plan) -> RunInfo {
         seed: Some(plan.seed.0),
         bugs: plan.bugs.clone(),
         ..RunInfo::default()
-    }
-}
-
-/// Work is stuck only after a long timeout. For other anomalies of progress, one late message can be enough.
-fn sensitivity(verdict: &Verdict) -> Sensitivity {
-    let has_waited =
-        verdict.anomalies.iter().any(|anomaly| matches!(anomaly.name.as_str(), "stuck" | "leak"));
-    if has_waited { Sensitivity::Low } else { Sensitivity::High }
-}
-
-/// Combines the verdicts of the checkers and of the invariants; the worst one counts. `availability` is the fraction of
-/// operations that must succeed.
-fn conclude(
-    invariants: &[&str],
-    mut verdicts: Vec<Verdict>,
-    availability: Option<f64>,
-    record: Record,
-) -> RunVerdict {
-    if let Some(load) = record.closing_load {
-        for verdict in verdicts
-            .iter_mut()
-            .filter(|verdict| check::is_stuck(verdict) && load.starves(sensitivity(verdict)))
-        {
-            let reason = format!("the machine was starved ({load}), which may explain {}", verdict.summary);
-            *verdict = Verdict { cause: Some(Cause::Starved), ..Verdict::unknown(&verdict.checker, reason) };
-        }
-    }
-    if !invariants.is_empty() {
-        verdicts.insert(0, check::invariants(invariants, &record));
-    }
-    if let Some(fraction) = availability {
-        check::require_availability(&mut verdicts, fraction);
-    }
-    verdicts.extend(record.checks);
-    let coverage = record.coverage.into_values().collect();
-    let verdict = RunVerdict::new(verdicts, coverage, record.problems, record.totals, record.ended);
-    RunVerdict {
-        assertions: record.assertions,
-        controls: record.controls,
-        measurement: record.measurement,
-        notes: record.notes,
-        errors: record.errors.commonest(),
-        ..verdict
     }
 }

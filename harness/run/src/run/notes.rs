@@ -13,7 +13,10 @@ use crate::plan::{Nemesis, Plan};
 /// Says so if the system served clients for less than half of the run, and what helps.
 pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
     let (served, tested) = (record.totals.served.since(Time::ZERO), record.totals.tested.since(Time::ZERO));
-    if record.ended != Ended::TimeLimit || 2 * served >= tested || tested < Duration::from_secs(2) {
+    if !matches!(record.ended, Ended::TimeLimit | Ended::FaultsDone)
+        || 2 * served >= tested
+        || tested < Duration::from_secs(2)
+    {
         return;
     }
     let advice = match &plan.nemesis {
@@ -33,29 +36,6 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
         "little was tested: the system served clients for only {served:.1} of {tested:.1} s. {advice}"
     );
     record.notes.push(Note::new(NoteKind::LittleTested, text));
-}
-
-/// Marks the faults that were active while there was nothing to affect. `messages` went between nodes in the whole run.
-pub(super) fn idle_faults(messages: u64, record: &mut Record) {
-    for fault in record.coverage.values_mut().filter(|fault| fault.injected > 0 && fault.took_effect == 0) {
-        let silence =
-            (fault.kind.is_link() && messages == 0).then_some("the nodes never sent each other a message");
-        let Some(reason) = silence.or(fault.kind.spec().idle_reason) else { continue };
-        fault.idle = true;
-        record
-            .notes
-            .push(Note::new(NoteKind::IdleFault, format!("{} had nothing to affect: {reason}", fault.kind)));
-    }
-}
-
-/// Counts the exits that programs were allowed.
-pub(super) fn exits(record: &mut Record) {
-    for ((node, end), count) in &record.exits {
-        record.notes.push(Note::new(
-            NoteKind::Exits,
-            format!("{node} {end} ({}), and was started again", times(*count)),
-        ));
-    }
 }
 
 /// Reports the fatal lines of the logs, and points out the suspicious ones.

@@ -10,13 +10,14 @@ use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError
 use rashomon_sim::Config;
 
 use super::watchdog::watch;
-use super::{Outcome, RunError, Settings, Source, Subject, conclude, execute};
+use super::{Outcome, RunError, Settings, Source, Subject, execute};
 use crate::check::{self, Limits};
 use crate::interpreter::{Interpreter, Sink};
 use crate::plan::Plan;
 use crate::progress::{NoObserver, Observer};
 use crate::registry::{self, SystemEntry};
 use crate::schedule::Schedule;
+use crate::verdict::{Guarantees, decide};
 
 /// The maximum number of events in a trace.
 const MAX_TRACE_EVENTS: usize = 60_000;
@@ -96,7 +97,7 @@ pub(crate) fn simulate(
     interrupted: &AtomicBool,
 ) -> Result<SimulatedRun, WorldError> {
     let plan = source.interpreter_plan();
-    let Subject { invariants, clients, checkers, availability, .. } = Subject::of(&plan, true);
+    let Subject { invariants, clients, checkers, .. } = Subject::of(&plan, true);
     let trace = trace_from.map_or(0, |_| MAX_TRACE_EVENTS);
     let config = Config { trace, trace_from: trace_from.unwrap_or_default(), ..config(source) };
     let mut world = system(&plan).simulate(config)?;
@@ -113,8 +114,9 @@ pub(crate) fn simulate(
     let trace = world.take_trace();
     let network = world.finish()?.network;
     let history = History::new(memory.ops).expect("the interpreter pairs its ops");
-    let verdicts = check::ask(checkers, plan.isolation, &history, limits);
-    let verdict = conclude(&names, verdicts, availability, record);
+    let mut verdicts = check::ask(checkers, plan.isolation, &history, limits);
+    verdicts.splice(..0, (!names.is_empty()).then(|| check::invariants(&names, &record)));
+    let verdict = decide(verdicts, record, Guarantees::of(&plan), None);
     Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network })
 }
 

@@ -118,6 +118,7 @@ pub(crate) fn run(run: &mut Interpreter<'_>, now: Stage) -> Step {
     for scenario in run.plan.scenarios.iter().copied().filter(|scenario| stage(*scenario) == now) {
         let (name, record) = (scenario.name(), &run.record);
         if record.ended == Ended::TimeLimit
+            && !record.has_failed
             && record.checks.iter().all(|check| check.valid == Validity::Valid)
         {
             run.observer.event(&Event::Phase(Phase::Scenario(name)));

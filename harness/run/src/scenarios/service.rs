@@ -6,6 +6,7 @@ use std::time::Duration;
 use rashomon_core::{Cause, Kind, NodeId, Op, Time};
 
 use crate::interpreter::{Failure, Halt, Interpreter, Step};
+use crate::verdict::Deadline;
 
 /// The time that a system gets to recover while clients continue, in addition to its settle time.
 const GRACE: Duration = Duration::from_secs(6);
@@ -118,7 +119,13 @@ impl Interpreter<'_> {
             }
             None => return Ok(()),
         };
-        Err(Failure::liveness(name, self.world.now().since(since), &format!("{problem}, {when}")).into())
+        Err(Failure::late(
+            name,
+            Deadline::Operation,
+            self.world.now().since(since),
+            &format!("{problem}, {when}"),
+        )
+        .into())
     }
 }
 

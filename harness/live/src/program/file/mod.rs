@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rashomon_adapters::ClientProtocol;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
-use rashomon_core::{Recovery, unknown};
+use rashomon_core::unknown;
 
 use super::installation::Installation;
 use super::{PlanDefault, Program, WorkloadRequests, templates};
@@ -121,9 +121,7 @@ fn parse_variant(
         durable: file.read("durable", Field::flag)?.unwrap_or(true),
         isolation: file.read("isolation", Field::text)?.or(former_isolation),
         settle: settle.unwrap_or_default(),
-        recovery_timeout: file
-            .read("recovery-timeout", Field::duration)?
-            .unwrap_or(Recovery::PROGRAM.timeout),
+        recovery_timeout: file.read("recovery-timeout", Field::duration)?,
         start_timeout: roles.iter().map(|role| role.timeout).max().unwrap_or_default(),
         timeout,
         defaults: file.entries("defaults")?.iter().map(default).collect::<Result<_, _>>()?,

@@ -1,0 +1,33 @@
+//! The facts about a program that ended without being killed by a fault.
+
+use std::time::Duration;
+
+use crate::{FaultId, NodeId, Time};
+
+/// The end of a program's process. The world only records it; the verdict decides whether it is a crash.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
+pub struct ProcessExit {
+    /// The node.
+    pub node: NodeId,
+    /// When the process started.
+    pub started: Time,
+    /// When it ended.
+    pub at: Time,
+    /// The signal that ended it. Shells and init processes report signal N as status 128 + N, so that counts too.
+    pub signal: Option<i32>,
+    /// For how long it had been ready; zero if it never was.
+    pub ready_for: Duration,
+    /// Whether it had served a request.
+    pub has_served: bool,
+    /// Whether a fault had made one of its syncs fail.
+    pub has_failed_sync: bool,
+    /// Whether a fault had damaged one of its files.
+    pub has_damage: bool,
+    /// The fault that had asked it to stop, and the signal that it was sent.
+    pub stop_request: Option<(FaultId, i32)>,
+    /// The last moment between a `leave` of the node and the next `join`.
+    pub last_outside: Option<Time>,
+    /// Whether `restart` in the system file starts it again.
+    pub restarts: bool,
+}

@@ -1,0 +1,50 @@
+//! The ways in which a run can test too little to be valid.
+
+use rashomon_core::{Cause, Problem};
+use rashomon_results::{Note, NoteKind};
+
+use super::{Guarantees, Work};
+use crate::interpreter::Record;
+
+/// A run is vacuous if nodes executed fewer than one in this many operations, or writes.
+const MIN_EXECUTED: u64 = 20;
+/// It is also vacuous if clients were served for less than this part of its time, and had few successes.
+const MIN_SERVED: u64 = 10;
+const FEW_OPERATIONS: u64 = 20;
+
+/// Adds a problem for each gap.
+pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
+    if guarantees.is_black_box {
+        mark_idle_faults(record);
+    }
+    let faults = || record.coverage.values();
+    let all_idle = faults().any(|fault| fault.idle) && faults().all(|fault| fault.took_effect == 0);
+    let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
+    for gap in all_idle.into_iter().chain(too_little_work(record)) {
+        record.problems.push(Problem::new(Cause::Vacuous, format!("vacuous: {gap}")));
+    }
+}
+
+fn too_little_work(record: &Record) -> Option<String> {
+    let Work { ended, executed } = record.operations;
+    let (served, tested) = (record.totals.served, record.totals.tested);
+    let is_rare = |work: Work| work.executed * MIN_EXECUTED < work.ended;
+    let was_down = served.0 < tested.0 / MIN_SERVED && executed < FEW_OPERATIONS && executed * 2 < ended;
+    if is_rare(record.operations) || was_down {
+        return Some(format!("only {executed} of {ended} operations succeeded before the final reads"));
+    }
+    let Work { ended, executed } = record.writes;
+    is_rare(record.writes).then(|| format!("only {executed} of {ended} writes succeeded"))
+}
+
+/// Marks the faults that were active while a program gave them nothing to affect.
+fn mark_idle_faults(record: &mut Record) {
+    for fault in record.coverage.values_mut().filter(|fault| fault.injected > 0 && fault.took_effect == 0) {
+        let silence = (fault.kind.is_link() && record.messages == Some(0))
+            .then_some("the nodes never sent each other a message");
+        let Some(reason) = silence.or(fault.kind.spec().idle_reason) else { continue };
+        fault.idle = true;
+        let text = format!("{} had nothing to affect: {reason}", fault.kind);
+        record.notes.push(Note::new(NoteKind::IdleFault, text));
+    }
+}

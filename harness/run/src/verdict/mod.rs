@@ -1,0 +1,185 @@
+//! Decides the verdict on a run.
+//!
+//! Worlds and the interpreter record facts and excuse nothing. [`decide`] is a pure function of those facts, the
+//! guarantees of the system and the results of the checkers. Each exit of a program and each missed deadline is:
+//!
+//! - *allowed*, if an excuse covers it completely;
+//! - *inconclusive*, if a fault or a starved machine may explain it. A second run, the experiment, then tests that;
+//! - a *violation* in every other case.
+
+mod observation;
+
+mod excuses;
+mod gaps;
+
+#[cfg(test)]
+mod tests;
+
+use rashomon_core::{Anomaly, Cause, Excuse, Problem, Validity, Verdict};
+use rashomon_results::{Note, NoteKind, RunVerdict, UsedExcuse, counted};
+
+use crate::check;
+use crate::interpreter::Record;
+use crate::plan::Plan;
+pub(crate) use excuses::excuse;
+pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
+
+/// What a system promises, apart from its deadlines and its consistency model.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Guarantees {
+    /// Whether only its behaviour is known. Its timers may then use the wall clock, and a fault may not affect it.
+    pub(crate) is_black_box: bool,
+    /// The fraction of operations that must succeed.
+    pub(crate) availability: Option<f64>,
+}
+
+impl Guarantees {
+    pub(crate) fn of(plan: &Plan) -> Guarantees {
+        Guarantees { is_black_box: plan.system.recovery.black_box, availability: None }
+    }
+}
+
+/// The verdict on a run. `experiment` is the verdict on its repetition without the suspected causes of its failures.
+pub(crate) fn decide(
+    mut checkers: Vec<Verdict>,
+    mut record: Record,
+    guarantees: Guarantees,
+    experiment: Option<&RunVerdict>,
+) -> RunVerdict {
+    if let Some(fraction) = guarantees.availability {
+        check::require_availability(&mut checkers, fraction);
+    }
+    observe_stuck_work(&mut checkers, &mut record, guarantees);
+    let mut excuses = Vec::new();
+    for Observation { check, symptom, mut anomaly, count } in std::mem::take(&mut record.observations) {
+        let used = excuse(&symptom, guarantees, &record.faults).map(|used| UsedExcuse {
+            observed: anomaly.because.clone(),
+            count,
+            ..used
+        });
+        match used {
+            Some(used) if used.excuse.spec().allows => {
+                excuses.push(used);
+                continue;
+            }
+            Some(used) => {
+                let Some(finding) = experiment.and_then(|experiment| settle(&used, &symptom, experiment))
+                else {
+                    record.problems.push(inconclusive(&used, &symptom, &anomaly));
+                    record.checks.retain(|row| row.checker != check || row.valid != Validity::Valid);
+                    excuses.push(used);
+                    continue;
+                };
+                anomaly.because = format!("{}. {finding}", anomaly.because);
+            }
+            None => anomaly
+                .evidence
+                .extend(delay(&symptom).map(|delay| format!("the machine was not starved: {delay}"))),
+        }
+        record.checks.retain(|row| row.checker != check || row.valid != Validity::Valid);
+        record.add_anomaly(&check, symptom.class(), anomaly);
+    }
+    if let Some(experiment) = experiment {
+        report_experiment(experiment, &mut record);
+    }
+    record.notes.extend(allowed_exits(&excuses));
+    gaps::report(&mut record, guarantees);
+    checkers.extend(record.checks);
+    let coverage = record.coverage.into_values().collect();
+    RunVerdict {
+        excuses,
+        assertions: record.assertions,
+        controls: record.controls,
+        measurement: record.measurement,
+        notes: record.notes,
+        errors: record.errors.commonest(),
+        ..RunVerdict::new(checkers, coverage, record.problems, record.totals, record.ended)
+    }
+}
+
+/// Checkers of jobs report missed deadlines too. Turns those that have an excuse into observations.
+fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarantees: Guarantees) {
+    let Some([timeout, operation]) = &record.closing else { return };
+    checkers.retain(|verdict| {
+        let has_waited =
+            verdict.anomalies.iter().any(|anomaly| matches!(anomaly.name.as_str(), "stuck" | "leak"));
+        let symptom = Symptom::Late(if has_waited { timeout } else { operation }.clone());
+        let is_excused = check::is_stuck(verdict) && excuse(&symptom, guarantees, &record.faults).is_some();
+        if is_excused {
+            let (check, anomaly) = (verdict.checker.clone(), verdict.anomalies[0].clone());
+            record.observations.push(Observation { check, symptom, anomaly, count: 1 });
+        }
+        !is_excused
+    });
+}
+
+/// Returns a sentence for the report if the experiment shows that an inconclusive failure is a violation.
+fn settle(used: &UsedExcuse, symptom: &Symptom, experiment: &RunVerdict) -> Option<String> {
+    let fails_again =
+        experiment.checkers.iter().any(|row| row.valid == Validity::Invalid && row.class == symptom.class());
+    let passes = experiment.valid == Validity::Valid || crate::sweep::is_vacuous(experiment);
+    match used.fault {
+        Some(fault) if fails_again => Some(format!("It also fails without `{fault}`")),
+        None if fails_again => Some("It also fails when the machine is not starved".to_owned()),
+        // Refusing to serve from a damaged file is correct, so that case stays unknown.
+        Some(fault) if passes && used.excuse != Excuse::DamagedFile => Some(format!(
+            "The system does not recover from `{fault}`: the same run passes without that fault"
+        )),
+        Some(_) | None => None,
+    }
+}
+
+fn inconclusive(used: &UsedExcuse, symptom: &Symptom, anomaly: &Anomaly) -> Problem {
+    let (cause, detail) = match used.fault {
+        Some(fault) => (Cause::Inconclusive, format!("{fault} at {}", used.from)),
+        None => (Cause::Starved, delay(symptom).unwrap_or_default()),
+    };
+    let reason = used.excuse.spec().reason;
+    Problem::new(
+        cause,
+        format!("inconclusive: {reason} ({detail}), which may explain {}: {}", anomaly.name, anomaly.because),
+    )
+}
+
+fn delay(symptom: &Symptom) -> Option<String> {
+    let Symptom::Late(late) = symptom else { return None };
+    Some(format!(
+        "{} ms of scheduling delay in {} ms",
+        late.delay?.as_millis(),
+        late.deadline.window().as_millis()
+    ))
+}
+
+/// Says where the experiment is, and reports the classes of violation that only it has shown.
+fn report_experiment(experiment: &RunVerdict, record: &mut Record) {
+    let folder = experiment.info.run.as_ref().unwrap_or(&experiment.summary);
+    let text = format!(
+        "the run was repeated without the suspected cause of its failure, and was {}: {folder}",
+        experiment.valid
+    );
+    record.notes.push(Note::new(NoteKind::Experiment, text));
+    for row in experiment.checkers.iter().filter(|row| row.valid == Validity::Invalid) {
+        if !record.checks.iter().any(|own| own.valid == Validity::Invalid && own.class == row.class) {
+            // Events and details refer to the history of the other run.
+            let anomaly = Anomaly {
+                events: Vec::new(),
+                details: rashomon_core::Map::new(),
+                ..row.anomalies[0].clone()
+            };
+            record.add_anomaly("experiment", row.class, anomaly);
+        }
+    }
+}
+
+/// One note for each way in which a node ended as it is allowed to.
+fn allowed_exits(excuses: &[UsedExcuse]) -> Vec<Note> {
+    let mut counts = std::collections::BTreeMap::<_, u64>::new();
+    for used in excuses.iter().filter(|used| used.excuse.spec().allows) {
+        *counts.entry((used.excuse, &used.observed)).or_default() += used.count;
+    }
+    let note = |((excuse, observed), count): ((Excuse, _), _)| {
+        let (times, reason) = (counted(count, "time", "times"), excuse.spec().reason);
+        Note::new(NoteKind::Exits, format!("{observed} ({times}); excused as `{excuse}`: {reason}"))
+    };
+    counts.into_iter().map(note).collect()
+}

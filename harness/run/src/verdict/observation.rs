@@ -1,0 +1,105 @@
+//! The inputs of a verdict: failures that were observed, and faults that were injected.
+
+use std::time::Duration;
+
+use rashomon_core::{Anomaly, Class, FaultId, FaultKind, NodeId, ProcessExit, Time};
+
+/// A failure that an excuse may cover. Safety violations and malformed replies never have an excuse, so they are not
+/// represented here.
+#[derive(Clone, Debug)]
+pub(crate) struct Observation {
+    /// The row of the verdict to which it belongs.
+    pub(crate) check: String,
+    pub(crate) symptom: Symptom,
+    /// The report for it, if it is a violation.
+    pub(crate) anomaly: Anomaly,
+    /// How often it occurred.
+    pub(crate) count: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Symptom {
+    Exit(ProcessExit),
+    Late(Late),
+}
+
+impl Symptom {
+    pub(super) fn class(&self) -> Class {
+        match self {
+            Symptom::Exit(_) => Class::Crash,
+            Symptom::Late(_) => Class::Liveness,
+        }
+    }
+}
+
+/// A missed deadline, with the state of the cluster and the machine.
+#[derive(Clone, Debug)]
+pub(crate) struct Late {
+    pub(crate) deadline: Deadline,
+    /// The span of time in which the system was observed.
+    pub(crate) from: Time,
+    pub(crate) until: Time,
+    /// The largest scheduling delay in any [window](Deadline::window) of that span. `None` in virtual time.
+    pub(crate) delay: Option<Duration>,
+    /// The nodes that had damaged files.
+    pub(crate) damaged: Vec<NodeId>,
+}
+
+/// The kind of deadline that a system has missed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Deadline {
+    /// The system made no progress for this long.
+    Timeout(Duration),
+    /// One operation or heartbeat was late.
+    Operation,
+    /// A measured time was above its limit.
+    Limit { measured: Duration, limit: Duration },
+}
+
+impl Deadline {
+    /// The length of time in which delays add up to a missed deadline.
+    pub(crate) fn window(self) -> Duration {
+        match self {
+            Deadline::Timeout(length) | Deadline::Limit { measured: length, .. } => length,
+            Deadline::Operation => Duration::from_millis(500),
+        }
+    }
+
+    /// The smallest delay within one window that can explain the miss.
+    pub(super) fn margin(self) -> Duration {
+        match self {
+            // How much more time the system needed is unknown.
+            Deadline::Timeout(length) => length / 4,
+            // This is about one heartbeat interval.
+            Deadline::Operation => Duration::from_millis(50),
+            Deadline::Limit { measured, limit } => measured.saturating_sub(limit),
+        }
+    }
+}
+
+/// A fault that was injected.
+#[derive(Clone, Debug)]
+pub(crate) struct InjectedFault {
+    pub(crate) id: FaultId,
+    pub(crate) kind: FaultKind,
+    pub(crate) nodes: Vec<NodeId>,
+    pub(crate) from: Time,
+    /// [`Time::MAX`] while it is active.
+    pub(crate) until: Time,
+    /// How far healing it sets wall clocks back.
+    pub(crate) sets_back: Duration,
+}
+
+/// How many operations of the workload have ended, and how many of them a node executed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Work {
+    pub(crate) ended: u64,
+    pub(crate) executed: u64,
+}
+
+impl Work {
+    pub(crate) fn count(&mut self, is_executed: bool) {
+        self.ended += 1;
+        self.executed += u64::from(is_executed);
+    }
+}
