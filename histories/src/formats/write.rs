@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::ser::{Formatter, Serializer};
 
 use super::format::{Format, counted};
-use super::jepsen::TUPLE;
+use super::jepsen::{TUPLE, is_ambiguous};
 use super::plume;
 use super::recording::Recording;
 use crate::named_enum;
@@ -165,6 +165,9 @@ fn edn(sink: &mut impl Write, op: &Op) -> io::Result<()> {
     op_value(sink, &op.value)?;
     if op.key.is_some() {
         write!(sink, "]")?;
+    }
+    if is_ambiguous(op) {
+        write!(sink, ", :verbatim? true")?;
     }
     for (name, extra) in [("error", &op.error), ("node", &op.node)] {
         if let Some(extra) = extra {

@@ -35,10 +35,6 @@ fn histories() -> impl Strategy<Value = History> {
             let mut invoke = template[0].clone();
             invoke.process = Process::Client(process);
             (invoke.value, invoke.key, invoke.node, invoke.f) = (argument, key, node, f);
-            // If all reads had a pair of something and null, that would be a key.
-            if invoke.f == "read" {
-                invoke.value = Value::Null;
-            }
             let mut completion = invoke.clone();
             (completion.value, completion.error) = (result, error);
             completion.kind = match kind {
@@ -86,6 +82,26 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn values_that_look_like_conventions_of_jepsen_are_read_again_unchanged() {
+    for text in [
+        "0 invoke cas [0,[]]",
+        "0 invoke read [0,null]",
+        "0 invoke txn [[\"r\",1]]",
+        "0 invoke echo 1\n0 ok echo {\"echo\":1}",
+    ] {
+        let original = history(text);
+        let (edn, _) = written(&recording(&original), EventFormat::JepsenEdn);
+        assert_eq!(read(Format::JepsenEdn, &edn).unwrap().history.ops(), original.ops());
+    }
+}
+
+#[test]
+fn property_tests_have_a_fixed_seed() {
+    let seed = ProptestConfig::default().rng_seed;
+    assert!(matches!(seed, proptest::test_runner::RngSeed::Fixed(_)), "see .cargo/config.toml");
 }
 
 #[test]

@@ -16,4 +16,4 @@ pub(super) use op::{OpParser, OpReader};
 pub(super) use read::read;
 pub use text::TestOptions;
 pub(super) use text::detect_text;
-pub(super) use values::{TUPLE, without_results};
+pub(super) use values::{TUPLE, is_ambiguous, without_results};

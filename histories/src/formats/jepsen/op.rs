@@ -136,6 +136,8 @@ pub(in crate::formats) struct Entry {
     pub(super) is_tuple: bool,
     /// Whether it belongs to the reads at the end of a test.
     pub(super) is_final: bool,
+    /// Whether its value only looks like one of Jepsen's conventions, and must be read as written.
+    pub(super) is_verbatim: bool,
 }
 
 /// What an op says about its process.
@@ -192,7 +194,10 @@ impl OpParser {
     fn parse(&mut self, fields: OpFields, line: usize, position: usize) -> Result<Entry, String> {
         let (OpFields { mut map, is_tuple }, prefix) = (fields, self.notation.prefix());
         let mut value = map.remove("value").unwrap_or_default();
-        extend_short_reads(&mut value);
+        let is_verbatim = map.remove("verbatim?") == Some(Value::Bool(true));
+        if !is_verbatim {
+            extend_short_reads(&mut value);
+        }
         // A record of `jepsen.history` prints a missing field as nil, and a missing time or index as -1.
         let (process, field) = match map.remove("process").unwrap_or_default() {
             Value::Null => (Process::Client(0), ProcessField::Missing),
@@ -243,7 +248,7 @@ impl OpParser {
         }
         let (has_time, time) = (time.is_some(), Time(time.unwrap_or(position as u64)));
         let op = Op { index: position as u64, time, kind, process, f, value, key, error, node };
-        Ok(Entry { op, index, has_time, line, process: field, is_tuple, is_final })
+        Ok(Entry { op, index, has_time, line, process: field, is_tuple, is_final, is_verbatim })
     }
 
     fn unknown_type(&self, found: &str) -> String {

@@ -38,12 +38,14 @@ pub(in crate::formats) fn without_results(mut transaction: Value) -> Value {
     transaction
 }
 
+fn is_short_read(micro_op: &[Value]) -> bool {
+    micro_op.len() == 2 && micro_op[0] == "r"
+}
+
 /// Elle takes `[:r k]` as `[:r k nil]`.
 pub(super) fn extend_short_reads(value: &mut Value) {
     if is_transaction(value) {
-        micro_ops(value)
-            .filter(|parts| parts.len() == 2 && parts[0] == "r")
-            .for_each(|read| read.push(Value::Null));
+        micro_ops(value).filter(|parts| is_short_read(parts)).for_each(|read| read.push(Value::Null));
     }
 }
 
@@ -60,12 +62,12 @@ pub(super) fn interpret(entries: &mut [Entry], format: Format, notes: &mut Vec<S
         );
     }
     let mut echoes: BTreeMap<Process, Value> = BTreeMap::new();
-    for Entry { op, is_final, .. } in clients {
+    for Entry { op, is_final, is_verbatim, .. } in clients {
         match (op.kind, op.f.as_str()) {
             (Kind::Invoke, "read") if *is_final && op.value.is_null() => op.value = "final".into(),
             (Kind::Invoke, "echo") => drop(echoes.insert(op.process, op.value.clone())),
             // Maelstrom records the whole body of the reply.
-            (Kind::Ok, "echo") if echoes.get(&op.process) != Some(&op.value) => {
+            (Kind::Ok, "echo") if !*is_verbatim && echoes.get(&op.process) != Some(&op.value) => {
                 if let Some(echo) = op.value.get_mut("echo") {
                     op.value = echo.take();
                 }
@@ -101,7 +103,8 @@ fn infer_final_reads(entries: &mut [&mut Entry]) -> bool {
 /// Splits the values of Jepsen's `independent` tests into keys and values. Returns whether there was any key.
 fn split_keys(entries: &mut [&mut Entry]) -> bool {
     // A tool that tags pairs tags all of them.
-    let all_are_pairs = !entries.iter().any(|entry| entry.is_tuple) && has_untagged_pairs(entries);
+    let all_are_pairs =
+        !entries.iter().any(|entry| entry.is_tuple || entry.is_verbatim) && has_untagged_pairs(entries);
     let mut open: BTreeMap<Process, Option<String>> = BTreeMap::new();
     let mut any = false;
     for Entry { op, is_tuple, .. } in entries {
@@ -132,10 +135,24 @@ fn has_untagged_pairs(entries: &[&mut Entry]) -> bool {
     let invoked = |f: &'static str| {
         entries.iter().map(|entry| &entry.op).filter(move |op| op.kind == Kind::Invoke && op.f == f)
     };
-    let is_pair = |op: &Op| match op.value.as_array().map(Vec::as_slice) {
-        Some([_, value]) if op.f == "read" => value.is_null(),
-        Some([key, value]) => (key.is_number() || key.is_string()) && value.is_array(),
+    ["read", "cas"]
+        .into_iter()
+        .find(|f| invoked(f).next().is_some())
+        .is_some_and(|f| invoked(f).all(looks_like_pair))
+}
+
+fn looks_like_pair(op: &Op) -> bool {
+    match (op.f.as_str(), op.value.as_array().map(Vec::as_slice)) {
+        ("read", Some([_, value])) => value.is_null(),
+        ("cas", Some([key, value])) => (key.is_number() || key.is_string()) && value.is_array(),
         _ => false,
-    };
-    ["read", "cas"].into_iter().find(|f| invoked(f).next().is_some()).is_some_and(|f| invoked(f).all(is_pair))
+    }
+}
+
+/// Whether one of these conventions could change the value of the op when it is written and read again.
+pub(in crate::formats) fn is_ambiguous(op: &Op) -> bool {
+    let mut micro_ops = op.value.as_array().into_iter().flatten().filter_map(Value::as_array);
+    op.kind == Kind::Invoke && op.key.is_none() && looks_like_pair(op)
+        || op.f == "echo" && op.value.get("echo").is_some()
+        || micro_ops.any(|parts| is_short_read(parts))
 }
