@@ -41,7 +41,7 @@ pub(crate) struct HttpRequest {
     pub(crate) headers: Headers,
     /// Whether the fields of the reply are taken as they are. Otherwise a string may contain a number.
     pub(crate) is_verbatim: bool,
-    /// What a reply must contain, by JSON pointer. Otherwise nothing happened.
+    /// Values of a successful reply, by JSON pointer. Another value of the same type means no effect.
     pub(crate) expect: Vec<(String, Value)>,
     /// The type of the reply.
     pub(crate) reply: String,

@@ -6,6 +6,7 @@ mod stream;
 use std::error::Error as _;
 use std::fmt;
 use std::future::poll_fn;
+use std::mem::discriminant;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Context;
@@ -276,16 +277,16 @@ fn classify(expressed: &HttpRequest, fail: &[u16], received: &HttpReply<'_>) -> 
     let text = || {
         format!("{request}: status {}: {}", status.as_u16(), beginning(body).trim_end().replace("\r\n", "\n"))
     };
-    if [StatusCode::NOT_FOUND, StatusCode::NO_CONTENT].contains(&status)
-        && fields.keys().filter(|name| *name != RECEIPT).eq(["value"])
-    {
-        return Ok(success(reply, [("value".to_owned(), Value::Null)]));
-    }
     if fail.contains(&status.as_u16()) {
         // These say that another node may serve the request.
         let elsewhere = status.is_redirection() || [421, 429, 503].contains(&status.as_u16());
         let code = if elsewhere { ErrorCode::TemporarilyUnavailable } else { ErrorCode::Abort };
         return Ok(Attempt::Error(RpcError::new(code, text())));
+    }
+    if [StatusCode::NOT_FOUND, StatusCode::NO_CONTENT].contains(&status)
+        && fields.keys().filter(|name| *name != RECEIPT).eq(["value"])
+    {
+        return Ok(success(reply, [("value".to_owned(), Value::Null)]));
     }
     if !status.is_success() {
         return Err(text().into());
@@ -299,11 +300,23 @@ fn classify(expressed: &HttpRequest, fail: &[u16], received: &HttpReply<'_>) -> 
         }
         Attempt::Malformed(format!("the reply is not JSON: {}", text()))
     })?;
+    let mut mismatch = None;
     for (pointer, expected) in expect {
-        if document.pointer(pointer) != Some(expected) {
-            let text = format!("`{pointer}` is not {expected} in {}", beginning(body));
-            return Ok(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text)));
+        match document.pointer(pointer.trim_end_matches('?')).unwrap_or(&Value::Null) {
+            found if found == expected => {}
+            found
+                if discriminant(found) == discriminant(expected)
+                    || found.is_null() && pointer.ends_with('?') =>
+            {
+                mismatch
+                    .get_or_insert_with(|| format!("`{pointer}` is not {expected} in {}", beginning(body)));
+            }
+            // A reply of another shape may report an error, such as a timeout after the request took effect.
+            _ => return Err(format!("`{pointer}` is missing or has an unexpected type: {}", text()).into()),
         }
+    }
+    if let Some(text) = mismatch {
+        return Ok(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text)));
     }
     let found = fields.iter().map(|(name, pointer)| match document.pointer(pointer.trim_end_matches('?')) {
         Some(value) if expressed.is_verbatim => Ok((name.clone(), value.clone())),

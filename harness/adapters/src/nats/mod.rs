@@ -197,15 +197,18 @@ impl Protocol for Nats {
     }
 }
 
-/// The number of a message that the stream should store, or why it has not.
-fn stored(reply: Message) -> Result<Result<u64, Attempt>, Attempt> {
+/// The number of a message that the stream should store, or why it has not. `is_first` says whether it is the
+/// first message of its request: a request that has stored another one can no longer fail.
+fn stored(reply: Message, is_first: bool) -> Result<Result<u64, Attempt>, Attempt> {
     match reply {
         Message::Json(reply) if reply["error"].is_null() && reply["seq"].is_u64() => {
             Ok(Ok(reply["seq"].as_u64().unwrap_or_default()))
         }
         // The message was given to no stream.
-        Message::NoResponders => Ok(Err(Attempt::Error(RpcError::unavailable(reply.to_string(), None)))),
-        other @ Message::Json(_) => Err(other.unexpected()),
+        Message::NoResponders if is_first => {
+            Ok(Err(Attempt::Error(RpcError::unavailable(reply.to_string(), None))))
+        }
+        Message::NoResponders | Message::Json(_) => Err(reply.unexpected()),
     }
 }
 
@@ -354,8 +357,8 @@ impl NatsConnection {
 
     /// Stores a message of this subject in the stream.
     async fn store(&mut self, subject: &str) -> Result<Result<u64, Attempt>, Attempt> {
-        self.may_have_effect = true;
-        stored(self.request(subject, "").await?)
+        let is_first = !std::mem::replace(&mut self.may_have_effect, true);
+        stored(self.request(subject, "").await?, is_first)
     }
 
     /// Reads a message of the stream.
@@ -392,17 +395,18 @@ mod tests {
 
     #[test]
     fn a_message_is_stored_once_it_has_a_number() {
-        assert_eq!(stored(reply(r#"{"stream":"rashomon","seq":7}"#)), Ok(Ok(7)));
+        assert_eq!(stored(reply(r#"{"stream":"rashomon","seq":7}"#), true), Ok(Ok(7)));
         let Ok(Received::Message(_, none)) = parsed("HMSG a.1 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n") else {
             panic!("no message")
         };
-        let Ok(Err(Attempt::Error(error))) = stored(none) else { panic!("it may have an effect") };
+        let Ok(Err(Attempt::Error(error))) = stored(none, true) else { panic!("it may have an effect") };
         assert_eq!(error.code, ErrorCode::TemporarilyUnavailable);
+        assert!(matches!(stored(Message::NoResponders, false), Err(Attempt::Indeterminate(_))));
         // An error may come from the middle of the work.
         for content in
             [r#"{"error":{"code":503,"err_code":10077},"seq":0}"#, r#"{"stream":"rashomon"}"#, "[]", "{}"]
         {
-            assert!(stored(reply(content)).is_err(), "{content}");
+            assert!(stored(reply(content), true).is_err(), "{content}");
         }
     }
 

@@ -25,8 +25,14 @@ use config::PostgresRequest;
 
 /// The server is ready and in no transaction.
 const IDLE: u8 = b'I';
-/// Errors after which a transaction may have been committed: `transaction_resolution_unknown`, `statement_completion_unknown`.
-const UNKNOWN: [&str; 2] = ["08007", "40003"];
+/// Classes of errors that reject a statement or roll its transaction back. A pooler or a distributed server
+/// may report others after a commit, such as 08 (connection), 57 (cancelled), 58 (system) and XX (internal).
+const ROLLED_BACK: [&str; 19] = [
+    "0A", "20", "21", "22", "23", "24", "25", "26", "27", "28", "3D", "3F", "40", "42", "44", "53", "54",
+    "55", "P0",
+];
+/// The exception in these classes: `statement_completion_unknown`.
+const COMPLETION_UNKNOWN: &str = "40003";
 /// A standby refuses to write: `read_only_sql_transaction`.
 const READ_ONLY: &str = "25006";
 
@@ -96,6 +102,10 @@ impl Protocol for Postgres {
                 match &statement.expect {
                     Some(tag) if *tag != result.tag => {
                         let text = format!("the result is `{}`, not `{tag}`", result.tag);
+                        // `UPDATE 2` is not `UPDATE 1` either, but it has changed rows.
+                        if !result.tag.ends_with(" 0") && result.tag != "ROLLBACK" {
+                            return Err(text.into());
+                        }
                         Ok(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text)))
                     }
                     _ => {
@@ -163,7 +173,8 @@ impl ServerError {
     ///
     /// A transaction that is reported as failed was rolled back. The end of the session says nothing about it.
     fn attempt(self) -> Result<Attempt, String> {
-        if self.severity != "ERROR" || UNKNOWN.contains(&self.code.as_str()) {
+        let is_rolled_back = ROLLED_BACK.iter().any(|class| self.code.starts_with(class));
+        if self.severity != "ERROR" || !is_rolled_back || self.code == COMPLETION_UNKNOWN {
             return Err(self.text);
         }
         Ok(self.without_effect())
@@ -225,6 +236,9 @@ impl PostgresConnection {
             // The server answers so if the transaction has failed before.
             Ok(result) => {
                 let text = format!("commit was answered by {}", result.tag);
+                if result.tag != "ROLLBACK" {
+                    return Err(text.into());
+                }
                 Ok(Attempt::Error(RpcError::new(ErrorCode::Abort, text)))
             }
             Err(error) => Ok(error.attempt()?),
@@ -255,11 +269,15 @@ impl PostgresConnection {
     /// Reads messages until the server is ready for the next query, or ends the session with an error.
     async fn result(&mut self) -> Result<Result<QueryResult, ServerError>, Attempt> {
         let (mut result, mut error, mut types) = (QueryResult::default(), None, Vec::new());
+        let mut has_committed = false;
         loop {
             let (kind, message) = self.message().await?;
             match message {
                 Message::ErrorResponse(body) => {
                     let reported = ServerError::parse(&body);
+                    if has_committed {
+                        return Err(format!("an error after a commit: {}", reported.text).into());
+                    }
                     if reported.severity != "ERROR" {
                         return Ok(Err(reported));
                     }
@@ -271,7 +289,12 @@ impl PostgresConnection {
                 Message::DataRow(body) if result.value(0).is_null() => {
                     result.row = wire::row(&body, &types).map_err(|_| invalid_row())?;
                 }
-                Message::CommandComplete(body) => result.tag = body.tag().map_err(unparsable)?.into(),
+                Message::CommandComplete(body) => {
+                    result.tag = body.tag().map_err(unparsable)?.into();
+                    // A string of several statements may contain its own commit.
+                    has_committed |= result.tag == "COMMIT";
+                    self.may_have_effect |= has_committed;
+                }
                 Message::ReadyForQuery(body) => {
                     self.state = Some(body.status());
                     return Ok(error.map_or(Ok(result), Err));

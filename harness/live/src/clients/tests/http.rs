@@ -16,6 +16,11 @@ enum End {
 
 /// Starts a server. For each connection it has the replies to successive requests, and how it ends. It returns the requests.
 fn serve(connections: Vec<(Vec<String>, End)>) -> (AnyServer, JoinHandle<Vec<String>>) {
+    let (port, thread) = listen(connections);
+    (server(port), thread)
+}
+
+fn listen(connections: Vec<(Vec<String>, End)>) -> (u16, JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
     let thread = std::thread::spawn(move || {
@@ -38,7 +43,7 @@ fn serve(connections: Vec<(Vec<String>, End)>) -> (AnyServer, JoinHandle<Vec<Str
         }
         requests
     });
-    (server(port), thread)
+    (port, thread)
 }
 
 /// Reads a request with its body.
@@ -56,6 +61,11 @@ fn request(stream: &mut TcpStream) -> String {
 
 /// The only node of a program, which listens at this port.
 fn server(port: u16) -> AnyServer {
+    server_with(port, &[409, 421], "/done")
+}
+
+/// The same with these statuses in `fail`, and this pointer in `expect`.
+fn server_with(port: u16, fail: &[u16], pointer: &str) -> AnyServer {
     let program = parse(&format!(
         r#"
         name = "kv"
@@ -68,8 +78,8 @@ fn server(port: u16) -> AnyServer {
         headers = {{ authorization = "Bearer x" }}
         read = {{ get = "/kv/{{key}}", value = "/value" }}
         write = {{ put = "/kv/{{key}}?s={{session}}", json = {{ value = "{{value}}" }} }}
-        cas = {{ post = "/cas", text = "{{from}} {{to}}", expect = {{ "/done" = true }} }}
-        fail = [404, 409, 421]
+        cas = {{ post = "/cas", text = "{{from}} {{to}}", expect = {{ "{pointer}" = true }} }}
+        fail = {fail:?}
         "#
     ));
     let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
@@ -129,7 +139,20 @@ fn a_success_is_ok() {
 #[test]
 fn a_key_that_does_not_exist_reads_null() {
     ok(&read(&reply(404, "no such key")), &json!({"type": "read_ok", "value": null}));
-    fail(&write(&reply(404, "no such key")), "status 404: no such key");
+    info(&write(&reply(404, "no such key")), "status 404: no such key");
+}
+
+#[test]
+fn a_listed_404_is_no_read_of_null() {
+    let (port, _) = listen(vec![(vec![reply(404, "starting")], End::Close)]);
+    fail(&TestClients::patient(vec![server_with(port, &[404], "/done")]).read(), "status 404");
+}
+
+#[test]
+fn a_missing_optional_field_is_a_mismatch() {
+    let (port, _) = listen(vec![(vec![reply(200, "{}")], End::Close)]);
+    let mut clients = TestClients::patient(vec![server_with(port, &[409], "/done?")]);
+    mismatch(&clients.request(1, &json!({"type": "cas", "from": 1, "to": 2})), "is not true");
 }
 
 #[test]
@@ -141,7 +164,7 @@ fn only_a_listed_status_says_that_nothing_happened() {
 }
 
 #[test]
-fn a_success_without_what_is_expected_did_nothing() {
+fn only_another_value_of_the_expected_field_is_a_mismatch() {
     let cas = |body: &str| {
         let cas = |clients: &mut TestClients| clients.request(1, &json!({"type": "cas", "from": 1, "to": 2}));
         outcome(&reply(200, body), End::Close, cas)
@@ -150,7 +173,9 @@ fn a_success_without_what_is_expected_did_nothing() {
     ok(&outcome, &json!({"type": "cas_ok"}));
     assert!(request.ends_with("\r\n\r\n1 2"), "{request}");
     mismatch(&cas(r#"{"done":false}"#).0, "`/done` is not true");
-    mismatch(&cas("{}").0, "`/done` is not true");
+    for body in [r#"{"error":"timeout"}"#, r#"{"done":null}"#, r#"{"done":"unknown"}"#] {
+        info(&cas(body).0, "`/done` is missing or has an unexpected type");
+    }
     malformed(&cas("yes").0, "not JSON");
 }
 

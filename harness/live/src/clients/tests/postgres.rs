@@ -152,6 +152,7 @@ fn an_error_rolls_a_statement_back_unless_it_ends_the_session() {
     // Other databases with this protocol may not know how a transaction ended.
     indeterminate(&write(error("ERROR", "40003")), "40003");
     indeterminate(&write(error("FATAL", "57P01")), "57P01");
+    indeterminate(&write([message('C', b"COMMIT\0"), error("ERROR", "23505")].concat()), "after a commit");
     indeterminate(&write(Vec::new()), "end of stream");
     indeterminate(&write(b"HTTP/1.1 400".to_vec()), "unparsable");
 }
@@ -160,6 +161,7 @@ fn an_error_rolls_a_statement_back_unless_it_ends_the_session() {
 fn a_statement_without_the_expected_result_did_nothing() {
     let cas = |tag| attempt(&json!({"type": "cas", "from": 1, "to": 2}), vec![start(), done(tag, 'I')]).0;
     assert!(matches!(cas("UPDATE 1"), Attempt::Reply(..)));
+    indeterminate(&cas("UPDATE 2"), "`UPDATE 2`");
     fail(&cas("UPDATE 0"), ErrorCode::PreconditionFailed, "`UPDATE 0`, not `UPDATE 1`");
 }
 
@@ -186,6 +188,11 @@ fn a_transaction_is_ok_once_it_is_committed() {
     fail(&commit(done("ROLLBACK", 'I')), ErrorCode::Abort, "ROLLBACK");
     fail(&commit(error("ERROR", "40001")), ErrorCode::TxnConflict, "40001");
     indeterminate(&commit(error("FATAL", "57P01")), "57P01");
+    for code in ["08006", "08007", "08P01", "40003", "57014", "58030", "XX000", ""] {
+        indeterminate(&commit(error("ERROR", code)), code);
+        indeterminate(&write(error("ERROR", code)), code);
+    }
+    indeterminate(&commit(done("OK", 'I')), "answered by OK");
     indeterminate(&commit(Vec::new()), "end of stream");
 }
 
