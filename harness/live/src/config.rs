@@ -21,9 +21,6 @@ pub struct Config {
     pub program: Option<&'static Program>,
     /// Whether each program gets a disk of its own, which can be full and whose power can fail. Only root can have that.
     pub own_disks: bool,
-    /// Whether the system file defines the workload. Then every request that a node has considered and refused is a
-    /// [mismatch](rashomon_core::Outcome::Mismatch): a sold-out shop is healthy.
-    pub custom_workload: bool,
     /// How many nodes; at most 100.
     pub nodes: u16,
     /// All random draws of the world descend from it.
@@ -71,7 +68,6 @@ impl Config {
             parse_probe,
             program: None,
             own_disks: false,
-            custom_workload: false,
             nodes,
             seed,
             run,

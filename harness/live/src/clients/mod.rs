@@ -18,7 +18,7 @@ use std::task::{Context, Waker};
 
 use rashomon_adapters::{ClientProtocol, Endpoint, json_lines, secrets};
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
-use rashomon_core::rpc::{Body, ErrorCode, Meaning, RpcError};
+use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{Call, NodeId, Time};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until};
@@ -96,8 +96,6 @@ pub(crate) struct Clients {
     runtime: Handle,
     /// The policy of the next calls.
     pub(crate) policy: Policy,
-    /// See [`Config::custom_workload`](crate::Config::custom_workload).
-    pub(crate) custom_workload: bool,
     shared: Arc<Shared>,
 }
 
@@ -128,7 +126,7 @@ impl Clients {
         let start = Instant::now() - clock.now().since(Time::ZERO);
         let requests = AtomicU64::new(0);
         let shared = Shared { clock, start, servers, connector, presence, requests, notices };
-        Clients { runtime: runtime.clone(), policy, custom_workload: false, shared: Arc::new(shared) }
+        Clients { runtime: runtime.clone(), policy, shared: Arc::new(shared) }
     }
 
     /// Begins a call and sends its first request.
@@ -138,8 +136,7 @@ impl Clients {
         body.insert("sequence".to_owned(), sequence.into());
         let attempts =
             Attempts::new(self.policy, nodes, read_only, self.shared.clock.now()).with_fallback(fallback);
-        let mut task =
-            Box::pin(Arc::clone(&self.shared).run(process, attempts, body, reserved, self.custom_workload));
+        let mut task = Box::pin(Arc::clone(&self.shared).run(process, attempts, body, reserved));
         let _context = self.runtime.enter();
         if task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
             self.runtime.spawn(task);
@@ -160,14 +157,7 @@ impl Clients {
 
 impl Shared {
     /// Runs a call to its end.
-    async fn run(
-        self: Arc<Self>,
-        process: u64,
-        mut attempts: Attempts,
-        mut body: Body,
-        reserved: bool,
-        is_custom: bool,
-    ) {
+    async fn run(self: Arc<Self>, process: u64, mut attempts: Attempts, mut body: Body, reserved: bool) {
         let instant = |time: Time| self.start + time.since(Time::ZERO);
         let (mut is_extended, mut is_first) = (false, true);
         let mut outcome = loop {
@@ -178,14 +168,8 @@ impl Shared {
                     let presence = &self.presence[&node];
                     presence.request_begins();
                     let mut end = instant(until);
-                    let mut attempt =
+                    let attempt =
                         self.servers[&node].request(&self.connector, &body, reserved, &mut end).await;
-                    if let Attempt::Error(error) = &mut attempt
-                        && is_custom
-                        && error.code.meaning() == Meaning::Answered
-                    {
-                        error.code = ErrorCode::PreconditionFailed;
-                    }
                     let is_unsent = matches!(
                         attempt,
                         Attempt::Refused | Attempt::Error(RpcError { code: ErrorCode::NodeNotFound, .. })

@@ -216,7 +216,7 @@ impl LiveWorld {
             .build()
             .map_err(doing("preparing the clients"))?;
         let clients_machine = clients;
-        let mut clients = Clients::new(
+        let clients = Clients::new(
             runtime.handle(),
             config.policy,
             clock,
@@ -225,7 +225,6 @@ impl LiveWorld {
             Arc::clone(&presence),
             notices_sender.clone(),
         );
-        clients.custom_workload = config.custom_workload;
         Ok(LiveWorld {
             power_failures: config.seed.split("power-off").rng(),
             events: VecDeque::new(),

@@ -23,7 +23,6 @@ pub fn live(
 ) -> Result<Outcome, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, plan.system.name)?;
     let rules = Rules::new(plan, folder.path(), &settings.executable);
-    let custom_workload = rules.is_some();
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     let mut follower;
     let observer = if settings.keep_going {
@@ -44,7 +43,6 @@ pub fn live(
             (Policy { deadline: attempt, attempt, ..policy }, program.start_timeout)
         });
         let config = Config {
-            custom_workload,
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
             program,
