@@ -34,7 +34,7 @@ pub enum Metric {
     /// The highest peak of resident memory of a node.
     #[serde(rename = "peak_memory_bytes")]
     Memory,
-    /// The longest time without a successful operation.
+    /// The longest time in which reads or writes were not served.
     #[serde(rename = "outage_ms")]
     Outage,
     /// The longest time without a successful write.

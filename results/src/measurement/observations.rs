@@ -25,6 +25,8 @@ pub struct Request {
     pub ended: Option<Time>,
     /// Whether it succeeded.
     pub is_ok: bool,
+    /// Whether its precondition did not hold. Such a reply shows neither that writes work nor that they fail.
+    pub is_mismatch: bool,
     /// Whether it can have an effect.
     pub is_write: bool,
 }
@@ -90,25 +92,89 @@ impl Observations {
             .filter_map(|request| Some((request, request.ended?)))
     }
 
-    fn service(&self, only_writes: bool) -> Service {
-        let successes = self.successes().filter(|(request, _)| request.is_write || !only_writes);
+    /// The writes or the reads, without mismatches.
+    fn requests_of(&self, is_write: bool) -> impl DoubleEndedIterator<Item = &Request> {
+        self.requests.iter().filter(move |request| request.is_write == is_write && !request.is_mismatch)
+    }
+
+    /// The successes of only the writes or only the reads.
+    fn successes_of(&self, is_write: bool, end: Time) -> Service {
+        let successes = self.requests_of(is_write).filter(|request| request.is_ok);
+        Service::new(successes.filter_map(|request| request.ended), self.start, end, self.rate)
+    }
+
+    /// The periods in which writes or reads waited or failed while none of them succeeded, ordered by start.
+    fn unserved(&self, is_write: bool) -> Vec<(Time, Time)> {
+        let (successes, stall) = (self.successes_of(is_write, self.end), stall(self.rate));
+        let (mut periods, mut first_failures) = (Vec::new(), BTreeMap::new());
+        for request in
+            self.requests_of(is_write).filter(|request| request.ended != Some(request.sent) || !request.is_ok)
+        {
+            let next = successes.next_success(request.sent);
+            // All failures between two successes belong to one period.
+            let from = if request.is_ok {
+                request.sent
+            } else {
+                *first_failures.entry(next).or_insert(request.sent)
+            };
+            let ended = request.ended.unwrap_or(self.end);
+            if ended + stall < next.unwrap_or(self.end) {
+                // A time in which clients send no such request is not an outage.
+                periods.push((from, ended));
+            } else if next.is_some() || self.end.since(from) > stall {
+                periods.push((from, next.unwrap_or(Time::MAX)));
+            }
+        }
+        periods.sort_unstable();
+        periods
+    }
+
+    /// The service for reads and for writes. Each has all successes outside its unserved periods, so reads do
+    /// not hide an outage of writes, and rare writes do not look like one.
+    fn services(&self) -> [Service; 2] {
+        let mut ends: Vec<Time> = self.successes().map(|(_, end)| end).collect();
+        ends.sort_unstable();
+        [false, true].map(|is_write| {
+            let mut periods = self.unserved(is_write).into_iter().peekable();
+            let served = ends.iter().copied().filter(|end| {
+                while periods.next_if(|(_, to)| to <= end).is_some() {}
+                periods.peek().is_none_or(|(from, _)| from >= end)
+            });
+            Service::new(served, self.start, self.end, self.rate)
+        })
+    }
+
+    fn write_outage(&self, from: Time) -> Option<Reading> {
         // If the last write succeeded, the time after it is no outage of writes.
-        let last =
-            self.requests.iter().rfind(|request| request.is_write).filter(|last| only_writes && last.is_ok);
-        let end = last.and_then(|last| last.ended).unwrap_or(self.end);
-        Service::new(successes.map(|(_, end)| end), self.start, end, self.rate)
+        let last = self.requests_of(true).next_back()?;
+        let end = last.ended.filter(|_| last.is_ok).unwrap_or(self.end);
+        self.successes_of(true, end).outage(from, self.end)
     }
 
-    /// The recovery after each fault that left no other one active.
+    /// The recovery of both reads and writes after each fault that left no other one active.
     pub fn recoveries(&self) -> Vec<Recovery> {
-        let service = self.service(false);
-        self.faults.iter().filter_map(|(_, healed)| service.recovery((*healed)?, &self.faults)).collect()
+        let [reads, writes] = self.services();
+        let recovery = |healed: Time| {
+            let (reads, writes) =
+                (reads.recovery(healed, &self.faults)?, writes.recovery(healed, &self.faults)?);
+            Some(Recovery {
+                time: Reading::ranked([reads.time, writes.time]).pop()?,
+                served_after: reads.served_after.zip(writes.served_after).map(|(one, other)| one.max(other)),
+            })
+        };
+        self.faults.iter().filter_map(|(_, healed)| recovery((*healed)?)).collect()
     }
 
-    /// When each request was due, and its latency since then. One that did not succeed counts until the next success of another.
-    fn latencies(&self, service: &Service) -> Vec<(Time, Reading)> {
+    /// When each request was due, and its latency since then. A failed write counts until writes are served
+    /// again, and a failed read until reads are.
+    fn latencies(&self, services: &[Service; 2]) -> Vec<(Time, Reading)> {
         let served = |request: &Request| {
-            if request.is_ok { request.ended } else { service.next_success(request.ended?) }
+            let service = &services[usize::from(request.is_write)];
+            if request.is_ok || request.is_mismatch {
+                request.ended
+            } else {
+                service.next_success(request.ended?)
+            }
         };
         let first = self.unsent.unwrap_or(self.end);
         let backlog = self.end.since(first);
@@ -130,16 +196,16 @@ impl Observations {
 
     /// Computes every metric that these observations allow.
     pub fn measure(&self) -> Measurement {
-        let service = self.service(false);
-        let latencies = self.latencies(&service);
+        let services = self.services();
+        let latencies = self.latencies(&services);
         let sent = self.successes().map(|(request, end)| Reading::time(end.since(request.sent)));
         let errors = self.requests.iter().filter(|request| request.ended.is_some() && !request.is_ok).count();
-        let has_writes = self.requests.iter().any(|request| request.is_write);
         // A trial is about its fault, so a pause in its steady state does not count.
         let from = self.steady.and(self.faults.first()).map_or(self.start, |(from, _)| *from);
+        let outages = services.iter().filter_map(|service| service.outage(from, self.end));
         let readings = [
-            (Metric::Outage, service.outage(from, self.end)),
-            (Metric::WriteOutage, self.service(true).outage(from, self.end).filter(|_| has_writes)),
+            (Metric::Outage, Reading::ranked(outages).pop()),
+            (Metric::WriteOutage, self.write_outage(from)),
             (Metric::Election, self.election()),
             (Metric::Recovery, Reading::ranked(self.recoveries().iter().map(|recovery| recovery.time)).pop()),
             (Metric::P99, Reading::percentile(latencies.iter().map(|(_, latency)| *latency), 99)),

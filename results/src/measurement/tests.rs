@@ -15,6 +15,7 @@ fn run(outages: &[(u64, u64)], faults: &[(u64, u64)]) -> Observations {
             sent: ms(sent),
             ended: Some(ms(sent + 5)),
             is_ok: true,
+            is_mismatch: false,
             is_write: due.is_multiple_of(20),
         }
     };
@@ -70,8 +71,40 @@ fn neither_blocked_clients_nor_quick_failures_hide_an_outage() {
 }
 
 #[test]
-fn reads_do_not_hide_an_outage_of_writes() {
+fn reads_do_not_hide_an_outage_of_writes_nor_the_reverse() {
+    for writes_fail in [true, false] {
+        let mut run = run(&[], &[(1000, 2000)]);
+        run.requests[100..400].iter_mut().for_each(|request| request.is_ok = request.is_write != writes_fail);
+        let readings = run.measure().readings;
+        let seconds = [Metric::Outage, Metric::P99, Metric::Recovery]
+            .map(|metric| (readings[&metric].value / 1e3).round() as u64);
+        assert_eq!(seconds, [3, 3, 2]);
+    }
+}
+
+#[test]
+fn mismatches_do_not_hide_an_outage_of_writes() {
     let mut run = run(&[], &[]);
-    run.requests[100..200].iter_mut().for_each(|request| request.is_ok = !request.is_write);
-    assert_eq!(shown(&run, [Metric::Outage, Metric::WriteOutage]), ["20 ms", "1.02 s"]);
+    for requests in run.requests[100..200].chunks_mut(4) {
+        requests[0].is_ok = false;
+        requests[2].is_mismatch = true;
+    }
+    assert_eq!(shown(&run, [Metric::Outage, Metric::WriteOutage]), ["1.01 s", "1.02 s"]);
+}
+
+#[test]
+fn reads_do_not_hide_writes_that_wait_or_never_recover() {
+    let mut run = run(&[], &[(1000, 2000)]);
+    run.requests[100..200].iter_mut().step_by(2).for_each(|write| write.ended = Some(ms(2005)));
+    assert_eq!(shown(&run, [Metric::Outage]), ["1.01 s"]);
+    run.requests[100..].iter_mut().step_by(2).for_each(|write| write.is_ok = false);
+    assert_eq!(shown(&run, [Metric::Recovery]), ["≥ 8.00 s"]);
+}
+
+#[test]
+fn rare_writes_are_no_outage() {
+    let mut run = run(&[], &[]);
+    run.requests[101..900].iter_mut().for_each(|request| request.is_write = false);
+    run.requests[100].is_ok = false;
+    assert_eq!(shown(&run, [Metric::Outage]), ["20 ms"]);
 }

@@ -116,10 +116,9 @@ impl Interpreter<'_> {
             contexts.push_front((open.invocation.key.clone(), context.clone()));
             contexts.truncate(MAX_CONTEXTS);
         }
+        let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
         // The rules of a custom workload may forbid every further write, so at the end it is enough that one is refused.
-        let is_refused = matches!(outcome, Outcome::Mismatch(..))
-            && !self.is_recording
-            && crate::custom::of(self.plan).is_some();
+        let is_refused = is_mismatch && !self.is_recording && crate::custom::of(self.plan).is_some();
         let is_success = matches!(outcome, Outcome::Ok(..)) || is_refused;
         let answered =
             if let Outcome::Ok(node, _) | Outcome::Mismatch(node, _) = outcome { Some(node) } else { None };
@@ -149,7 +148,7 @@ impl Interpreter<'_> {
         self.observe_write(&open, &op, is_success);
         self.observe_op(&open, &op, answered)?;
         if let Some(meter) = &mut self.meter {
-            meter.ended(process, &op);
+            meter.ended(process, &op, is_mismatch);
         }
         if let Some(service) = &mut self.service {
             let is_read = self.clients.inner().request(&open.invocation).read_only;

@@ -34,23 +34,34 @@ pub(super) struct Meter {
     leader_changes: Option<u64>,
     /// The first and the last success since the last stall.
     served: (Time, Time),
-    /// Whether the last write that ended has not succeeded.
+    /// Whether the last write that ended has not succeeded. Mismatches are ignored.
     writes_fail: bool,
+    /// The same for the last read.
+    reads_fail: bool,
 }
 
 impl Meter {
     pub(super) fn sent(&mut self, process: u64, sent: Time, is_write: bool) {
         self.open.insert(process, self.seen.requests.len());
         let due = self.due.take().unwrap_or(sent).min(sent);
-        self.seen.requests.push(Request { due, sent, ended: None, is_ok: false, is_write });
+        self.seen.requests.push(Request {
+            due,
+            sent,
+            ended: None,
+            is_ok: false,
+            is_mismatch: false,
+            is_write,
+        });
     }
 
-    pub(super) fn ended(&mut self, process: u64, op: &Op) {
+    pub(super) fn ended(&mut self, process: u64, op: &Op, is_mismatch: bool) {
         let Some(position) = self.open.remove(&process) else { return };
         let request = &mut self.seen.requests[position];
         (request.ended, request.is_ok) = (Some(op.time), op.kind == Kind::Ok);
-        if request.is_write {
-            self.writes_fail = !request.is_ok;
+        request.is_mismatch = is_mismatch;
+        if !is_mismatch {
+            let fail = if request.is_write { &mut self.writes_fail } else { &mut self.reads_fail };
+            *fail = !request.is_ok;
         }
         if request.is_ok {
             let (first, last) = self.served;
@@ -95,6 +106,7 @@ impl Meter {
             |position: &usize| now.since(self.seen.requests[*position].sent) < stall(self.seen.rate);
         last.since(first.max(since)) >= CALM
             && !self.writes_fail
+            && !self.reads_fail
             && now.since(last) < Duration::from_millis(1)
             && self.open.values().all(is_recent)
     }
