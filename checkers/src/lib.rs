@@ -39,6 +39,7 @@ pub mod jobs;
 pub mod linearizable;
 pub mod logs;
 
+pub mod durability;
 pub mod echo;
 pub mod stats;
 

@@ -7,14 +7,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use rashomon_checkers::durability::Durability;
 use rashomon_checkers::formats::{Format, HistorySource};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream};
 use rashomon_core::{Anomaly, Class, History, HistoryError, Map, Validity, Value, Verdict};
 use rashomon_results::counted;
 
-use crate::Threads;
 use crate::interpreter::Record;
+use crate::{Plan, Threads};
 
 /// The name of the verdict on a system's invariants.
 pub(crate) const INVARIANTS: &str = "invariants";
@@ -53,6 +54,29 @@ pub fn ask(names: &[&str], isolation: Option<Level>, history: &History, limits: 
         .collect()
 }
 
+/// The check of durability, if the system promises it and one of the named checkers accepts stale final reads.
+pub(crate) fn durability(names: &[&str], plan: &Plan, record: &Record) -> Option<Durability> {
+    let is_needed =
+        ["list-append", "rw-register", "session-guarantees"].iter().any(|name| names.contains(name));
+    (is_needed && plan.system.durable && !record.final_reads.is_empty())
+        .then(|| Durability { final_reads: record.final_reads.clone(), isolation: plan.isolation })
+}
+
+/// Runs the named checkers and the check of durability on the history of a finished run.
+pub(crate) fn ask_run(
+    names: &[&str],
+    plan: &Plan,
+    record: &Record,
+    history: &History,
+    limits: Limits,
+) -> Vec<Verdict> {
+    let mut verdicts = ask(names, plan.isolation, history, limits);
+    // Its time is linear in the length of the history, so it also runs if a search has used up the limit.
+    let budget = Budget::new(limits.bytes, &|| false);
+    verdicts.extend(durability(names, plan, record).map(|checker| ask_one(&checker, history, &budget)));
+    verdicts
+}
+
 /// Whether a checker checks each key as an object of its own.
 pub(crate) fn is_by_key(checker: &str) -> bool {
     const OTHERS: [&str; 6] =
@@ -71,10 +95,11 @@ pub(crate) struct Streamed {
 /// How many bytes of a history each second of additional time is for.
 const BYTES_PER_SECOND: u64 = 10 << 20;
 
-/// The same as [`ask`] for a history in a file, which is read several times and never in memory as a whole.
+/// The same as [`ask_run`] for a history in a file, which is read several times and never in memory as a whole.
 pub(crate) fn ask_file(
     names: &[&str],
     isolation: Option<Level>,
+    durability: Option<&Durability>,
     file: &HistoryFile,
     limits: Limits,
 ) -> Result<Streamed, HistoryError> {
@@ -107,6 +132,14 @@ pub(crate) fn ask_file(
             Ok(Err(error)) => return Err(error),
             Err(panic) => failed(name, panic.as_ref()),
         });
+    }
+    if let Some(checker) = durability {
+        let budget = Budget::new(limits.bytes, &|| false).with_workers(&Threads);
+        let result = check_stream(file, Format::Jsonl, checker, &budget)?.expect("it can check a stream");
+        if streamed.excerpt.ops().is_empty() {
+            streamed.excerpt = result.excerpt;
+        }
+        streamed.verdicts.push(result.verdict);
     }
     Ok(streamed)
 }
@@ -229,6 +262,78 @@ mod tests {
 
     fn record(probes: u64, violations: Vec<(Time, Violation)>) -> Record {
         Record { violations, probes, ..Record::new([].into()) }
+    }
+
+    /// Checks durability in memory and from a file. Each line is `NODE TYPE VALUE` for a transaction, or
+    /// `PROCESS TYPE VALUE read|write`. An invocation is added unless one is open. Final reads follow `end`.
+    fn is_durable(level: &str, text: &str) -> bool {
+        let (mut ops, mut open, mut first) = (Vec::new(), Vec::new(), 0);
+        for line in text.split("; ") {
+            let words: Vec<&str> = line.split(' ').collect();
+            if line == "end" {
+                first = ops.len() as u64;
+                continue;
+            }
+            let kinds = if words[1] == "invoke" || open.contains(&words[0]) {
+                vec![words[1]]
+            } else {
+                vec!["invoke", words[1]]
+            };
+            open.retain(|other| *other != words[0]);
+            open.extend((words[1] == "invoke").then_some(words[0]));
+            for kind in kinds {
+                ops.push(serde_json::json!({
+                    "index": ops.len(), "time": ops.len(), "type": kind, "node": words[0],
+                    "process": words[0].parse::<u64>().unwrap(), "f": words.get(3).unwrap_or(&"txn"),
+                    "key": words.get(3).map(|_| "0"), "value": words[2].replace('\'', "\"").parse::<Value>().unwrap(),
+                }).to_string());
+            }
+        }
+        let checker =
+            Durability { final_reads: first..ops.len() as u64, isolation: Some(level.parse().unwrap()) };
+        let text = format!("{}\n{}\n", rashomon_core::history::HEADER, ops.join("\n"));
+        let history = rashomon_checkers::formats::read(Format::Jsonl, &text).unwrap().history;
+        let verdict = checker.check(&history, &Budget::unlimited());
+        let temporary = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&temporary, text).unwrap();
+        let file = HistoryFile::longer_than(0, temporary.path().to_owned()).unwrap();
+        assert_eq!(
+            ask_file(&[], None, Some(&checker), &file, Limits::default()).unwrap().verdicts[0],
+            verdict
+        );
+        assert_ne!(verdict.valid, Validity::Unknown, "{verdict:?}");
+        verdict.valid == Validity::Valid
+    }
+
+    #[test]
+    fn durability_requires_acknowledged_writes_at_every_level() {
+        for (expected, text) in [
+            (false, "1 ok [['append',0,1]]; 1 ok [['append',0,2]]; end; 1 ok [['r',0,[1]]]"),
+            (false, "1 ok [['append',0,1]]; 1 ok [['append',0,2]]; end; 1 ok [['r',0,[2]]]"),
+            (true, "1 ok [['append',0,1]]; 2 info [['append',0,2]]; end; 1 ok [['r',0,[1]]]"),
+            // A replica is behind.
+            (true, "1 ok [['append',0,1]]; end; 1 ok [['r',0,[1]]]; 2 ok [['r',0,null]]"),
+            (false, "1 ok [['append',0,1]]; end; 1 ok [['r',0,[1]]]; 1 ok [['r',0,null]]"),
+            (false, "1 ok [['w',0,1]]; end; 1 ok [['r',0,null]]"),
+            (false, "1 ok [['w',0,1]]; 1 ok [['w',0,2]]; end; 1 ok [['r',0,1]]"),
+            (true, "1 ok [['w',0,1]]; 1 ok [['w',0,2],['w',0,3]]; end; 1 ok [['r',0,3]]"),
+            // Replicas may order blind writes in either way.
+            (true, "1 ok [['w',0,1]]; 2 ok [['w',0,2]]; end; 1 ok [['r',0,1]]"),
+            (false, "1 ok [['w',0,1]]; 2 ok [['r',0,1],['w',0,2]]; end; 1 ok [['r',0,1]]"),
+            (true, "1 info 1 write; 2 ok 2 write; end; 3 ok 1 read"),
+            (false, "1 info 1 write; 2 ok 1 read; 2 ok 2 write; end; 3 ok 1 read"),
+        ] {
+            for level in ["read-uncommitted", "snapshot-isolation", "serializable"] {
+                assert_eq!(is_durable(level, text), expected, "{level}: {text}");
+            }
+        }
+    }
+
+    #[test]
+    fn durability_allows_a_lost_update_if_the_level_does() {
+        let text = "1 invoke [['append',0,1]]; 2 ok [['append',0,2]]; 1 ok [['append',0,1]]; end; 1 ok [['r',0,[1]]]";
+        assert!(is_durable("read-committed", text));
+        assert!(!is_durable("snapshot-isolation", text));
     }
 
     struct Panics;

@@ -49,7 +49,8 @@ impl Interpreter<'_> {
         self.record.totals.settle = Time::ZERO + self.plan.system.settle;
         self.observer.event(&Event::Phase(Phase::FinalReads));
         self.close()?;
-        let reads = self.final_reads(&[]);
+        let first = self.index;
+        let reads = self.final_reads(&[]).inspect(|_| self.record.final_reads = first..self.index);
         // An invariant is nearer to the cause of reads that fail.
         self.check_recovery(Duration::ZERO, &[])?;
         let reads = reads?;

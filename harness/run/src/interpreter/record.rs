@@ -60,6 +60,8 @@ impl Sink for Files {
 pub struct Record {
     /// The load of the machine during the closing phase of the workload, in real time.
     pub(crate) closing_load: Option<crate::starvation::Load>,
+    /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
+    pub(crate) final_reads: std::ops::Range<u64>,
     /// Its statistics.
     pub totals: Totals,
     /// What was measured, if the plan asks for that.
@@ -103,6 +105,7 @@ impl Record {
             assertions: Vec::new(),
             probes: 0,
             closing_load: None,
+            final_reads: 0..0,
             problems: Vec::new(),
             is_unsafe: false,
             checks: Vec::new(),

@@ -297,12 +297,13 @@ fn execute(
     let long = HistoryFile::longer_than(settings.limits.in_memory, folder.history_file())
         .filter(|_| rules.is_none());
     let (mut verdicts, history) = if let Some(file) = &long {
-        let streamed = check::ask_file(checkers, plan.isolation, file, settings.limits)
+        let durability = check::durability(checkers, &plan, &record);
+        let streamed = check::ask_file(checkers, plan.isolation, durability.as_ref(), file, settings.limits)
             .map_err(|error| StoreError::history(&folder.history_file(), error))?;
         (streamed.verdicts, streamed.excerpt)
     } else {
         let history = folder.history()?.unwrap_or_default();
-        (check::ask(checkers, plan.isolation, &history, settings.limits), history)
+        (check::ask_run(checkers, &plan, &record, &history, settings.limits), history)
     };
     verdicts.splice(..0, rules.iter().flat_map(|rules| rules.verdicts(&history, settings.limits)));
     verdicts

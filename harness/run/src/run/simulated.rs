@@ -113,7 +113,7 @@ pub(crate) fn simulate(
     let trace = world.take_trace();
     let network = world.finish()?.network;
     let history = History::new(memory.ops).expect("the interpreter pairs its ops");
-    let verdicts = check::ask(checkers, plan.isolation, &history, limits);
+    let verdicts = check::ask_run(checkers, &plan, &record, &history, limits);
     let verdict = conclude(&names, verdicts, availability, record);
     Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network })
 }
