@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -106,6 +106,19 @@ impl Task {
         let result = std::thread::scope(|scope| scope.spawn(|| self.run_here(timeout, cancelled)).join());
         let result = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         result.map_err(|error| format!("{} {error}", self.place))
+    }
+
+    /// The same, with a file in memory in place of `path` in its arguments. So `text` may contain secrets.
+    pub fn run_with_file(&self, path: &Path, text: &str, timeout: Duration) -> Result<String, String> {
+        let failed = |error: io::Error| format!("{} cannot get its input: {error}", self.place);
+        let Capture(file) = Capture::new().map_err(failed)?;
+        file.write_all_at(text.as_bytes(), 0).map_err(failed)?;
+        let replacement = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
+        let mut task = self.clone();
+        for word in &mut task.line.words {
+            *word = word.replace(&*path.to_string_lossy(), &replacement);
+        }
+        task.run(timeout, &AtomicBool::new(false))
     }
 
     /// Runs it again and again until it succeeds.

@@ -9,9 +9,11 @@ use rand::seq::IndexedRandom;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value, unknown};
-use rashomon_live::program::{CustomWorkload, Dialogue, Domain, Operation, Task, plain, secrets};
+use rashomon_live::program::{CustomWorkload, Dialogue, Domain, Operation, Task, plain};
 use rashomon_workloads::{Request, Workload};
 use serde_json::json;
+
+use super::redactions::Redactions;
 
 /// The most final reads of one operation, and the most values of one field that are remembered for them.
 const MAX_READS: usize = 1_000;
@@ -31,6 +33,7 @@ pub(super) struct Clients {
     /// The operations that have ended since the generator was last asked.
     completed: Vec<Value>,
     failure: Arc<OnceLock<String>>,
+    redactions: Redactions,
 }
 
 impl Clients {
@@ -38,6 +41,7 @@ impl Clients {
         workload: &'static CustomWorkload,
         generator: Option<Task>,
         failure: Arc<OnceLock<String>>,
+        redactions: Redactions,
     ) -> Clients {
         let (written, open, retries, completed) = Default::default();
         Clients {
@@ -50,6 +54,7 @@ impl Clients {
             dialogue: None,
             completed,
             failure,
+            redactions,
         }
     }
 
@@ -68,7 +73,7 @@ impl Clients {
         for (name, domain) in &operation.fields {
             let written = self.written.entry(name.clone()).or_default();
             let value = match (given.remove(name), domain) {
-                (Some(value), _) => value,
+                (Some(value), _) => self.redactions.redact(value),
                 (None, Domain::Range(range)) => rng.random_range(range.clone()).into(),
                 (None, Domain::Choice(values)) => {
                     values.choose(rng).ok_or_else(|| format!("it has no `{name}`"))?.clone()
@@ -110,7 +115,7 @@ impl Clients {
             .map_or_else(|| Dialogue::start(task, timeout), Ok)
             .map_err(|error| error.to_string())?;
         let question = json!({ "thread": thread, "random": rng.random::<u32>(), "completed": std::mem::take(&mut self.completed) });
-        let line = self.dialogue.insert(dialogue).ask(&question.to_string())?;
+        let line = self.dialogue.insert(dialogue).ask(&self.redactions.restore(question).to_string())?;
         let wrong = |reason: &str| format!("printed `{line:.200}`: {reason}");
         let answer: Value = line.parse().map_err(|_| wrong("that is not JSON"))?;
         if answer.is_null() {
@@ -186,16 +191,16 @@ impl Generator<Invocation> for Clients {
 
 impl Workload for Clients {
     fn request(&self, invocation: &Invocation) -> Request {
-        let mut body = invocation.value.as_object().cloned().unwrap_or_default();
+        let mut body =
+            self.redactions.restore(invocation.value.clone()).as_object().cloned().unwrap_or_default();
         body.insert("type".to_owned(), invocation.f.into());
         Request { body, read_only: self.is_read(invocation.f) }
     }
 
     fn response(&self, _: &Invocation, reply: &Body) -> Result<Value, String> {
-        let mut fields =
+        let fields =
             reply.clone().into_iter().filter(|(name, _)| name != "type" && name != "msg_id").collect();
-        secrets::redact_json(&mut fields);
-        Ok(fields)
+        Ok(self.redactions.redact(fields))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

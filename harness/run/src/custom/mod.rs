@@ -1,20 +1,22 @@
 //! Workloads that a system file defines, with the programs that check their histories.
 
 mod clients;
+mod redactions;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
-use rashomon_core::{History, Verdict};
+use rashomon_core::{History, Value, Verdict};
 use rashomon_live::program::{CommandTemplate, CustomWorkload, Dialogue, Program, Task, secrets};
 use rashomon_workloads::Workload;
 
 use crate::check::Limits;
 use crate::{Plan, registry};
+use redactions::Redactions;
 
 /// How long a model or a generator may take for one answer, unless the file says otherwise.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,6 +35,8 @@ pub(crate) struct Rules {
     generator: Option<Task>,
     /// What the generator did wrong.
     failure: Arc<OnceLock<String>>,
+    redactions: Redactions,
+    history_file: PathBuf,
 }
 
 impl Rules {
@@ -43,18 +47,43 @@ impl Rules {
             command.as_ref().map(|command| program.task(command, run, executable))
         };
         let [check, model, generator] = [&workload.check, &workload.model, &workload.generator].map(task);
-        Some(Rules { workload, check, model, generator, failure: Arc::default() })
+        let history_file = std::env::current_dir().unwrap_or_default().join(run).join("history.jsonl");
+        Some(Rules {
+            workload,
+            check,
+            model,
+            generator,
+            failure: Arc::default(),
+            redactions: Redactions::default(),
+            history_file,
+        })
     }
 
     pub(crate) fn clients(&self) -> Box<dyn Workload> {
-        Box::new(clients::Clients::new(self.workload, self.generator.clone(), Arc::clone(&self.failure)))
+        Box::new(clients::Clients::new(
+            self.workload,
+            self.generator.clone(),
+            Arc::clone(&self.failure),
+            self.redactions.clone(),
+        ))
+    }
+
+    /// Runs the check on the history as it was before secrets were redacted. Returns its output.
+    fn run_check(&self, task: &Task, history: &History, timeout: Duration) -> Result<String, String> {
+        if self.redactions.is_empty() {
+            return task.run(timeout, &AtomicBool::new(false));
+        }
+        let events =
+            history.ops().iter().map(|op| self.redactions.restore(serde_json::json!(op)).to_string());
+        let lines = [rashomon_core::history::HEADER.to_owned()].into_iter().chain(events);
+        task.run_with_file(&self.history_file, &lines.map(|line| line + "\n").collect::<String>(), timeout)
     }
 
     /// The verdicts on the history of the run. That of a program which fails is `unknown`.
     pub(crate) fn verdicts(&self, history: &History, limits: Limits) -> Vec<Verdict> {
         let generator = self.failure.get().map(|reason| failed("generator", reason));
         let check = self.check.as_ref().map(|task| {
-            let output = task.run(self.workload.timeout.unwrap_or(limits.time), &AtomicBool::new(false));
+            let output = self.run_check(task, history, self.workload.timeout.unwrap_or(limits.time));
             let verdict = output.and_then(|output| {
                 custom::verdict_of_check(&output, history)
                     .map_err(|reason| format!("{} {reason}", task.place))
@@ -65,7 +94,8 @@ impl Rules {
             let start = Instant::now();
             let expired = || start.elapsed() >= limits.time;
             let timeout = self.workload.timeout.unwrap_or(ANSWER_TIMEOUT);
-            check_model(task, timeout, &self.workload.reads, history, &Budget::new(limits.bytes, &expired))
+            let budget = Budget::new(limits.bytes, &expired);
+            check_redacted(task, timeout, &self.workload.reads, history, &budget, self.redactions.clone())
         });
         [generator, check, model].into_iter().flatten().collect()
     }
@@ -79,10 +109,35 @@ pub fn check_model(
     history: &History,
     budget: &Budget<'_>,
 ) -> Verdict {
+    check_redacted(task, timeout, reads, history, budget, Redactions::default())
+}
+
+/// The same for a history with redacted values. The model gets their originals.
+fn check_redacted(
+    task: &Task,
+    timeout: Duration,
+    reads: &[String],
+    history: &History,
+    budget: &Budget<'_>,
+    redactions: Redactions,
+) -> Verdict {
     let model = Dialogue::start(task, timeout).map_err(|error| error.to_string());
     model
         .and_then(|mut model| {
-            custom::check_model(Box::new(move |question| model.ask(question)), reads, history, budget)
+            let ask = move |question: &str| {
+                if redactions.is_empty() {
+                    return model.ask(question);
+                }
+                let question = redactions.restore(question.parse().expect("a question is JSON"));
+                let line = model.ask(&question.to_string())?;
+                // The verdict may show states of the model.
+                let Ok(mut answer) = line.parse::<Value>() else { return Ok(line) };
+                if let Some(states) = answer.get_mut("states") {
+                    *states = redactions.redact(states.take());
+                }
+                Ok(answer.to_string())
+            };
+            custom::check_model(Box::new(ask), reads, history, budget)
         })
         .unwrap_or_else(|reason| failed(MODEL, &format!("{} {reason}", task.place)))
 }

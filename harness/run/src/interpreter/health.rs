@@ -190,7 +190,8 @@ impl Interpreter<'_> {
     }
 
     fn request_line(&self, invocation: &Invocation) -> String {
-        format!("request: {}", Value::Object(self.clients.inner().request(invocation).body))
+        let request = Value::Object(self.clients.inner().request(invocation).body);
+        rashomon_live::program::secrets::redact(&format!("request: {request}"))
     }
 
     /// The request and the error of an operation that did not succeed, and the last output at its node. Begins with a line break.
