@@ -1,6 +1,7 @@
 //! `rashomon bisect`: finds the commit that introduced a bug which shows in only some runs.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::Ordering;
@@ -9,6 +10,7 @@ use anyhow::{Context, Result, bail};
 use rashomon_core::Validity;
 use rashomon_results::RunVerdict;
 use rashomon_run::plan::Environment;
+use rashomon_run::registry::{self, Program};
 use rashomon_run::regression::Bisection;
 
 use super::plan::{self, Request};
@@ -21,17 +23,18 @@ const UNDECIDED_RUNS: u32 = 3;
 
 pub(crate) fn run(arguments: &BisectArguments) -> Exit {
     // What is wrong with the flags is wrong for every commit.
-    let seed = match Request::read(&arguments.plan, None, Environment::Processes)
+    let plan = match Request::read(&arguments.plan, None, Environment::Processes)
         .and_then(|request| request.plan(None, request.seed().unwrap_or(0)))
     {
-        Ok(plan) => plan.seed.0,
+        Ok(plan) => plan,
         Err(error) => return fail(Exit::Usage, &error),
     };
-    let tree = match WorkTree::add(arguments) {
+    let files = registry::program_of(&plan.system).map(Program::test_files).unwrap_or_default();
+    let tree = match WorkTree::add(arguments, &files) {
         Ok(tree) => tree,
         Err(error) => return fail(Exit::Usage, &format!("{error:#}")),
     };
-    match search(arguments, &tree, seed) {
+    match search(arguments, &tree, plan.seed.0) {
         Ok(exit) => exit,
         Err(error) => fail(Exit::Harness, &format!("{error:#}")),
     }
@@ -113,12 +116,14 @@ struct WorkTree {
     system: PathBuf,
     /// What follows its path: a colon and a variant, or nothing.
     variant: String,
+    /// The files that define the test, relative to either checkout.
+    test_files: Vec<PathBuf>,
     /// From the good commit to the bad one.
     commits: Vec<String>,
 }
 
 impl WorkTree {
-    fn add(arguments: &BisectArguments) -> Result<WorkTree> {
+    fn add(arguments: &BisectArguments, files: &[PathBuf]) -> Result<WorkTree> {
         let range = &arguments.range;
         let (good, _) = range.split_once("..").with_context(|| format!("`{range}` is not GOOD..BAD"))?;
         let top = PathBuf::from(git(Path::new("."), &["rev-parse", "--show-toplevel"])?);
@@ -131,16 +136,26 @@ impl WorkTree {
             bail!("{range} has no commits");
         }
         let system = arguments.plan.system.as_deref().context("name a system file, such as kv.toml")?;
-        let (system, variant) = rashomon_run::registry::split_variant(system);
+        let (system, variant) = registry::split_variant(system);
         let variant = variant.map(|name| format!(":{name}")).unwrap_or_default();
         let system = fs::canonicalize(system).with_context(|| format!("{system} is not a system file"))?;
         let system = system
             .strip_prefix(fs::canonicalize(&top)?)
             .with_context(|| format!("{} is outside the repository", system.display()))?
             .to_owned();
+        let root = fs::canonicalize(&top)?;
+        let relative =
+            |file: &PathBuf| Some(fs::canonicalize(file).ok()?.strip_prefix(&root).ok()?.to_owned());
+        // An ignored executable is a product of the build. A copy would look up to date to the build tool.
+        let is_built = |file: &Path| {
+            fs::metadata(top.join(file)).is_ok_and(|file| file.permissions().mode() & 0o111 != 0)
+                && git(&top, &["check-ignore", "--", &file.to_string_lossy()]).is_ok()
+        };
+        let test_files =
+            files.iter().filter_map(relative).filter(|file| *file == system || !is_built(file)).collect();
         fs::create_dir_all(&arguments.out)?;
         let path = fs::canonicalize(&arguments.out)?.join("bisect");
-        let tree = WorkTree { top, path, system, variant, commits };
+        let tree = WorkTree { top, path, system, variant, test_files, commits };
         // One may be left of a search that was killed.
         tree.remove();
         let path = tree.path.to_string_lossy();
@@ -148,12 +163,14 @@ impl WorkTree {
         Ok(tree)
     }
 
-    /// Checks a commit out, with today's system file, and builds it.
+    /// Checks a commit out, with today's test files, and builds it.
     fn build(&self, commit: &str, build: &[String]) -> Result<()> {
         git(&self.path, &["checkout", "--quiet", "--force", "--detach", commit])?;
-        let file = self.path.join(&self.system);
-        fs::create_dir_all(file.parent().expect("it is in the work tree"))?;
-        fs::copy(self.top.join(&self.system), file)?;
+        for name in &self.test_files {
+            let file = self.path.join(name);
+            fs::create_dir_all(file.parent().expect("it is in the work tree"))?;
+            fs::copy(self.top.join(name), file)?;
+        }
         let (program, words) = build.split_first().context("name a command that builds")?;
         let output =
             Command::new(program).args(words).current_dir(&self.path).output().context(program.clone())?;

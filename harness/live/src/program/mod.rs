@@ -132,6 +132,8 @@ pub struct Program {
     pub upgrade: Option<Box<Program>>,
     /// The folder of the file, in which all commands run.
     folder: Folder,
+    /// The names of the system file and of its bases.
+    system_files: Vec<String>,
     path: Vec<PathBuf>,
     settings: Vec<templates::Setting>,
     /// The placeholders of nodes that requests have.
@@ -150,17 +152,20 @@ pub(crate) type NodeAddresses = BTreeMap<NodeId, Ipv4Addr>;
 impl Program {
     /// Reads a system file. `known` are the workloads that it may name.
     pub fn read(path: &Path, known: &[WorkloadRequests<'_>]) -> Result<Program, ProgramError> {
-        Program::read_selected(path, &Selection::default(), known)
+        Program::read_selected(path, &Selection::default(), known, |_| None)
     }
 
-    /// The same for a variant of the file, or with other settings.
+    /// The same for a variant of the file, or with other settings. `built_in` finds the built-in program that
+    /// `base` names.
     pub fn read_selected(
         path: &Path,
         selection: &Selection,
         known: &[WorkloadRequests<'_>],
+        built_in: fn(&str) -> Option<Folder>,
     ) -> Result<Program, ProgramError> {
-        let folder = Folder::Disk(path.parent().unwrap_or(path).to_owned());
-        Program::parse(&folder, &path.file_name().unwrap_or_default().to_string_lossy(), selection, known)
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let folder = Folder::on_disk(path.parent().unwrap_or(path), &name, built_in);
+        Program::parse(&folder, &name, selection, known)
     }
 
     /// The same for the file of this name in any folder.
@@ -171,6 +176,24 @@ impl Program {
         known: &[WorkloadRequests<'_>],
     ) -> Result<Program, ProgramError> {
         file::parse(folder, name, selection, known)
+    }
+
+    /// The files on disk that define the test: the system file, its bases, its templates, and the files that
+    /// checks, models and generators name. A file that a node's command also names is under test instead.
+    pub fn test_files(&self) -> Vec<PathBuf> {
+        let folder = self.folder.path();
+        let named = |command: &CommandTemplate| -> Vec<PathBuf> {
+            command.words.iter().map(|word| folder.join(word.expand(|_| ""))).collect()
+        };
+        let tested: Vec<PathBuf> = self.roles.iter().flat_map(Role::commands).flat_map(named).collect();
+        let rules = self.custom_workloads.iter().flat_map(|own| [&own.check, &own.model, &own.generator]);
+        let scripts = rules.flatten().flat_map(named).filter(|path| !tested.contains(path));
+        let templates = self.roles.iter().flat_map(|role| &role.files).filter_map(|file| file.name.as_ref());
+        let files = self.system_files.iter().chain(templates).map(|name| folder.join(name)).chain(scripts);
+        files
+            .filter(|path| path.is_file())
+            .chain(self.upgrade.iter().flat_map(|next| next.test_files()))
+            .collect()
     }
 
     /// Checks that the program is installed. Returns its version, if the file has a command that prints it.

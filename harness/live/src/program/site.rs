@@ -13,18 +13,39 @@ use super::ready::Ready;
 use super::task::{CommandLine, Task};
 use super::{CommandTemplate, Folder, NodeAddresses, Program, ProgramError, Role};
 
+/// The folder of a run that has the files of a built-in program.
+const UNPACKED: &str = "program";
+
 impl Program {
     /// The folder in which its commands run, in the run with this folder.
     fn folder_in(&self, run: &Path) -> PathBuf {
-        if let Folder::Embedded(_) = self.folder { run.join("program") } else { self.folder.path() }
+        if let Folder::Embedded(_) = self.folder { run.join(UNPACKED) } else { self.folder.path() }
     }
 
-    /// Writes embedded files there.
+    /// Writes embedded files into the folder of a run.
     pub(crate) fn unpack(&self, run: &Path) -> io::Result<()> {
-        let Folder::Embedded(files) = &self.folder else { return Ok(()) };
-        let folder = self.folder_in(run);
+        let (files, folder) = (self.folder.embedded(), run.join(UNPACKED));
+        if files.is_empty() {
+            return Ok(());
+        }
         std::fs::create_dir_all(&folder)?;
         files.iter().try_for_each(|(name, text)| std::fs::write(folder.join(name), text))
+    }
+
+    /// A command in the run with this folder. Names of files from a built-in base become their paths.
+    fn command_in(&self, run: &Path, mut words: Vec<String>) -> CommandLine {
+        if let Folder::Disk(..) = self.folder {
+            // A name may be part of a word, as in `--file=schema.sql` or in a script for `sh -c`.
+            let is_separator = |c: char| c.is_whitespace() || "=<;'\"".contains(c);
+            let resolve = |part: &str| match self.folder.embedded_file(part.trim_end_matches(is_separator)) {
+                Some(_) => run.join(UNPACKED).join(part).display().to_string(),
+                None => part.to_owned(),
+            };
+            for word in &mut words {
+                *word = word.split_inclusive(is_separator).map(resolve).collect();
+            }
+        }
+        self.command_line(words, self.folder_in(run))
     }
 
     pub(super) fn command_line(&self, words: Vec<String>, folder: PathBuf) -> CommandLine {
@@ -36,7 +57,7 @@ impl Program {
         let run = std::env::current_dir().unwrap_or_default().join(run);
         let history = run.join("history.jsonl");
         let words = command.words.iter().map(|word| word.expand(|_| history.to_string_lossy())).collect();
-        Task::new(self.command_line(words, self.folder_in(&run)), &command.place, executable)
+        Task::new(self.command_in(&run, words), &command.place, executable)
     }
 }
 
@@ -118,10 +139,7 @@ impl<'a> Site<'a> {
 
     /// A command with the user and the environment of the harness.
     pub(crate) fn client_command(self, words: &[Template]) -> CommandLine {
-        self.program.command_line(
-            words.iter().map(|word| self.expand(word)).collect(),
-            self.program.folder_in(self.run),
-        )
+        self.program.command_in(self.run, words.iter().map(|word| self.expand(word)).collect())
     }
 
     /// A command with those of the node.

@@ -27,6 +27,8 @@ const FUEL: u64 = 1_000_000;
 #[derive(Clone, Debug)]
 pub(crate) struct FileTemplate {
     pub(crate) path: Template,
+    /// The name of the template, unless the system file contains its text.
+    pub(super) name: Option<String>,
     text: String,
     /// The file of the text. It has a line if that is the system file.
     source: ProgramError,
@@ -46,10 +48,11 @@ impl FileTemplate {
         }
         let load = |name: &Field| {
             let (origin, text) = folder.read(&name.checked_text()?).map_err(|error| name.error(error))?;
-            Ok((ProgramError { origin, line: None, reason: String::new() }, text))
+            Ok((Some(name.checked_text()?), ProgramError { origin, line: None, reason: String::new() }, text))
         };
         if !field.is_table() {
-            return load(field).map(|(source, text)| FileTemplate {
+            return load(field).map(|(name, source, text)| FileTemplate {
+                name,
                 path,
                 text,
                 source,
@@ -58,9 +61,9 @@ impl FileTemplate {
             });
         }
         let mut table = field.table("the file")?;
-        let (source, text) = match table.take("template") {
+        let (name, source, text) = match table.take("template") {
             Some(name) => load(&name)?,
-            None => (field.error(""), table.need("text")?.raw()?.to_owned()),
+            None => (None, field.error(""), table.need("text")?.raw()?.to_owned()),
         };
         let once = table.read("once", Field::flag)?.unwrap_or(false);
         let mode = table.read("mode", |mode| {
@@ -68,7 +71,7 @@ impl FileTemplate {
             bits.ok_or_else(|| mode.error("it is not a mode such as \"600\""))
         })?;
         table.end(&["template", "text", "once", "mode"])?;
-        Ok(FileTemplate { path, text, source, once, mode: mode.unwrap_or(0o644) })
+        Ok(FileTemplate { path, name, text, source, once, mode: mode.unwrap_or(0o644) })
     }
 
     pub(super) fn render(&self, site: Site<'_>) -> Result<RenderedFile, ProgramError> {

@@ -325,3 +325,34 @@ fn the_schema_has_the_keys_of_the_parser() {
         assert_eq!(table["properties"].as_object().unwrap().keys().collect::<Vec<_>>(), keys);
     }
 }
+
+/// Reads `own.toml` from a folder with these files. The built-in program `kv` has the script `kv.sh`.
+fn read_from_disk(folder: &Path, files: &[(&str, &str)]) -> Program {
+    for (name, text) in files {
+        std::fs::write(folder.join(name), text).unwrap();
+    }
+    let built_in = |name: &str| {
+        (name == "kv")
+            .then(|| Folder::Embedded(vec![("kv.toml".into(), KV.into()), ("kv.sh".into(), String::new())]))
+    };
+    Program::read_selected(&folder.join("own.toml"), &Selection::default(), KNOWN, built_in).unwrap()
+}
+
+#[test]
+fn a_built_in_base_provides_the_scripts_that_the_folder_lacks() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = |files| hosted(&read_from_disk(folder.path(), files), 1, true).command.words.remove(1);
+    assert_eq!(script(&[("own.toml", "base = 'kv'")]), "/run/program/kv.sh");
+    assert_eq!(script(&[("kv.sh", "")]), "kv.sh");
+}
+
+#[test]
+fn test_files_are_bases_templates_and_checks_but_not_the_program() {
+    let folder = tempfile::tempdir().unwrap();
+    let own = "base = 'base.toml'\nnode.files.conf = 'conf.j2'\n\
+               [workload.own]\noperations.look = {}\ncheck = 'sh check.sh kv.sh {history}'";
+    let files =
+        [("own.toml", own), ("base.toml", "base = 'kv'"), ("conf.j2", ""), ("check.sh", ""), ("kv.sh", "")];
+    let expected = ["own.toml", "base.toml", "conf.j2", "check.sh"].map(|name| folder.path().join(name));
+    assert_eq!(read_from_disk(folder.path(), &files).test_files(), expected);
+}

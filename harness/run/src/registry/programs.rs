@@ -102,7 +102,8 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
     let requests: Vec<_> =
         workloads.iter().map(|info| WorkloadRequests { name: info.name, requests: info.requests }).collect();
     let program = if is_path(path) {
-        Program::read_selected(Path::new(path), &selection, &requests)
+        let built_in = |name: &str| names().any(|known| known == name).then(|| folder_of(name));
+        Program::read_selected(Path::new(path), &selection, &requests, built_in)
     } else {
         Program::parse(&folder_of(path), &format!("{path}.toml"), &selection, &requests)
     };
@@ -175,6 +176,24 @@ mod tests {
         for name in names().flat_map(with_variants) {
             let entry = read(&name, &BTreeMap::new()).unwrap_or_else(|error| panic!("{error}"));
             assert_eq!(entry.info.name, name);
+        }
+    }
+
+    #[test]
+    fn every_built_in_program_and_variant_can_be_a_base() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in names() {
+            for base in
+                variants(name).iter().map(|variant| format!("{name}:{variant}")).chain([name.to_owned()])
+            {
+                // Without a variant, the file has the same name as that of its base.
+                let own = base.replace(':', "-");
+                let path = folder.path().join(format!("{own}.toml"));
+                std::fs::write(&path, format!("base = '{base}'\nname = 'my-{own}'")).unwrap();
+                let [derived, base] =
+                    [path.to_str().unwrap(), &base].map(|name| read(name, &BTreeMap::new()).unwrap().info);
+                assert_eq!((derived.summary, derived.nodes), (base.summary, base.nodes));
+            }
         }
     }
 

@@ -19,8 +19,9 @@ const RESERVED: [&str; 6] = ["index", "node", "ip", "peers", "all", "dir"];
 /// Where a system file lies, with the files that it names.
 #[derive(Clone, Debug)]
 pub enum Folder {
-    /// On disk, at the path that the user gave.
-    Disk(PathBuf),
+    /// On disk, at the path that the user gave. If the base is a built-in program, the list has the files of
+    /// that program. They stand in for files that the folder lacks.
+    Disk(PathBuf, Vec<(String, String)>),
     /// In memory: the name and the text of each file. A run writes them into its own folder.
     Embedded(Vec<(String, String)>),
 }
@@ -35,21 +36,51 @@ pub struct Selection {
 }
 
 impl Folder {
+    /// The folder of a system file on disk. `built_in` returns the folder of the built-in program of a name.
+    pub(in crate::program) fn on_disk(
+        path: &Path,
+        file: &str,
+        built_in: fn(&str) -> Option<Folder>,
+    ) -> Folder {
+        let files = Folder::Disk(path.to_owned(), Vec::new()).with_base_names(file);
+        let base = files.iter().skip(1).find_map(|base| built_in(split_variant(base).0));
+        Folder::Disk(path.to_owned(), base.map(|folder| folder.embedded().to_vec()).unwrap_or_default())
+    }
+
+    /// The name of a file and those of its bases, up to the first one that cannot be read.
+    pub(super) fn with_base_names(&self, file: &str) -> Vec<String> {
+        let base = |file: &String| Some(self.parse(file).ok()?.take("base")?.raw().ok()?.to_owned());
+        std::iter::successors(Some(file.to_owned()), base).take(MAX_BASES + 1).collect()
+    }
+
+    /// The name and the text of each file in memory.
+    pub(in crate::program) fn embedded(&self) -> &[(String, String)] {
+        let (Folder::Disk(_, files) | Folder::Embedded(files)) = self;
+        files
+    }
+
+    /// The text of a file in memory, unless a file on disk overrides it.
+    pub(in crate::program) fn embedded_file(&self, name: &str) -> Option<&str> {
+        let (_, text) = self.embedded().iter().find(|(known, _)| known == name)?;
+        let is_overridden = matches!(self, Folder::Disk(folder, _) if folder.join(name).exists());
+        (!is_overridden).then_some(text)
+    }
+
     /// The name of a file for messages, and its text.
     pub(in crate::program) fn read(&self, name: &str) -> Result<(String, String), ProgramError> {
-        let (origin, text) = match self {
-            Folder::Disk(folder) => (folder.join(name).display().to_string(), read_text(&folder.join(name))),
-            Folder::Embedded(files) => {
-                let text = files.iter().find(|(known, _)| known == name).map(|(_, text)| text.clone());
-                (name.to_owned(), text.ok_or_else(|| "no such file".to_owned()))
+        let (origin, text) = match (self.embedded_file(name), self) {
+            (Some(text), _) => (name.to_owned(), Ok(text.to_owned())),
+            (None, Folder::Disk(folder, _)) => {
+                (folder.join(name).display().to_string(), read_text(&folder.join(name)))
             }
+            (None, Folder::Embedded(_)) => (name.to_owned(), Err("no such file".to_owned())),
         };
         Ok((origin.clone(), text.map_err(|reason| ProgramError { origin, line: None, reason })?))
     }
 
     /// Its absolute path; the root for embedded files.
     pub(in crate::program) fn path(&self) -> PathBuf {
-        let Folder::Disk(folder) = self else { return "/".into() };
+        let Folder::Disk(folder, _) = self else { return "/".into() };
         std::env::current_dir().unwrap_or_default().join(folder)
     }
 
@@ -58,10 +89,28 @@ impl Folder {
         Ok(self.table(file)?.entries("variants")?.into_iter().map(|variant| variant.name).collect())
     }
 
+    fn parse(&self, file: &str) -> Result<Table, ProgramError> {
+        let (origin, text) = self.read(file)?;
+        Source { origin: &origin, text: &text }.parse()
+    }
+
+    /// The table that `base` names: a built-in program, a variant of one, or a file.
+    fn base(&self, name: &str) -> Result<Table, ProgramError> {
+        let (program, variant) = split_variant(name);
+        let file = format!("{program}.toml");
+        match self {
+            Folder::Disk(_, files) if files.iter().any(|(known, _)| *known == file) => {
+                let table = Folder::Embedded(files.clone()).table(&file)?;
+                Ok(with_variant(table, variant)?.0)
+            }
+            Folder::Disk(..) | Folder::Embedded(_) => self.parse(name),
+        }
+    }
+
     fn table(&self, file: &str) -> Result<Table, ProgramError> {
-        let parse = |(origin, text): (String, String)| Source { origin: &origin, text: &text }.parse();
-        let layers = with_bases(parse(self.read(file)?)?, |base| {
-            parse(self.read(base.raw()?).map_err(|error| base.error(error))?)
+        let layers = with_bases(self.parse(file)?, |base| {
+            self.base(base.raw()?)
+                .map_err(|error| if error.line.is_none() { base.error(error) } else { error })
         })?;
         Ok(layers.into_iter().reduce(|base, over| over.based_on(base)).expect("the file itself is a layer"))
     }
@@ -101,29 +150,38 @@ pub(super) struct Selected {
     pub(super) scalars: Vec<String>,
 }
 
+/// Splits `NAME:VARIANT`.
+fn split_variant(name: &str) -> (&str, Option<&str>) {
+    name.split_once(':').map_or((name, None), |(program, variant)| (program, Some(variant)))
+}
+
+/// Overrides a table with one of its variants. Also returns the [suffix](Selected::suffix) of its name.
+fn with_variant(table: Table, name: Option<&str>) -> Result<(Table, String), ProgramError> {
+    let variants = table.clone().entries("variants")?;
+    let mut suffix = String::new();
+    let Some(name) = name else { return Ok((table, suffix)) };
+    let wrong = |reason: String| ProgramError { line: None, ..table.error(reason) };
+    let find = |name: &str| {
+        let names = variants.iter().map(|variant| variant.name.as_str());
+        variants.iter().find(|variant| variant.name == name).ok_or_else(|| unknown("variant", name, names))
+    };
+    let field = find(name).map_err(wrong)?;
+    let variant = field.table("the variant")?;
+    if !variant.has("name") {
+        suffix = format!("-{}", super::plain_name(field, name)?);
+    }
+    let layers = with_bases(variant, |base| {
+        find(base.raw()?).map_err(|reason| base.error(reason))?.table("the variant")
+    })?;
+    Ok((layers.into_iter().fold(table, |base, over| over.based_on(base)), suffix))
+}
+
 pub(super) fn select(folder: &Folder, file: &str, selection: &Selection) -> Result<Selected, ProgramError> {
-    let (mut table, mut suffix) = (folder.table(file)?, String::new());
+    let table = folder.table(file)?;
     let whole = ProgramError { line: None, ..table.error("") };
     let wrong = |reason: String| ProgramError { reason, ..whole.clone() };
-    let variants = table.entries("variants")?;
-    if let Some(name) = &selection.variant {
-        let find = |name: &str| {
-            let names = variants.iter().map(|variant| variant.name.as_str());
-            variants
-                .iter()
-                .find(|variant| variant.name == name)
-                .ok_or_else(|| unknown("variant", name, names))
-        };
-        let field = find(name).map_err(wrong)?;
-        let variant = field.table("the variant")?;
-        if !variant.has("name") {
-            suffix = format!("-{}", super::plain_name(field, name)?);
-        }
-        let layers = with_bases(variant, |base| {
-            find(base.raw()?).map_err(|reason| base.error(reason))?.table("the variant")
-        })?;
-        table = layers.into_iter().fold(table, |base, over| over.based_on(base));
-    }
+    let (mut table, suffix) = with_variant(table, selection.variant.as_deref())?;
+    table.take("variants");
     let (mut scope, mut scalars) = (Scope { folder: folder.path(), ..Scope::default() }, Vec::new());
     for setting in table.entries("settings")? {
         if RESERVED.contains(&setting.name.as_str()) {

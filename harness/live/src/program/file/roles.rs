@@ -269,7 +269,7 @@ impl Role {
     }
 
     /// The commands that start its nodes, unless it looks for them in a `PATH` of its own.
-    pub(super) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
+    pub(in crate::program) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
         let all =
             self.command.iter().chain(&self.first_command).chain(&self.restart_command).chain(&self.init);
         all.filter(|_| self.env.iter().all(|(name, _)| name != "PATH"))
