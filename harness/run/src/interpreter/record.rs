@@ -72,6 +72,8 @@ pub struct Record {
     pub(crate) writes: Work,
     /// The number of messages between nodes, if it is known.
     pub(crate) messages: Option<u64>,
+    /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
+    pub(crate) final_reads: std::ops::Range<u64>,
     /// Its statistics.
     pub totals: Totals,
     /// What was measured, if the plan asks for that.
@@ -119,6 +121,7 @@ impl Record {
             operations: Work::default(),
             writes: Work::default(),
             messages: None,
+            final_reads: 0..0,
             problems: Vec::new(),
             is_unsafe: false,
             checks: Vec::new(),

@@ -34,7 +34,6 @@ pub(super) fn run(
 ) -> Result<Outcome, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, plan.system.name)?;
     let rules = Rules::new(plan, folder.path(), &settings.executable);
-    let custom_workload = rules.is_some();
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     let subject = Subject { repeats, ..subject };
     let mut follower;
@@ -56,7 +55,6 @@ pub(super) fn run(
             (Policy { deadline: attempt, attempt, ..policy }, program.start_timeout)
         });
         let config = Config {
-            custom_workload,
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
             program,

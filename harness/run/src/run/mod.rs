@@ -303,7 +303,7 @@ fn execute(
 
     observer.event(&Event::Phase(Phase::Checking));
     let (mut verdicts, history, is_excerpt) =
-        check_history(&folder, &plan, checkers, rules.as_ref(), settings.limits)?;
+        check_history(&folder, &plan, &record, checkers, rules.as_ref(), settings.limits)?;
     verdicts
         .extend(server_messages.map(|messages| notes::efficiency(messages, record.totals.ops, &verdicts)));
     if record.violations.is_empty()
@@ -345,18 +345,20 @@ fn execute(
 fn check_history(
     folder: &RunFolder,
     plan: &Plan,
+    record: &Record,
     checkers: &[&str],
     rules: Option<&Rules>,
     limits: Limits,
 ) -> Result<(Vec<Verdict>, History, bool), StoreError> {
     let long = HistoryFile::longer_than(limits.in_memory, folder.history_file()).filter(|_| rules.is_none());
     let (mut verdicts, history) = if let Some(file) = &long {
-        let streamed = check::ask_file(checkers, plan.isolation, file, limits)
+        let durability = check::durability(checkers, plan, record);
+        let streamed = check::ask_file(checkers, plan.isolation, durability.as_ref(), file, limits)
             .map_err(|error| StoreError::history(&folder.history_file(), error))?;
         (streamed.verdicts, streamed.excerpt)
     } else {
         let history = folder.history()?.unwrap_or_default();
-        (check::ask(checkers, plan.isolation, &history, limits), history)
+        (check::ask_run(checkers, plan, record, &history, limits), history)
     };
     verdicts.splice(..0, rules.iter().flat_map(|rules| rules.verdicts(&history, limits)));
     Ok((verdicts, history, long.is_some()))

@@ -114,7 +114,7 @@ pub(crate) fn simulate(
     let trace = world.take_trace();
     let network = world.finish()?.network;
     let history = History::new(memory.ops).expect("the interpreter pairs its ops");
-    let mut verdicts = check::ask(checkers, plan.isolation, &history, limits);
+    let mut verdicts = check::ask_run(checkers, &plan, &record, &history, limits);
     verdicts.splice(..0, (!names.is_empty()).then(|| check::invariants(&names, &record)));
     let verdict = decide(verdicts, record, Guarantees::of(&plan), None);
     Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network })
