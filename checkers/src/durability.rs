@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{History, Kind, Op, Value, Verdict};
+use rashomon_core::{History, Kind, Op, Validity, Value, Verdict};
 
 use crate::anomalies::{Anomalies, completed};
 use crate::archive::{Archive, EventRanges};
@@ -23,7 +23,7 @@ const LOST: &str = "lost-write";
 /// Estimated memory for each value of a final read, in bytes.
 const BYTES_PER_VALUE: usize = 64;
 
-/// Reports acknowledged writes that the last final read of every node lacks.
+/// Reports acknowledged writes that the last final reads lack.
 ///
 /// Operations are transactions over lists or registers, or `read` and `write` with a key. Written values
 /// are unique integers.
@@ -39,6 +39,8 @@ pub struct Durability {
     pub final_reads: Range<u64>,
     /// The promised isolation level; `None` is the strongest.
     pub isolation: Option<Level>,
+    /// The verdict if some nodes have a write and others lack it. It depends on whether replicas must have converged.
+    pub lagging_replica: Validity,
 }
 
 /// The state of a key at the end of the run.
@@ -105,6 +107,10 @@ fn observe(states: &mut BTreeMap<String, FinalState>, pair: &Pair<'_>) {
     }
 }
 
+fn unreadable(error: impl std::fmt::Display) -> String {
+    format!("cannot read the history again: {error}")
+}
+
 impl Durability {
     fn allows_lost_updates(&self) -> bool {
         let forbidding = [Isolation::CursorStability, Isolation::UpdateAtomic];
@@ -112,7 +118,6 @@ impl Durability {
     }
 
     fn decide(&self, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let unreadable = |error| format!("cannot read the history again: {error}");
         let (mut reads, mut bytes) = (Vec::new(), 0);
         let mut keep = |pair: &Pair<'_>| {
             if let Some(completion) =
@@ -129,9 +134,39 @@ impl Durability {
             .map_err(unreadable)?;
         budget.check(0, bytes)?;
         reads.sort_unstable_by_key(|(invoke, _)| std::cmp::Reverse(invoke.index));
-        let mut states = final_states(&reads);
+        let verdict = self.find_losses(&reads, "every node", archive, budget)?;
+        let mut by_node = BTreeMap::<String, Vec<_>>::new();
+        for read in reads {
+            by_node.entry(read.1.node.clone().unwrap_or_default()).or_default().push(read);
+        }
+        if verdict.valid != Validity::Valid || self.lagging_replica == Validity::Valid || by_node.len() == 1 {
+            return Ok(verdict);
+        }
+        for (node, reads) in &by_node {
+            let of_node = self.find_losses(reads, node, archive, budget)?;
+            let Some(lost) = of_node.anomalies.first() else { continue };
+            let reason =
+                format!("{}. It may only be behind; `settle` sets the time to catch up", lost.because);
+            return Ok(if self.lagging_replica == Validity::Invalid {
+                of_node
+            } else {
+                Verdict::unknown(NAME, reason)
+            });
+        }
+        Ok(verdict)
+    }
+
+    /// Reports the writes that none of these final reads contains. `nodes` describes where they were made.
+    fn find_losses(
+        &self,
+        reads: &[(Op, Op)],
+        nodes: &str,
+        archive: &dyn Archive,
+        budget: &Budget<'_>,
+    ) -> Result<Verdict, Undecided> {
+        let mut states = final_states(reads);
         archive.for_each(&mut |pair| observe(&mut states, pair)).map_err(unreadable)?;
-        budget.check(0, bytes)?;
+        budget.check(0, 0)?;
 
         let (mut anomalies, mut writes) = (Anomalies::default(), 0);
         let mut check = |pair: &Pair<'_>| {
@@ -156,17 +191,15 @@ impl Durability {
                     "append" if self.allows_lost_updates() && state.appends.iter().any(is_concurrent) => {
                         continue;
                     }
-                    "append" => ("append", "no node has it"),
-                    _ if state.values.iter().all(is_older) => {
-                        ("write", "every node has an older value or none")
-                    }
+                    "append" => ("append", "lacks it"),
+                    _ if state.values.iter().all(is_older) => ("write", "has an older value or none"),
                     _ => continue,
                 };
                 let (invoke, completion) = &reads[state.read];
                 anomalies.report(LOST, [*pair, Pair { invoke, completion: Some(completion) }], || {
                     format!(
                         "the {action} of {value} to key {key} was acknowledged (op {begin}), but after all faults \
-                         were healed and the `settle` time had passed, {found} (final read: op {})",
+                         were healed and the `settle` time had passed, {nodes} {found} (final read: op {})",
                         invoke.index
                     )
                 });

@@ -58,8 +58,17 @@ pub fn ask(names: &[&str], isolation: Option<Level>, history: &History, limits: 
 pub(crate) fn durability(names: &[&str], plan: &Plan, record: &Record) -> Option<Durability> {
     let is_needed =
         ["list-append", "rw-register", "session-guarantees"].iter().any(|name| names.contains(name));
-    (is_needed && plan.system.durable && !record.final_reads.is_empty())
-        .then(|| Durability { final_reads: record.final_reads.clone(), isolation: plan.isolation })
+    let lagging_replica = match (plan.system.file, plan.system.settle.is_zero()) {
+        (Some(_), false) => Validity::Invalid,
+        (Some(_), true) if plan.isolation.is_some() => Validity::Unknown,
+        // Session guarantees allow any lag, and reference systems have invariants about their replicas.
+        _ => Validity::Valid,
+    };
+    (is_needed && plan.system.durable && !record.final_reads.is_empty()).then(|| Durability {
+        final_reads: record.final_reads.clone(),
+        isolation: plan.isolation,
+        lagging_replica,
+    })
 }
 
 /// Runs the named checkers and the check of durability on the history of a finished run.
@@ -266,7 +275,7 @@ mod tests {
 
     /// Checks durability in memory and from a file. Each line is `NODE TYPE VALUE` for a transaction, or
     /// `PROCESS TYPE VALUE read|write`. An invocation is added unless one is open. Final reads follow `end`.
-    fn is_durable(level: &str, text: &str) -> bool {
+    fn check_durability(level: &str, text: &str, lagging_replica: Validity) -> Validity {
         let (mut ops, mut open, mut first) = (Vec::new(), Vec::new(), 0);
         for line in text.split("; ") {
             let words: Vec<&str> = line.split(' ').collect();
@@ -289,8 +298,11 @@ mod tests {
                 }).to_string());
             }
         }
-        let checker =
-            Durability { final_reads: first..ops.len() as u64, isolation: Some(level.parse().unwrap()) };
+        let checker = Durability {
+            final_reads: first..ops.len() as u64,
+            isolation: Some(level.parse().unwrap()),
+            lagging_replica,
+        };
         let text = format!("{}\n{}\n", rashomon_core::history::HEADER, ops.join("\n"));
         let history = rashomon_checkers::formats::read(Format::Jsonl, &text).unwrap().history;
         let verdict = checker.check(&history, &Budget::unlimited());
@@ -301,8 +313,25 @@ mod tests {
             ask_file(&[], None, Some(&checker), &file, Limits::default()).unwrap().verdicts[0],
             verdict
         );
-        assert_ne!(verdict.valid, Validity::Unknown, "{verdict:?}");
-        verdict.valid == Validity::Valid
+        verdict.valid
+    }
+
+    fn is_durable(level: &str, text: &str) -> bool {
+        let valid = check_durability(level, text, Validity::Valid);
+        assert_ne!(valid, Validity::Unknown, "{text}");
+        valid == Validity::Valid
+    }
+
+    #[test]
+    fn other_nodes_do_not_hide_a_replica_that_lacks_a_write() {
+        let text = "1 ok [['append',0,1]]; end; 1 ok [['r',0,[1]]]; 2 ok [['r',0,null]]";
+        for valid in [Validity::Unknown, Validity::Invalid] {
+            assert_eq!(check_durability("serializable", text, valid), valid);
+            assert_eq!(
+                check_durability("serializable", &text.replace("null", "[1]"), valid),
+                Validity::Valid
+            );
+        }
     }
 
     #[test]
