@@ -13,6 +13,9 @@ inputs:
   flags:
     description: More flags of `rashomon explore`, separated by spaces.
     default: ""
+  as-root:
+    description: Whether to search as root if sudo needs no password. Power failures and full disks need root.
+    default: "true"
 outputs:
   results:
     description: The folder with the runs, index.html, junit.xml and summary.md.
@@ -51,6 +54,7 @@ runs:
         BUDGET: ${{ inputs.budget }}
         SHARD: ${{ inputs.shard }}
         FLAGS: ${{ inputs.flags }}
+        AS_ROOT: ${{ inputs.as-root }}
         OUT: ${{ steps.names.outputs.results }}
       run: sh "$GITHUB_ACTION_PATH/deploy/explore.sh"
     - if: ${{ !cancelled() }}

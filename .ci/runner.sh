@@ -1,11 +1,11 @@
 # Runs steps for .ci/run, each in a process of its own, and collects their results.
-export CARGO_TERM_COLOR=never NO_COLOR=1
+export CARGO_TERM_COLOR=never NO_COLOR=1 RASHOMON_NO_SKIPS=1
 
 logs=$(mktemp -d)
 failed=()
 declare -A started=()
 trap 'for group in "${started[@]}"; do kill -- "-$group" || true; done; rm -rf "$logs"' EXIT
-export CI_SKIPPED=$logs/skipped
+export CI_SKIPPED=$logs/skipped CI_ABSENT=$logs/absent
 
 list() {
     local file
@@ -47,7 +47,11 @@ finish() {
 
 summary() {
     heading summary
-    [ ! -f "$CI_SKIPPED" ] || cat "$CI_SKIPPED"
+    [ ! -f "$CI_ABSENT" ] || cat "$CI_ABSENT"
+    if [ -f "$CI_SKIPPED" ]; then
+        cat "$CI_SKIPPED"
+        failed+=("(a skip is a failure)")
+    fi
     if [ "${#failed[@]}" != 0 ]; then
         echo "FAILED: ${failed[*]}"
         exit 1

@@ -2,7 +2,9 @@
 set -euo pipefail
 
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+# The folder of the ordinary user, who may be unable to reach `$work` and the repository.
+home=/tmp/home-${work##*/}
+trap 'rm -rf "$work" "$home"' EXIT
 trap 'echo "FAILED: $0, line $LINENO: $BASH_COMMAND"' ERR
 # The Debian packages of the programs in systems/programs.
 program_packages=(postgresql redis-server redis-sentinel etcd-server zookeeper libslf4j-java default-jre-headless python3-pip)
@@ -15,9 +17,18 @@ fail() {
     exit 1
 }
 
-# skip REASON: ends the step, or the subshell with a part of it.
+# skip REASON: the step cannot run on this machine, which is a failure.
 skip() {
     echo "SKIPPED ${0##*/}: $1" | tee -a "${CI_SKIPPED:-/dev/null}"
+    exit 1
+}
+
+# optional_inputs FOLDER VARIABLE: ends the step if inputs from outside the repository are absent. That is a failure
+# only if the variable has named the folder.
+optional_inputs() {
+    [ ! -d "$1" ] || return 0
+    [ -z "${!2:-}" ] || fail "$2 names $1, which is not a folder"
+    echo "NO INPUTS ${0##*/}: the optional folder $1 is absent; $2 can name another" | tee -a "${CI_ABSENT:-/dev/null}"
     exit 0
 }
 
@@ -58,8 +69,8 @@ need_tun() {
     grep -q '^tun fabric *ok' "$work/doctor" || skip "$(grep -A 3 '^tun fabric' "$work/doctor")"
 }
 
-# Runs a task with the binary under test. Tasks look for it in their own folder, and pages in the PATH.
-xtask() {
+# Puts xtask and the binary under test into `$work/bin`. Tasks look for it in their own folder, and pages in the PATH.
+need_xtask() {
     if [ ! -d "$work/bin" ]; then
         # Another step may hold the lock of the usual folder.
         cargo build --quiet --package xtask --target-dir "$tools/xtask" --config profile.dev.opt-level=0
@@ -67,7 +78,39 @@ xtask() {
         cp "$tools/xtask/debug/xtask" "$work/bin"
         [ -z "${rashomon:-}" ] || ln -s "$rashomon" "$work/bin/rashomon"
     fi
+}
+
+xtask() {
+    need_xtask
     PATH=$work/bin:$PATH "$work/bin/xtask" "$@"
+}
+
+# need_user FILE...: prepares `$home` for `as_user`, with the binary under test and a copy of these files.
+need_user() {
+    need_root
+    mkdir "$home"
+    install -D "$rashomon" "$home/bin/rashomon"
+    cp -r --parents .ci "$@" "$home"
+    chown -R nobody: "$home"
+}
+
+# as_user [--sudo] [--no-tun] COMMAND...: runs a command in `$home` as an ordinary user.
+as_user() { env -C "$home" PATH="$home/bin:/usr/local/bin:/usr/bin:/bin" bash .ci/as-user "$@"; }
+
+# follow_as_user PAGE: follows a page as an ordinary user. Its files stay in `$home/pages/PAGE`.
+follow_as_user() {
+    need_xtask
+    install "$work/bin/xtask" "$home/bin"
+    as_user xtask follow "$1" --folder "pages/$1/files"
+}
+
+# took_effect KIND FOLDER: this kind of fault took effect in a run below the folder.
+took_effect() {
+    python3 -c '
+import json, pathlib, sys
+verdicts = [json.loads(file.read_text()) for file in pathlib.Path(sys.argv[2]).rglob("verdict.json")]
+sys.exit(not any(fault["kind"] == sys.argv[1] and fault["took_effect"] for run in verdicts for fault in run["coverage"]))
+' "$@" || fail "no $1 took effect in $2"
 }
 
 # Prints the names of the reference systems that have no known flaw.

@@ -8,9 +8,23 @@ if [ -z "${SHARD:-}" ] && [ -n "${JOB_COMPLETION_INDEX:-}" ]; then
     OUT=$OUT/shard-${SHARD%/*}
 fi
 mkdir -p "$OUT"
-if [ -n "${GITHUB_STEP_SUMMARY:-}" ]; then
-    trap '[ ! -f "$OUT/summary.md" ] || cat "$OUT/summary.md" >>"$GITHUB_STEP_SUMMARY"' EXIT
-fi
+
+finish() {
+    [ -z "$sudo" ] || sudo -n chown -hR "$(id -u):$(id -g)" "$OUT"
+    [ -z "${GITHUB_STEP_SUMMARY:-}" ] || [ ! -f "$OUT/summary.md" ] || cat "$OUT/summary.md" >>"$GITHUB_STEP_SUMMARY"
+}
+sudo=
+trap finish EXIT
+trap 'exit 255' INT TERM
+
 # shellcheck disable=SC2086 # FLAGS is a list of words.
-rashomon explore "$SYSTEM" --budget "${BUDGET:-10m}" --shard "${SHARD:-1/1}" --out "$OUT" \
+set -- rashomon explore "$SYSTEM" --budget "${BUDGET:-10m}" --shard "${SHARD:-1/1}" --out "$OUT" \
     --junit "$OUT/junit.xml" --summary "$OUT/summary.md" ${FLAGS:-}
+# Power failures and full disks need root.
+if [ "${AS_ROOT:-true}" = true ] && [ "$(id -u)" != 0 ] && sudo -n sh -c : 2>/dev/null; then
+    sudo=yes
+    # Even `sudo -E` drops variables such as PATH and PYTHONPATH, and sudo logs arguments. A pipe avoids both.
+    export -p | sudo -n sh -c 'eval "$(cat)" && exec "$@"' sh "$@"
+else
+    "$@"
+fi

@@ -20,4 +20,6 @@ jobs:
       options: --privileged --init --volume /dev:/dev
     steps:
       - uses: actions/checkout@v4
+      # The step `action` installs its linters from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - run: bash .ci/run

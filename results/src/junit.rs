@@ -10,7 +10,7 @@ use maud::{Markup, PreEscaped, html};
 use rashomon_core::{Validity, Verdict};
 
 use crate::store::document;
-use crate::{Case, RunFolder, RunInfo, RunVerdict, StoreError, Suite};
+use crate::{Case, RunFolder, RunInfo, RunVerdict, StoreError, Suite, UntestedFault, untested};
 
 impl RunFolder {
     /// Writes the verdict, for continuous integration.
@@ -57,6 +57,7 @@ pub fn render(id: &str, verdict: &RunVerdict) -> String {
     let mut cases: Vec<TestCase> =
         verdict.checkers.iter().map(|checker| case(&checker.checker, checked(checker))).collect();
     cases.push(case("fault coverage", coverage(verdict)));
+    cases.extend(untested_faults(&verdict.untested_faults));
     let notes = verdict.notes.iter().flat_map(|note| [&note.text].into_iter().chain(&note.excerpt)).cloned();
     let lines: Vec<String> = notes
         .chain(verdict.errors.iter().map(|error| crate::describe::error_cells(error).join("  ")))
@@ -79,10 +80,18 @@ pub fn render_suite(suite: &Suite) -> String {
     let mut all = vec![("valid", suite.valid.to_string()), ("summary", suite.summary.clone())];
     all.extend(properties(&suite.info));
     let mut cases: Vec<TestCase> = suite.cases.iter().map(of_suite).collect();
+    cases.extend(untested_faults(&suite.untested_faults));
     if !suite.problems.is_empty() {
         cases.push(case("all cases ran", problems(&suite.problems)));
     }
     file(&TestSuite { name: &suite.name, seconds: suite.info.seconds, properties: all, cases })
+}
+
+/// A skipped case that names the faults that were not tested, if there are any.
+fn untested_faults(faults: &[UntestedFault]) -> Option<TestCase> {
+    let lines: Vec<_> =
+        untested::listed(faults).iter().map(|(label, text)| format!("{label}{text}")).collect();
+    (!lines.is_empty()).then(|| case("untested faults", Outcome::Skipped(lines.join("; "))))
 }
 
 fn file(suite: &TestSuite<'_>) -> String {

@@ -18,6 +18,7 @@ pub mod disruption;
 mod faults;
 pub mod measurement;
 mod plan;
+pub mod untested;
 
 pub mod index;
 pub mod junit;
@@ -32,4 +33,5 @@ pub use store::{
     ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
 };
 pub use suite::{Case, Shard, Signature, Suite};
+pub use untested::{CaseFaults, UntestedFault};
 pub use verdict::{Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeenControl, Totals, UsedExcuse};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_core::Validity;
 
-use crate::{Case, Suite, assertions, describe};
+use crate::{Case, Suite, assertions, describe, untested};
 
 /// The most cases that are listed: a job page has little room, and the worst come first.
 const CASES: usize = 100;
@@ -16,6 +16,9 @@ pub fn render(suite: &Suite) -> String {
     let _ = writeln!(page, ", in {}", describe::span(Duration::from_secs_f64(suite.info.seconds)));
     for problem in &suite.problems {
         let _ = writeln!(page, "\n**{}**", text(problem));
+    }
+    for (label, line) in untested::listed(&suite.untested_faults) {
+        let _ = writeln!(page, "\n**{}** {}", label.trim_end(), text(&line));
     }
     if !suite.never_held.is_empty() {
         page.push_str("\nAssertions that held in no run:\n\n");
@@ -104,6 +107,7 @@ mod tests {
             vacuous: false,
             finding: None,
             assertions: Vec::new(),
+            faults: crate::CaseFaults::default(),
             details: Map::new(),
         };
         let cases = vec![case(1, Validity::Valid, "fine"), case(2, Validity::Invalid, "stale | <b>read</b>")];

@@ -15,7 +15,9 @@ use rashomon_core::{Assertion, Cause, Class, Map, Validity, Value, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::store::document::{self, VERSION};
-use crate::{RunFolder, RunInfo, RunVerdict, StoreError, assertions, describe};
+use crate::{
+    CaseFaults, RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, assertions, describe, untested,
+};
 
 /// One of several parts of the same work, such as `2/4`. Together the parts do all of it, each item once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -152,6 +154,9 @@ pub struct Case {
     /// What became of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
+    /// Which faults it has tested.
+    #[serde(flatten)]
+    pub faults: CaseFaults,
     /// What else the command found out.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub details: Map<String, Value>,
@@ -168,6 +173,7 @@ impl Case {
             vacuous: false,
             finding: Signature::new(verdict),
             assertions: verdict.assertions.clone(),
+            faults: CaseFaults::new(verdict),
             details: Map::new(),
         }
     }
@@ -194,11 +200,26 @@ pub struct Suite {
     pub expected: u64,
     /// Why the results are incomplete.
     pub problems: Vec<String>,
+    /// The problems that do not follow from the cases. A merge keeps these, and derives the others again.
+    pub errors: Vec<String>,
+    /// The kinds of fault that were not possible, or took effect in no case.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub untested_faults: Vec<UntestedFault>,
     /// The assertions of programs that should have been true in some case, and were in none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub never_held: Vec<Assertion>,
     /// The cases.
     pub cases: Vec<Case>,
+}
+
+/// Reports that most cases prove nothing, among all or among those of one workload.
+fn too_many_vacuous(cases: &[Case]) -> Option<String> {
+    let (vacuous, all) = (cases.iter().filter(|case| case.vacuous).count(), cases.len());
+    if vacuous * 2 <= all {
+        return untested_workload(cases);
+    }
+    let why = "a fault never took effect, or some kind of operation never succeeded";
+    Some(format!("{vacuous} of {all} cases prove nothing: {why}"))
 }
 
 /// Names a workload of which hardly any case proves something, as when one of its operations never succeeds.
@@ -226,20 +247,16 @@ impl Suite {
         info: RunInfo,
         expected: u64,
         cases: Vec<Case>,
-        mut problems: Vec<String>,
+        errors: Vec<String>,
     ) -> Suite {
+        let mut problems = errors.clone();
         let count = |wanted: &dyn Fn(&Case) -> bool| cases.iter().filter(|case| wanted(case)).count();
         let ran = cases.len() as u64;
         if ran < expected {
             problems.push(format!("{} of {expected} cases did not run", expected - ran));
         }
         let vacuous = count(&|case| case.vacuous);
-        if vacuous * 2 > cases.len() {
-            let why = "a fault never took effect, or some kind of operation never succeeded";
-            problems.push(format!("{vacuous} of {ran} cases prove nothing: {why}"));
-        } else {
-            problems.extend(untested_workload(&cases));
-        }
+        problems.extend(too_many_vacuous(&cases));
         let worst =
             cases.iter().filter(|case| !case.vacuous).map(|case| case.valid).max().unwrap_or_default();
         let valid = if problems.is_empty() { worst } else { worst.max(Validity::Unknown) };
@@ -263,8 +280,10 @@ impl Suite {
             info,
             shard: None,
             never_held: assertions::never_held(&cases),
+            untested_faults: untested::of_cases(&cases),
             expected,
             problems,
+            errors,
             cases,
         }
     }
@@ -325,18 +344,17 @@ impl Suite {
         };
         let name =
             common(&suites, |suite| suite.name.clone()).unwrap_or_else(|| "several commands".to_owned());
-        let (mut cases, mut expected) = (Vec::new(), 0);
+        let expected = suites.iter().map(|suite| suite.expected).sum();
+        let mut commands: BTreeMap<_, Vec<Case>> = BTreeMap::new();
         for suite in suites {
-            // That some cases did not run is found again below.
-            let own = format!(
-                "{} of {} cases",
-                suite.expected.saturating_sub(suite.cases.len() as u64),
-                suite.expected
-            );
-            problems.extend(suite.problems.into_iter().filter(|problem| !problem.starts_with(&own)));
-            expected += suite.expected;
-            cases.extend(suite.cases);
+            problems.extend(suite.errors);
+            commands.entry((suite.name, suite.info.command)).or_default().extend(suite.cases);
         }
+        // The cases of other commands must not hide a command that proves nothing.
+        for ((name, _), cases) in commands.iter().filter(|_| commands.len() > 1) {
+            problems.extend(too_many_vacuous(cases).map(|problem| format!("{name}: {problem}")));
+        }
+        let mut cases: Vec<Case> = commands.into_values().flatten().collect();
         cases.sort_by(|one, other| {
             let key = |case: &Case| (case.info.system.clone(), case.info.workload.clone(), case.info.seed);
             key(one).cmp(&key(other)).then_with(|| one.name.cmp(&other.name))
@@ -424,6 +442,7 @@ mod tests {
             vacuous: false,
             finding: None,
             assertions: Vec::new(),
+            faults: CaseFaults::default(),
             details: Map::new(),
         }
     }
@@ -506,6 +525,17 @@ mod tests {
         let alone = Suite::merge(vec![Suite { cases: vec![case(0, Valid)], expected: 1, ..one }]);
         assert_eq!(alone.valid, Validity::Unknown);
         assert_eq!(alone.problems, ["shard 2/2 is missing: rashomon test raft --seeds 4"]);
+    }
+
+    #[test]
+    fn merging_keeps_errors_and_judges_the_cases_of_each_command_together() {
+        let error = "0 of 1 cases were saved".to_owned();
+        let failed = Suite::new("x", RunInfo::default(), 1, vec![case(0, Valid)], vec![error.clone()]);
+        assert_eq!(Suite::merge(vec![failed]).problems, [error]);
+        let good = suite("1/2", vec![case(0, Valid), case(2, Valid)]);
+        let vacuous = suite("2/2", vec![Case { vacuous: true, ..case(1, Unknown) }]);
+        assert_eq!(Suite::merge(vec![good.clone(), vacuous.clone()]).valid, Valid);
+        assert_eq!(Suite::merge(vec![good, Suite { name: "other".into(), ..vacuous }]).valid, Unknown);
     }
 
     #[test]

@@ -91,10 +91,10 @@ pub(crate) fn follow(arguments: &Arguments) -> Result<()> {
     let temporary = tempfile::tempdir()?;
     let folder = arguments.folder.clone().unwrap_or_else(|| temporary.path().join("followed"));
     fs::create_dir_all(&folder)?;
-    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize()?;
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("finding the repository")?;
     let link = folder.with_file_name("rashomon");
     if !link.exists() {
-        std::os::unix::fs::symlink(&repository, &link).context("linking the repository")?;
+        std::os::unix::fs::symlink(repository, &link).context("linking the repository")?;
     }
     let (mut files, mut commands) = (Vec::new(), 0);
     for Block { language, file, lines } in blocks(&page) {

@@ -74,7 +74,7 @@ impl LogWatch {
     }
 
     /// What a line says about the leader and the events of a program.
-    pub(crate) fn notices(&self, node: NodeId, line: &str) -> Vec<Notice> {
+    pub(crate) fn notices(&self, node: NodeId, incarnation: u32, line: &str) -> Vec<Notice> {
         let event = |(name, pattern): &(String, Regex)| {
             let groups = pattern.captures(line)?;
             let field = |name: &str| {
@@ -84,8 +84,11 @@ impl LogWatch {
             let fields = pattern.capture_names().flatten().filter_map(field).collect();
             Some(Notice::Event(node, ProbeRecord { probe: name.clone(), fields }))
         };
-        let leads =
-            self.leader.iter().filter(|leader| leader.is_match(line)).map(|_| Notice::Leads(node, true));
+        let leads = self
+            .leader
+            .iter()
+            .filter(|leader| leader.is_match(line))
+            .map(|_| Notice::Leads(node, incarnation, true));
         self.events.iter().filter_map(event).chain(leads).collect()
     }
 

@@ -28,8 +28,8 @@ pub(crate) enum Notice {
     },
     /// A process of this node ended.
     Exit(NodeId),
-    /// A node of a program has begun or ceased to lead.
-    Leads(NodeId, bool),
+    /// This incarnation of a node of a program has begun or ceased to lead.
+    Leads(NodeId, u32, bool),
     /// A line in the log of a program matches one of its `events`, or its SDK has sent an event.
     Event(NodeId, ProbeRecord),
     /// A program has violated this assertion.

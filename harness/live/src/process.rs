@@ -100,7 +100,7 @@ impl NodeProcess {
         let watch = move |line: &str| {
             if !line.starts_with(HOST_PREFIX) {
                 watch.observe(line);
-                for notice in watch.notices(node, line) {
+                for notice in watch.notices(node, incarnation, line) {
                     let _ = events.blocking_send(notice);
                 }
             }

@@ -14,7 +14,7 @@ use serde::Deserialize;
 
 use crate::plan::PlanView;
 use crate::store::document;
-use crate::{RunFolder, RunInfo, StoreError, Suite, assertions, describe};
+use crate::{RunFolder, RunInfo, StoreError, Suite, UntestedFault, assertions, describe, untested};
 
 pub(crate) const STYLE: &str = include_str!("index.css");
 const SCRIPT: &str = include_str!("index.js");
@@ -36,6 +36,8 @@ struct Row {
     has_report: bool,
     #[serde(skip)]
     never_held: Vec<String>,
+    #[serde(default)]
+    untested_faults: Vec<UntestedFault>,
 }
 
 /// Writes the page for all runs in the folder `out`.
@@ -69,6 +71,7 @@ fn of_run(run: &RunFolder) -> Row {
         info: RunInfo::default(),
         name: String::new(),
         never_held: Vec::new(),
+        untested_faults: Vec::new(),
         has_report: false,
     });
     if row.info.system.is_none()
@@ -93,6 +96,7 @@ fn of_suite(suite: Suite) -> Option<Row> {
         info: suite.info,
         name: suite.name,
         never_held: assertions::listed(&suite.never_held),
+        untested_faults: suite.untested_faults,
         has_report: false,
     })
 }
@@ -178,6 +182,13 @@ fn line(row: &Row) -> Markup {
                     ". Assertions that held in no run:"
                     ul { @for line in &row.never_held { li { (line) } } }
                 }
+                @if !row.untested_faults.is_empty() {
+                    @let kinds: Vec<&str> = row.untested_faults.iter().map(|fault| fault.kind.name()).collect();
+                    details {
+                        summary { "not tested: " (kinds.join(", ")) }
+                        @for (label, text) in untested::listed(&row.untested_faults) { p { b { (label) } (text) } }
+                    }
+                }
             }
             td {
                 @if row.has_report { a href=(format!("{}/report.html", row.name)) { (row.name) } } @else { (row.name) }
@@ -231,6 +242,7 @@ mod tests {
             vacuous: false,
             finding: None,
             assertions: Vec::new(),
+            faults: crate::CaseFaults::default(),
             details: rashomon_core::Map::new(),
         };
         for (name, run) in [("sim lock", None), ("test lock", Some("runs/lock-1"))] {

@@ -187,6 +187,9 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
 
 fn notes(verdict: &RunVerdict) -> Markup {
     html! {
+        @for (label, text) in crate::untested::listed(&verdict.untested_faults) {
+            div.note { p { b { (label[..1].to_uppercase()) (label[1..]) } (text) } }
+        }
         @for note in verdict.notes.iter().take(LINES) {
             div.note {
                 p { b { "Note: " } (describe::clean(&note.text, 1000)) }

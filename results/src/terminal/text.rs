@@ -155,6 +155,9 @@ impl Page {
         if others.len() > LINES {
             self.line(format!("  and {} more", others.len() - LINES));
         }
+        for (label, text) in crate::untested::listed(&verdict.untested_faults) {
+            self.bullet(label, &text);
+        }
         for note in &verdict.notes {
             self.bullet("note: ", &note.text);
             self.excerpt(&note.excerpt);

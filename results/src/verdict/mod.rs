@@ -11,7 +11,7 @@ use rashomon_core::{
 use serde::{Deserialize, Serialize};
 
 use crate::measurement::Measurement;
-use crate::{ErrorCount, describe};
+use crate::{ErrorCount, UntestedFault, describe};
 pub use coverage::Coverage;
 pub use totals::Totals;
 
@@ -51,6 +51,9 @@ pub struct RunVerdict {
     /// What became of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
+    /// The kinds of fault that were not possible or had no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub untested_faults: Vec<UntestedFault>,
     /// Its statistics.
     pub totals: Totals,
     /// Outage, recovery, latency and cost, if the plan asks for them.
@@ -262,6 +265,7 @@ impl RunVerdict {
             problems,
             controls: Vec::new(),
             assertions: Vec::new(),
+            untested_faults: Vec::new(),
             measurement: None,
             totals,
             ended,

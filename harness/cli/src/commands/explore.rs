@@ -75,7 +75,9 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Exit {
         })
         .map(|(_, position)| first.seed.0.wrapping_add(position));
     let is_last = |verdict: &RunVerdict| verdict.valid == Validity::Invalid && !arguments.keep_going;
-    sweep(seeds, arguments.jobs.into(), is_last, interrupted, |seed| match request.drawn(seed) {
+    // Runs that wait for their turn would overrun the budget.
+    let jobs = if first.is_exclusive() { 1 } else { arguments.jobs.into() };
+    sweep(seeds, jobs, is_last, interrupted, |seed| match request.drawn(seed) {
         Ok(plan) => search.run(plan),
         Err(error) => {
             search.results().error = Some((Exit::Usage, format!("seed {seed}: {error}")));

@@ -110,6 +110,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         },
         nodes: nodes.len() as u16,
         fabric: FabricKind::default(),
+        impossible_faults: Vec::new(),
         workload: known.name,
         time_limit: arguments.time_limit,
         rate: arguments.rate,

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_core::Validity;
 use rashomon_results::terminal::{Shown, render, wrap};
-use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdown};
+use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdown, untested};
 use rashomon_run::sweep::{describe, is_vacuous};
 use rashomon_run::{Outcome, Plan, RunError};
 
@@ -110,6 +110,9 @@ pub(super) fn print_suite(suite: &Suite) {
     print_paragraph("", &format!("{}, in {seconds:.1} s", suite.summary));
     for problem in &suite.problems {
         print_paragraph("also: ", problem);
+    }
+    for (label, text) in untested::listed(&suite.untested_faults) {
+        print_paragraph(label, &text);
     }
     let findings = suite.findings();
     for (finding, cases) in findings.iter().take(FAILURES) {

@@ -17,7 +17,7 @@ use std::io;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
 use rashomon_core::switch::{LinkCounts, LinkRule, Switch};
@@ -54,17 +54,6 @@ pub enum FabricKind {
 }
 
 impl FabricKind {
-    /// The fabric of a run that names none. Programs get the `tun` fabric, and so network faults, if this process has the
-    /// privileges for it already.
-    pub fn default_for(program: bool) -> FabricKind {
-        static USABLE: OnceLock<bool> = OnceLock::new();
-        if program && *USABLE.get_or_init(|| tun::namespace::is_privileged() && tun::try_out().is_ok()) {
-            FabricKind::Tun
-        } else {
-            FabricKind::Loopback
-        }
-    }
-
     /// Its name on the command line and in plans.
     pub fn name(self) -> &'static str {
         match self {

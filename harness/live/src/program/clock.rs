@@ -143,7 +143,8 @@ impl Processes {
             for pid in tree::descendants(self.root)? {
                 let result = match vdso.shows(pid, self.wanted.as_ref()) {
                     Ok(true) => continue,
-                    Ok(false) => while_stopped(pid, || vdso.set(pid, self.wanted.as_ref())),
+                    Ok(false) => tree::lineage(self.root, pid)
+                        .and_then(|lineage| while_stopped(&lineage, || vdso.set(pid, self.wanted.as_ref()))),
                     Err(error) => Err(error),
                 };
                 changed |= result.is_ok();
@@ -201,8 +202,12 @@ fn parameters(wall: &WallClock, run: Clock) -> io::Result<Option<Parameters>> {
     Ok(Some(parameters))
 }
 
-/// Acts while every thread of a process is stopped. A process that was stopped before stays so.
-fn while_stopped(pid: i32, act: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+/// Acts while every thread of these processes is stopped. A process that was stopped before stays so.
+///
+/// Parents stop first and continue last. A running parent could continue its child too early, as `tini` does
+/// when it forwards SIGCONT, or react to the stop of its child, as `su` does.
+fn while_stopped(lineage: &[i32], act: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    let Some((&pid, below)) = lineage.split_first() else { return act() };
     // This descriptor means one process, whichever number it has in the PID namespace of this thread.
     let process = File::open(format!("/proc/{pid}"))?;
     let was_stopped = is_stopped(pid)?;
@@ -212,7 +217,7 @@ fn while_stopped(pid: i32, act: impl FnOnce() -> io::Result<()>) -> io::Result<(
     let until = Instant::now() + TIMEOUT;
     let result = loop {
         match is_stopped(pid) {
-            Ok(true) => break act(),
+            Ok(true) => break while_stopped(below, act),
             Ok(false) if Instant::now() > until => break Err(io::Error::other("it does not stop")),
             Ok(false) => std::thread::sleep(Duration::from_micros(100)),
             Err(error) => break Err(error),

@@ -50,6 +50,12 @@ impl Program {
         self.roles.iter().any(|role| !role.hosts.is_empty())
     }
 
+    /// Whether a role or a fault has the key `user`.
+    pub fn has_user(&self) -> bool {
+        self.roles.iter().any(|role| role.user.is_some())
+            || self.faults.iter().any(|fault| fault.user.is_some())
+    }
+
     /// Whether its file says how to find the leader.
     pub fn has_leader(&self) -> bool {
         self.roles.iter().any(|role| role.leader.is_some())

@@ -1,7 +1,8 @@
 //! The disk of a node's machine: an ext4 file system of its own, whose power can fail and which can be full.
 //!
 //! Its image is a file without a name, behind a loop device that the kernel detaches after the last use. It is mounted in the
-//! namespace of the machine's thread. So nothing of it is left when the harness ends, however that happens.
+//! namespaces of the node's machine and of the clients' machine. So nothing of it is left when the harness
+//! ends, however that happens.
 //!
 //! When the power fails, the file system stops without writing anything back, and is mounted again. Then it has what the program
 //! had synced, by the rules of ext4, and what the kernel had already written back by itself.
@@ -18,11 +19,16 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
-use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_change, unmount};
+use rustix::mount::{
+    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_change, unmount,
+};
+
+use crate::machine::Machine;
 
 /// How large a disk is. The image takes only as much as was written.
 const SIZE: u64 = 4 << 30;
@@ -50,13 +56,23 @@ pub(crate) struct Disk {
     path: PathBuf,
     /// What fills the disk while it is full.
     filler: Option<File>,
+    /// The machine of the clients, if the disk is also mounted there.
+    clients: Option<Arc<Machine>>,
 }
 
 impl Disk {
     /// Checks that this machine can have such disks. The error says why not.
     pub(crate) fn check() -> Result<(), String> {
         if !rustix::process::geteuid().is_root() {
-            return Err("each node needs a disk of its own for it, which only root can mount".to_owned());
+            return Err(
+                "each node needs a disk of its own for it, which only root can mount; use `sudo`".to_owned()
+            );
+        }
+        // Only the initial user namespace has all user ids.
+        if fs::read_to_string("/proc/self/uid_map").is_ok_and(|map| !map.contains(&u32::MAX.to_string())) {
+            let reason = "each node needs a disk of its own for it, which cannot be mounted in a user namespace; \
+                          run as root on the host, or in a privileged container";
+            return Err(reason.to_owned());
         }
         let control = OpenOptions::new().write(true).open(LOOP_CONTROL);
         control.map_err(|error| format!("each node needs a loop device for it: {LOOP_CONTROL}: {error}"))?;
@@ -82,17 +98,35 @@ impl Disk {
             let reason = String::from_utf8_lossy(&output.stderr);
             return Err(io::Error::other(format!("mkfs.ext4: {}", reason.trim_end())));
         }
-        let disk = Disk { folder: folder.to_owned(), _device: device, path, filler: None };
+        let disk = Disk { folder: folder.to_owned(), _device: device, path, filler: None, clients: None };
         disk.mount()?;
         // Some programs insist on an empty folder.
         fs::remove_dir(folder.join("lost+found"))?;
         Ok(disk)
     }
 
+    /// Also mounts it on the machine of the clients, where `setup` and client programs may use `{dir}`. That
+    /// machine must have called [`own_mounts`].
+    pub(crate) fn share_with(&mut self, clients: Arc<Machine>) -> io::Result<()> {
+        let (device, folder) = (self.path.clone(), self.folder.clone());
+        clients.run(move || {
+            // A client program may have a copy of the namespace. A shared mount propagates changes to it.
+            mount_bind(&folder, &folder)?;
+            mount_change(&folder, MountPropagationFlags::SHARED)?;
+            mount_device(&device, &folder)
+        })?;
+        self.clients = Some(clients);
+        Ok(())
+    }
+
     fn mount(&self) -> io::Result<()> {
-        // The kernel writes metadata back every five seconds by default, which saves what was not synced.
-        let options = Some(c"commit=600,noinit_itable");
-        Ok(mount(&self.path, &self.folder, "ext4", MountFlags::NOATIME, options)?)
+        let (device, folder) = (self.path.clone(), self.folder.clone());
+        self.on_each_machine(move || mount_device(&device, &folder))
+    }
+
+    fn on_each_machine(&self, act: impl Fn() -> io::Result<()> + Send + 'static) -> io::Result<()> {
+        act()?;
+        self.clients.as_ref().map_or(Ok(()), |clients| clients.run(act))
     }
 
     /// Cuts the power and turns it on again. No process may use the disk any more. Returns how many bytes of files were lost.
@@ -104,12 +138,8 @@ impl Disk {
         succeeded(unsafe { libc::ioctl(root.as_raw_fd(), SHUTDOWN, &raw const WITHOUT_FLUSH) })?;
         drop(root);
         let until = Instant::now() + TIMEOUT;
-        while let Err(error) = unmount(&self.folder, UnmountFlags::empty()) {
-            if error != Errno::BUSY || Instant::now() > until {
-                return Err(error.into());
-            }
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        let folder = self.folder.clone();
+        self.on_each_machine(move || unmount_when_unused(&folder, until))?;
         // The processes may have had mounts of their own. Until the kernel has removed these, the old file system would come back.
         let name = self.path.file_name().expect("the path of a device has a name");
         while Path::new("/sys/fs/ext4").join(name).exists() {
@@ -169,8 +199,26 @@ impl Disk {
     }
 }
 
+fn mount_device(device: &Path, folder: &Path) -> io::Result<()> {
+    // The kernel writes metadata back every five seconds by default, which saves what was not synced.
+    Ok(mount(device, folder, "ext4", MountFlags::NOATIME, Some(c"commit=600,noinit_itable"))?)
+}
+
+fn unmount_when_unused(folder: &Path, until: Instant) -> io::Result<()> {
+    loop {
+        match unmount(folder, UnmountFlags::empty()) {
+            Err(Errno::BUSY) if Instant::now() > until => {
+                let reason = format!("a client or a command keeps a file open in {}", folder.display());
+                return Err(io::Error::new(io::ErrorKind::ResourceBusy, reason));
+            }
+            Err(Errno::BUSY) => std::thread::sleep(Duration::from_millis(1)),
+            result => return Ok(result?),
+        }
+    }
+}
+
 /// Gives the calling thread mounts of its own. Changes of them stay there.
-fn own_mounts() -> io::Result<()> {
+pub(crate) fn own_mounts() -> io::Result<()> {
     // SAFETY: it changes which mounts the thread sees, and nothing in memory.
     succeeded(unsafe { libc::unshare(libc::CLONE_NEWNS) })?;
     Ok(mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?)
@@ -284,6 +332,7 @@ mod tests {
     /// Runs a test in a thread, since the thread gets mounts of its own.
     fn with_disk(test: impl FnOnce(Disk, &Path) + Send) {
         if let Err(reason) = Disk::check() {
+            assert!(std::env::var_os("RASHOMON_NO_SKIPS").is_none(), "SKIPPED disks of nodes: {reason}");
             return eprintln!("SKIPPED disks of nodes: {reason}");
         }
         let folder = tempfile::tempdir().unwrap();

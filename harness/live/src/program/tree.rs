@@ -56,6 +56,16 @@ pub(crate) fn descendants(root: i32) -> io::Result<Vec<i32>> {
     Ok(below(&[root])?.into_iter().map(|(pid, _)| pid).collect())
 }
 
+/// A process and its ancestors below `root`, parents before their children. Returns an error if it has ended.
+pub(super) fn lineage(root: i32, mut pid: i32) -> io::Result<Vec<i32>> {
+    let mut lineage = Vec::new();
+    while pid != root {
+        lineage.insert(0, pid);
+        pid = Entry::read(pid).ok_or(Errno::SRCH)?.parent;
+    }
+    Ok(lineage)
+}
+
 /// These processes and all that are below them.
 pub(crate) fn with_descendants(roots: &[i32]) -> io::Result<Vec<i32>> {
     Ok(below(roots)?.into_iter().map(|(pid, _)| pid).chain(roots.iter().copied()).collect())
@@ -135,6 +145,10 @@ fn until_all(root: i32, signal: Signal, done: impl Fn(Entry) -> bool) -> io::Res
             let pids: Vec<String> = open.iter().map(|(pid, _)| pid.to_string()).collect();
             let reason = format!("processes {} do not react to signal {}", pids.join(", "), signal.as_raw());
             return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
+        }
+        if signal == Signal::CONT {
+            // Children continue first. A parent with job control, such as `su`, would react to a stopped child.
+            open.reverse();
         }
         for (pid, entry) in open {
             send(pid, entry.parent, signal)?;

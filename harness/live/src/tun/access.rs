@@ -1,8 +1,11 @@
 //! Whether this process can use the `tun` fabric, and what enables it.
 
-use std::io;
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, UdpSocket};
 use std::process::Command;
+use std::sync::OnceLock;
+
+use rustix::process::{Pid, WaitOptions, geteuid, waitpid};
 
 use super::{connect, namespace};
 use crate::machine::{Isolation, Machine};
@@ -45,4 +48,46 @@ pub fn try_out() -> io::Result<Access> {
     let status = process.child.wait()?;
     machine.stop();
     if status.success() { Ok(access) } else { Err(io::Error::other(format!("`true` ended with {status}"))) }
+}
+
+/// Checks that the fabric would work after [`acquire`], without changing this process. `changes_user` says
+/// whether a program has the key `user`. The first call must be made while this process has a single thread.
+pub fn check(changes_user: bool) -> Result<(), String> {
+    static RESULT: OnceLock<Result<Access, String>> = OnceLock::new();
+    let result = RESULT.get_or_init(|| {
+        if namespace::is_privileged() { try_out() } else { try_in_child() }.map_err(|error| error.to_string())
+    });
+    if result.clone()? == Access::UserNamespace && changes_user && geteuid().is_root() {
+        let reason = "root cannot switch to `user` in a user namespace; grant it SYS_ADMIN and NET_ADMIN, or run \
+                      as an ordinary user";
+        return Err(reason.to_owned());
+    }
+    Ok(())
+}
+
+/// A process cannot leave a user namespace that turns out to be useless, so a child makes the attempt.
+#[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
+fn try_in_child() -> io::Result<Access> {
+    namespace::await_single_thread()?;
+    let (reader, mut writer) = io::pipe()?;
+    // SAFETY: This process has one thread, so the child inherits no lock that another thread holds.
+    let child = match unsafe { libc::fork() } {
+        -1 => return Err(io::Error::last_os_error()),
+        0 => {
+            let result = std::panic::catch_unwind(|| try_out().map_err(|error| error.to_string()));
+            if let Ok(Err(reason)) = &result {
+                // The exit status reports the failure in any case.
+                let _ = writer.write_all(reason.as_bytes());
+            }
+            // SAFETY: It ends the child without running the parent's destructors.
+            unsafe { libc::_exit(i32::from(!matches!(result, Ok(Ok(_))))) }
+        }
+        child => Pid::from_raw(child),
+    };
+    drop(writer);
+    let reason = io::read_to_string(reader);
+    match waitpid(child, WaitOptions::empty())? {
+        Some((_, status)) if status.exit_status() == Some(0) => Ok(Access::UserNamespace),
+        _ => Err(io::Error::other(reason?)),
+    }
 }

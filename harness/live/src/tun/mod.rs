@@ -22,7 +22,7 @@ use rashomon_core::{Link, NodeId};
 use crate::fabric::{Ports, Received};
 use crate::machine::{Machine, Pending};
 use crate::poller::{Interest, Poller};
-pub use access::{Access, acquire, try_out};
+pub use access::{Access, acquire, check, try_out};
 
 pub(crate) use counters::KernelCounters;
 pub use counters::MachineCounters;
@@ -47,6 +47,8 @@ pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pendin
         namespace::enter_machine().map_err(doing("creating a network namespace"))?;
         // Otherwise the kernel sends IPv6 packets as soon as the device is up. It may lack IPv6, and then there is no file.
         let _ = std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1");
+        // Programs may use every port without root. A container may have this file read-only.
+        let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
         Ok(Uplink { address, device: device::create(address)?, counters: KernelCounters::open()? })
     })
 }

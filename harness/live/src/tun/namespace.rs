@@ -5,6 +5,7 @@ use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
 use rustix::process::{Signal, getegid, geteuid, set_parent_process_death_signal};
@@ -83,11 +84,24 @@ pub(crate) fn is_privileged() -> bool {
     capabilities(None).is_ok_and(|sets| sets.effective.contains(needed))
 }
 
+/// Returns an error unless this process has one thread. The kernel still counts a joined thread for a moment.
+pub(super) fn await_single_thread() -> io::Result<()> {
+    let until = Instant::now() + Duration::from_secs(1);
+    while std::fs::read_dir("/proc/self/task")?.count() > 1 {
+        if Instant::now() > until {
+            return Err(io::Error::other("a process with several threads cannot enter a user namespace"));
+        }
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    Ok(())
+}
+
 /// Moves this process into a user namespace in which it has the privileges that it lacks outside.
 ///
 /// The user keeps its id, since some programs refuse to run as root. This works only while the process has one thread.
 pub(super) fn enter_user_namespace() -> io::Result<()> {
     let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+    await_single_thread()?;
     unshare(UnshareFlags::NEWUSER)?;
     // Without this, the kernel does not let an unprivileged process set its groups.
     std::fs::write("/proc/self/setgroups", "deny")?;

@@ -130,7 +130,7 @@ impl LiveWorld {
                 let start = std::time::Instant::now();
                 if leader(cancelled).is_ok() != leads && !is_cancelled() {
                     leads = !leads;
-                    let _ = notices.blocking_send(Notice::Leads(node, leads));
+                    let _ = notices.blocking_send(Notice::Leads(node, incarnation, leads));
                 }
                 // An expensive command must leave the machine to the nodes.
                 std::thread::park_timeout((start.elapsed() * 4).clamp(CHECK_INTERVAL, CHECK_INTERVAL * 8));
@@ -200,4 +200,29 @@ pub(super) fn log(path: &Path, what: &str, result: &JobResult) {
     let _: io::Result<()> = file.and_then(|mut file| {
         writeln!(file, "{}{what}\n{:.65000}", crate::program::HOST_PREFIX, text.trim_end())
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{RunId, Seed};
+
+    use super::*;
+    use crate::Config;
+
+    #[test]
+    fn a_process_that_has_ended_cannot_claim_to_lead() {
+        let (dir, node) = (tempfile::tempdir().unwrap(), NodeId(1));
+        let config = Config::named("test", |_| unreachable!(), 1, Seed(1), RunId(1), dir.path().to_owned());
+        let mut world = LiveWorld::prepare(config).unwrap();
+        world.host_mut(node).incarnation = 2;
+        for (process, incarnation, leader) in [
+            (ProcessState::Killed, 2, None),
+            (ProcessState::External, 1, None),
+            (ProcessState::External, 2, Some(node)),
+        ] {
+            world.host_mut(node).process = process;
+            world.handle_notice(Notice::Leads(node, incarnation, true));
+            assert_eq!(world.leader, leader);
+        }
+    }
 }

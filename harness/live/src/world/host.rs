@@ -170,6 +170,11 @@ impl Host {
         result
     }
 
+    /// Whether this incarnation still runs. The output of a process may arrive after its end.
+    pub(super) fn is_current(&self, incarnation: u32) -> bool {
+        self.incarnation == incarnation && (self.is_alive() || self.is_external())
+    }
+
     /// Its process, if there is one.
     pub(super) fn process(&mut self) -> Option<&mut NodeProcess> {
         match &mut self.process {

@@ -41,7 +41,7 @@ use crate::notice::{Notice, Notices};
 use crate::output::excerpt;
 use crate::presence::Presence;
 use crate::program::NodeAddresses;
-use crate::program::disk::Disk;
+use crate::program::disk::{Disk, own_mounts};
 use crate::program::redactor::Redactor;
 use crate::program::site::Site;
 use crate::tun::MachineCounters;
@@ -143,6 +143,9 @@ impl LiveWorld {
             return Err(doing("starting the cluster")(io::Error::other(limit)));
         }
         let mut world = LiveWorld::prepare(config)?;
+        if world.config.own_disks {
+            world.create_disks()?;
+        }
         if let Some(program) = world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
@@ -201,12 +204,7 @@ impl LiveWorld {
                 }
             };
             servers.insert(node, server.map_err(|reason| WorldError::Node { node, reason })?);
-            let mut host = Host::new(node, dir, machine, config.program);
-            if config.own_disks {
-                let disk = host.machine.run(move || Disk::create(&data));
-                host.disk = Some(disk.map_err(doing(format!("preparing the disk of {node}")))?);
-            }
-            hosts.insert(node, host);
+            hosts.insert(node, Host::new(node, dir, machine, config.program));
         }
         let (notices_sender, notices) = channel(MAX_NOTICES);
         let runtime = Builder::new_current_thread()
@@ -253,6 +251,20 @@ impl LiveWorld {
             fabric,
             hosts,
         })
+    }
+
+    /// Gives each node a disk of its own, which the clients see as well.
+    fn create_disks(&mut self) -> Result<(), WorldError> {
+        self.clients_machine.run(own_mounts).map_err(doing("preparing the mounts of the clients"))?;
+        for (node, host) in &mut self.hosts {
+            let (data, clients) = (host.dir.join("data"), Arc::clone(&self.clients_machine));
+            let disk = host.machine.run(move || {
+                let mut disk = Disk::create(&data)?;
+                disk.share_with(clients).map(|()| disk)
+            });
+            host.disk = Some(disk.map_err(doing(format!("preparing the disk of {node}")))?);
+        }
+        Ok(())
     }
 
     /// The process id of each node that has a process.

@@ -317,7 +317,11 @@ impl LiveWorld {
                 self.events.push_back(Event::Completion { process, outcome });
             }
             Notice::Exit(node) => self.exited.push(node),
-            Notice::Leads(node, leads) => self.set_leads(node, leads),
+            Notice::Leads(node, incarnation, leads) => {
+                if self.hosts[&node].is_current(incarnation) {
+                    self.set_leads(node, leads);
+                }
+            }
             Notice::Event(node, record) => self.emit(node, record),
             Notice::Assertion(node, report) => self.events.push_back(Event::Assertion { node, report }),
             Notice::Output { node, incarnation, line } => match line {
@@ -342,7 +346,7 @@ impl LiveWorld {
     fn handle_report(&mut self, node: NodeId, incarnation: u32, report: Report) {
         let now = self.clock.now();
         let host = self.host_mut(node);
-        if host.incarnation != incarnation || !(host.is_alive() || host.is_external()) {
+        if !host.is_current(incarnation) {
             return;
         }
         match report {

@@ -5,16 +5,17 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use rashomon_core::client::Outcome;
-use rashomon_core::{Call, Event, NodeId, Time, World};
+use rashomon_core::{Call, Disruption, Event, NodeId, Time, World};
 use rashomon_live::{Config, LiveWorld};
 use serde_json::json;
 
 use crate::support::{self, TestCluster, is_alive};
 
 tests![
-    clients_end_with_the_run_and_leave_nothing: Loopback,
-    a_client_that_crashes_leaves_nothing: Loopback,
-    a_killed_harness_leaves_nothing_of_a_client: Loopback,
+    clients_end_with_the_run_and_leave_nothing: check_loopback,
+    a_client_that_crashes_leaves_nothing: check_loopback,
+    a_killed_harness_leaves_nothing_of_a_client: check_loopback,
+    a_client_sees_the_disk_of_its_node_after_each_power_failure: check_own_disks,
 ];
 
 /// A client with a child, which would keep its output open.
@@ -77,4 +78,21 @@ pub(crate) fn run_harness(dir: &Path) -> ExitCode {
 
 fn a_killed_harness_leaves_nothing_of_a_client() {
     support::kill_harness("client-harness", |dir, _| pids(dir).into());
+}
+
+fn a_client_sees_the_disk_of_its_node_after_each_power_failure() {
+    let node = "sh -c 'touch {dir}/started; echo serving; exec sleep 1000'";
+    let client = "[client.command]\ncommand = 'sh script.sh {dir}'";
+    let script = CLIENT.replace("line; do", "line; do rm \"$1/started\" || exit");
+    let mut cluster = TestCluster::with(1, |own| {
+        let policy = config("", &own.dir).policy;
+        *own = Config { own_disks: true, policy, ..support::program(node, client, &script, &own.dir) };
+    });
+    for _ in 0..3 {
+        let outcome = cluster.call(1, &json!({"type": "read"}));
+        assert!(matches!(outcome, Outcome::Ok(..)), "{outcome:?}");
+        let fault = cluster.inject(&Disruption::PowerOff { nodes: support::nodes(&[1]) });
+        cluster.heal(fault);
+        cluster.world.verify_healed().unwrap();
+    }
 }

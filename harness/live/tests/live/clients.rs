@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use crate::support::TestCluster;
 
 tests![
-    a_client_can_be_a_terminal: Loopback,
-    invalid_lines_are_answered_with_errors: Loopback,
-    a_line_that_is_too_long_is_answered_with_an_error: Loopback,
+    a_client_can_be_a_terminal: check_loopback,
+    invalid_lines_are_answered_with_errors: check_loopback,
+    a_line_that_is_too_long_is_answered_with_an_error: check_loopback,
     outcomes_follow_the_rules,
     many_clients_are_served_at_a_time,
 ];

@@ -1,13 +1,13 @@
 //! Tests of the live world with real processes.
 //!
 //! A node is this program again, run as `PROGRAM node SYSTEM --config FILE`. The standard test harness does not accept such
-//! arguments, so this file is a small harness of its own. Words on the command line select the tests whose names contain them.
+//! arguments, so this file has its own `main`.
 
-/// Defines `TESTS`, the tests of a module with their names. `NAME: Loopback` marks one that looks at processes from outside, and
-/// so does not work if these have namespaces of their own.
+/// Defines `TESTS`, the tests of a module with their names. In `NAME: CHECK`, the function `CHECK` of this file
+/// says whether the test can run here.
 macro_rules! tests {
-    ($($name:ident $(: $fabric:ident)?),* $(,)?) => {
-        pub(crate) const TESTS: &[crate::Test] = &[$((stringify!($name), $name, &[$(crate::FabricKind::$fabric)?])),*];
+    ($($name:ident $(: $check:ident)?),* $(,)?) => {
+        pub(crate) const TESTS: &[crate::Test] = &[$((stringify!($name), $name, &[$(crate::$check)?])),*];
     };
 }
 
@@ -28,11 +28,13 @@ use std::io::Read;
 use std::path::Path;
 use std::process::ExitCode;
 
+use libtest_mimic::{Arguments, Trial};
 use rashomon_live::FabricKind;
 use rashomon_live::program::host::{self, HOST, PIPES};
+use rashomon_live::program::{check_clocks, check_own_disks};
 
-/// The name of a test, a function that panics if it fails, and the fabric that it needs, if any.
-type Test = (&'static str, fn(), &'static [FabricKind]);
+/// The name of a test, a function that panics if it fails, and the checks of its requirements.
+type Test = (&'static str, fn(), &'static [fn() -> Result<(), String>]);
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -53,7 +55,7 @@ fn main() -> ExitCode {
         ["client-harness", dir] => client_programs::run_harness(Path::new(dir)),
         ["harness", dir] => support::run_harness(Path::new(dir)),
         ["bench", rest @ ..] => bench::run(rest),
-        words => run_tests(&words.iter().copied().filter(|word| !word.starts_with('-')).collect::<Vec<_>>()),
+        _ => run_tests(),
     }
 }
 
@@ -94,7 +96,7 @@ fn run_node(system: &str, config: &Path) -> ExitCode {
 }
 
 /// Runs the selected tests and prints their results.
-fn run_tests(words: &[&str]) -> ExitCode {
+fn run_tests() -> ExitCode {
     let all = [
         start::TESTS,
         processes::TESTS,
@@ -105,19 +107,23 @@ fn run_tests(words: &[&str]) -> ExitCode {
         programs::TESTS,
         client_programs::TESTS,
     ];
-    let selected = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(word));
-    let tests: Vec<Test> = all.concat().into_iter().filter(|(name, ..)| selected(name)).collect();
-    println!("\nrunning {} tests", tests.len());
-    let mut failed = 0;
-    for (name, test, needs) in &tests {
-        if needs.iter().any(|fabric| *fabric != support::fabric()) {
-            println!("test {name} ... SKIPPED: it looks at the nodes from outside their namespaces");
-            continue;
-        }
-        let passed = std::panic::catch_unwind(test).is_ok();
-        println!("test {name} ... {}", if passed { "ok" } else { "FAILED" });
-        failed += usize::from(!passed);
+    let mut arguments = Arguments::from_args();
+    // Each test starts a cluster, which needs the cores.
+    arguments.test_threads.get_or_insert(1);
+    libtest_mimic::run(&arguments, all.concat().into_iter().map(trial).collect()).exit_code()
+}
+
+/// A test that cannot run here is ignored, or fails if `RASHOMON_NO_SKIPS` is set.
+fn trial((name, test, checks): Test) -> Trial {
+    let possible = checks.iter().try_for_each(|check| check());
+    let possible = possible.inspect_err(|reason| eprintln!("SKIPPED {name}: {reason}"));
+    let is_ignored = possible.is_err() && std::env::var_os("RASHOMON_NO_SKIPS").is_none();
+    Trial::test(name, move || Ok(possible.map(|()| test())?)).with_ignored_flag(is_ignored)
+}
+
+fn check_loopback() -> Result<(), String> {
+    match support::fabric() {
+        FabricKind::Loopback => Ok(()),
+        FabricKind::Tun => Err("it looks at the nodes from outside their namespaces".to_owned()),
     }
-    println!("\n{} passed, {failed} failed\n", tests.len() - failed);
-    if failed == 0 && !(tests.is_empty() && words.is_empty()) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

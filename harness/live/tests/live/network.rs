@@ -16,7 +16,7 @@ tests![
     a_damaged_message_is_a_lost_message,
     a_duplicated_message_arrives_twice,
     a_delayed_message_is_overtaken,
-    messages_of_other_programs_are_dropped: Loopback,
+    messages_of_other_programs_are_dropped: check_loopback,
     a_message_that_is_too_large_ends_the_node,
     the_journal_has_the_fate_of_each_message,
 ];

@@ -21,7 +21,7 @@ tests![
     a_node_that_panics_has_crashed_and_stays_down,
     invalid_output_is_reported_and_the_node_continues,
     a_fault_on_an_unknown_node_is_an_error,
-    a_killed_harness_leaves_no_process: Loopback,
+    a_killed_harness_leaves_no_process: check_loopback,
 ];
 
 fn kill(numbers: &[u16]) -> Disruption {

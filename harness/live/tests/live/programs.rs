@@ -11,15 +11,17 @@ use rashomon_live::{Config, LiveWorld};
 use crate::support::{self, TestCluster, is_alive, nodes, state};
 
 tests![
-    a_kill_ends_everything_that_a_program_started: Loopback,
-    a_pause_stops_everything_that_a_program_started: Loopback,
+    a_kill_ends_everything_that_a_program_started: check_loopback,
+    a_pause_stops_everything_that_a_program_started: check_loopback,
     a_program_that_ends_at_the_start_is_reported_with_its_output,
     a_program_that_goes_to_the_background_is_reported,
     a_program_that_never_becomes_ready_is_reported_with_the_reason,
     a_program_that_prints_without_end_does_not_stop_the_run,
-    a_killed_harness_leaves_nothing_of_a_program: Loopback,
+    a_killed_harness_leaves_nothing_of_a_program: check_loopback,
     a_slow_disk_delays_the_syncs_of_a_program,
-    a_program_uses_the_wrong_clock_of_its_machine,
+    a_program_uses_the_wrong_clock_of_its_machine: check_clocks,
+    a_clock_changes_below_a_parent_that_sends_signals: check_clocks,
+    the_setup_sees_the_disk_of_a_node: check_own_disks,
 ];
 
 /// A program with a child, and with a daemon that has left its parent and its process group. None reacts to SIGTERM.
@@ -148,9 +150,6 @@ fn a_slow_disk_delays_the_syncs_of_a_program() {
 }
 
 fn a_program_uses_the_wrong_clock_of_its_machine() {
-    if let Err(reason) = rashomon_live::program::check_clocks() {
-        return eprintln!("SKIPPED clocks of programs: {reason}");
-    }
     let script =
         "echo serving; while :; do date +%s > \"$1/new\"; mv \"$1/new\" \"$1/now\"; sleep 0.01; done";
     let mut cluster = cluster(script);
@@ -172,4 +171,24 @@ fn a_program_uses_the_wrong_clock_of_its_machine() {
     assert!(impact.took_effect && impact.counts.get(Counter::Clocks) == 1, "{impact:?}");
     cluster.until("right again", |_| ahead().is_some_and(|seconds| seconds > -60));
     cluster.world.verify_healed().unwrap();
+}
+
+fn a_clock_changes_below_a_parent_that_sends_signals() {
+    // An init process such as `tini` forwards each SIGCONT at some later moment. This one sends it all the time.
+    let mut cluster = cluster("sleep 1000 & echo serving; while kill -CONT $!; do :; done");
+    let skew = Skew::Ahead(Duration::from_hours(1));
+    for _ in 0..10 {
+        let fault = cluster.inject(&Disruption::Clock { nodes: nodes(&[1]), skew });
+        cluster.heal(fault);
+        cluster.world.verify_healed().unwrap();
+    }
+    assert!(!cluster.events.iter().any(|event| matches!(event, Event::LostControl { .. })));
+}
+
+fn the_setup_sees_the_disk_of_a_node() {
+    let tables = "[cluster]\nsetup = 'test -f {dir}/started'\n[client.command]\ncommand = 'cat'";
+    let script = "touch \"$1/started\"; echo serving; sleep 1000";
+    let dir = tempfile::tempdir().unwrap();
+    let config = support::program("sh script.sh {dir}", tables, script, dir.path());
+    LiveWorld::start(Config { own_disks: true, ..config }).unwrap();
 }

@@ -18,8 +18,8 @@ tests![
     invalid_output_at_the_start_is_an_error,
     a_node_that_is_not_ready_in_time_is_an_error,
     an_impossible_configuration_is_an_error,
-    a_node_ends_if_its_harness_has_ended: Loopback,
-    a_node_ends_with_its_standard_input: Loopback,
+    a_node_ends_if_its_harness_has_ended: check_loopback,
+    a_node_ends_with_its_standard_input: check_loopback,
 ];
 
 fn five_processes_serve() {

@@ -9,6 +9,7 @@ mod check;
 mod file;
 mod input;
 mod kinds;
+mod machine;
 mod measure;
 mod programs;
 mod timetable;
@@ -24,6 +25,7 @@ use rashomon_core::{
 };
 
 use rashomon_live::FabricKind;
+use rashomon_results::UntestedFault;
 use rashomon_sim::Timing;
 
 use crate::registry;
@@ -186,6 +188,8 @@ pub struct Plan {
     pub seed: Seed,
     /// How real processes are connected.
     pub fabric: FabricKind,
+    /// The faults that it leaves out, because this machine, user or fabric cannot inject them.
+    pub impossible_faults: Vec<UntestedFault>,
     /// The seeded bugs to make.
     pub bugs: Vec<String>,
     /// The control (allowed behaviour that looks like a bug) whose plan this is.
@@ -386,6 +390,7 @@ impl Plan {
         if bugs.len() < asked.bugs.len() {
             return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
         }
+        let choice = machine::Choice::new(&asked, &system, &faults, base.is_some());
         if let Some(base) = base {
             asked = onto_drawn(base, asked, &system, &faults);
         }
@@ -410,13 +415,7 @@ impl Plan {
             let reason = format!("a concurrency of {concurrency}; from 1 to {MAX_CONCURRENCY} can be run");
             return Err(wrong("\"concurrency\"", reason));
         }
-        let fabric = asked.fabric.unwrap_or_else(|| {
-            FabricKind::default_for(
-                system.recovery.black_box && faults.environment == Environment::Processes
-                    || system.file.is_some(),
-            )
-        });
-        let world = Capabilities::of(faults.environment, fabric, system.file.is_some());
+        let world = Capabilities::of(faults.environment, choice.fabric, system.file.is_some());
         let nemesis = faults
             .on_top_of(asked.nemesis.take(), nodes, &system, &asked.options, asked.time_limit, &world)
             .map_err(|reason| PlanError::of_flags(reason.to_owned()))?;
@@ -439,7 +438,8 @@ impl Plan {
             keys,
             measure: asked.measure,
             seed: Seed(asked.seed.unwrap_or(fresh_seed)),
-            fabric,
+            fabric: choice.fabric,
+            impossible_faults: choice.impossible(&system, nodes, &world),
             bugs: asked.bugs.clone(),
             control: asked.control.clone(),
             options: asked.options.clone(),

@@ -1,6 +1,7 @@
 //! Runs against real processes.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use rashomon_core::client::Policy;
 use rashomon_core::{DataLoss, FaultKind, Need, NodeId, RunId, Validity};
@@ -15,12 +16,15 @@ use crate::progress::Observer;
 use crate::registry;
 
 /// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its failure.
+/// A run on `hosts` first waits for the end of any other.
 pub fn live(
     plan: &Plan,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
 ) -> Result<Outcome, RunError> {
+    static HOSTS: Mutex<()> = Mutex::new(());
+    let _exclusive = plan.is_exclusive().then(|| HOSTS.lock().unwrap_or_else(PoisonError::into_inner));
     // A failure may have two suspected causes, and each repetition removes one.
     run(plan, 2, settings, observer, interrupted)
 }

@@ -327,7 +327,8 @@ fn execute(
         system_version: Some(settings.system_version.clone()),
         ..info(source.plan())
     };
-    let verdict = RunVerdict { info: info.timed(begun.elapsed()), ..verdict };
+    let untested_faults = rashomon_results::untested::of_run(&verdict, &plan.impossible_faults);
+    let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict };
 
     observer.event(&Event::Phase(Phase::Reporting));
     folder.write_verdict(&verdict)?;

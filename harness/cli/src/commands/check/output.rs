@@ -62,6 +62,7 @@ impl<'a> Output<'a> {
                     vacuous: false,
                     finding: None,
                     assertions: Vec::new(),
+                    faults: rashomon_results::CaseFaults::default(),
                     details: Map::new(),
                 }
             }

@@ -25,9 +25,6 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Exit {
         Err(error) => return fail(Exit::Usage, &error),
     };
     let system = &original.plan.system;
-    if arguments.jobs > 1 && registry::program_of(system).is_some_and(registry::Program::has_hosts) {
-        return fail(Exit::Usage, &"runs side by side would share the `hosts` of this system; use --jobs 1");
-    }
     // This must come before anything that starts a thread.
     if original.plan.fabric == FabricKind::Tun
         && let Err(error) = acquire_tun()
@@ -55,7 +52,8 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Exit {
     };
     let budget = Budget {
         time: arguments.budget,
-        jobs: arguments.jobs.into(),
+        // Runs that wait for their turn would overrun the budget.
+        jobs: if original.plan.is_exclusive() { 1 } else { arguments.jobs.into() },
         tries: arguments.tries.into(),
         times: arguments.times.into(),
     };

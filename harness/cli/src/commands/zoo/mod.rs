@@ -36,6 +36,14 @@ pub(crate) fn run(arguments: &ZooArguments) -> Exit {
             Err(error) => return fail(Exit::Usage, &error),
         },
     };
+    // This must come before anything that starts a thread.
+    if arguments.black_box
+        && arguments.live > 0
+        && rashomon_run::check_tun(false).is_ok()
+        && let Err(error) = rashomon_run::acquire_tun()
+    {
+        return fail(Exit::Harness, &error);
+    }
     let interrupted = match interruption() {
         Ok(interrupted) => interrupted,
         Err(error) => return fail(Exit::Harness, &error),
@@ -180,6 +188,7 @@ fn suite(
             vacuous: false,
             finding: None,
             assertions: Vec::new(),
+            faults: rashomon_results::CaseFaults::default(),
             details,
         }
     });

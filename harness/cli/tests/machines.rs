@@ -1,0 +1,71 @@
+//! A run uses what the machine allows, names the faults that it lacks, and has its cluster to itself.
+
+mod support;
+
+use std::fs::{read_to_string, write};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use support::run;
+
+/// A client that needs no node: it keeps each register in a file.
+const CLIENT: &str = r#"field() { rest=${line#*\"$1\":}; echo "${rest%%[,\}]*}"; }
+while read -r line; do
+    file=key$(field key)
+    case $line in
+        *'"write"'*) field value >"$file"; reply='"write_ok"' ;;
+        *) reply='"read_ok","value":'$(cat "$file" || echo null) ;;
+    esac
+    echo "{\"type\":$reply,\"in_reply_to\":$(field msg_id)}"
+done"#;
+const NODE: &str = "count = 2\ncommand = \"sh -c 'echo up; exec sleep 1000'\"\nready = { log = '^up' }";
+const TEST: &str = "test files.toml --time-limit 1s --rate 20 --concurrency 1";
+
+fn system(role: &str) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let file = format!(
+        "name = 'files'\nworkloads = ['read-write']\n[client.command]\ncommand = 'sh client.sh'\ntimeout = '20s'\n\
+         [roles.node]\n{role}"
+    );
+    write(folder.path().join("files.toml"), file).unwrap();
+    write(folder.path().join("client.sh"), CLIENT).unwrap();
+    folder
+}
+
+#[test]
+fn a_program_gets_the_tun_fabric_if_doctor_says_that_it_works() {
+    let folder = system(NODE);
+    let doctor: Vec<Value> = run(&folder, "doctor --json").json();
+    let works = doctor.iter().any(|row| row["check"] == "tun fabric" && row["status"] == "ok");
+    let ended = run(&folder, &format!("{TEST} --nemesis none"));
+    assert!(!ended.stdout.contains("not possible"), "no fault was wanted: {}", ended.stdout);
+    ended.logs(if works { "fabric tun" } else { "fabric loopback" });
+}
+
+#[test]
+fn every_output_names_the_faults_that_were_not_possible() {
+    for command in
+        [TEST, &format!("{TEST} --nemesis all --seeds 1"), &TEST.replace("test", "explore --seeds 1")]
+    {
+        let folder = system(NODE);
+        let ended =
+            run(&folder, &format!("{command} --fabric loopback --junit junit.xml --summary summary.md"));
+        ended.prints("not possible: partition");
+        let of_run = ["report.html", "junit.xml", "verdict.json"].map(|name| format!("runs/latest/{name}"));
+        for file in of_run.iter().map(String::as_str).chain(["junit.xml", "summary.md", "runs/index.html"]) {
+            assert!(
+                read_to_string(folder.path().join(file)).unwrap().contains("--fabric tun"),
+                "{command}: {file}"
+            );
+        }
+    }
+}
+
+#[test]
+fn runs_on_the_same_hosts_do_not_overlap() {
+    let setup = "sh -c 'rm -f key*; find runs -name verdict.json | wc -l >>finished'";
+    let folder = system(&format!("hosts = ['127.0.0.1']\n[cluster]\nsetup = \"{setup}\""));
+    run(&folder, &format!("{TEST} --seeds 2 --jobs 2")).prints("2 cases");
+    assert_eq!(read_to_string(folder.path().join("finished")).unwrap(), "0\n1\n");
+}
