@@ -150,8 +150,9 @@ fn a_slow_disk_delays_the_syncs_of_a_program() {
 }
 
 fn a_program_uses_the_wrong_clock_of_its_machine() {
-    let script =
-        "echo serving; while :; do date +%s > \"$1/new\"; mv \"$1/new\" \"$1/now\"; sleep 0.01; done";
+    // A new process has the true time for a moment, so `date` waits for its input.
+    let script = r#"echo serving
+        while :; do (sleep 0.2; echo now) | date -f - +%s > "$1/new"; mv "$1/new" "$1/now"; done"#;
     let mut cluster = cluster(script);
     let shown = cluster.dir.path().join("nodes/n1/data/now");
     let ahead = || {
