@@ -69,3 +69,11 @@ fn runs_on_the_same_hosts_do_not_overlap() {
     run(&folder, &format!("{TEST} --seeds 2 --jobs 2")).prints("2 cases");
     assert_eq!(read_to_string(folder.path().join("finished")).unwrap(), "0\n1\n");
 }
+
+#[test]
+fn a_comparison_names_the_faults_that_were_not_possible() {
+    let command = "compare files.toml --fabric loopback --nemesis-interval 300ms --time-limit 1s --rate 20 \
+                   --concurrency 1 --seeds 1 --json";
+    let folder = system(NODE);
+    run(&folder, command).prints("Not possible: partition");
+}

@@ -2,11 +2,11 @@
 
 use rashomon_core::{NodeId, Roles};
 use rashomon_results::comparison::Condition;
-use rashomon_results::counted;
+use rashomon_results::{counted, untested};
 use rashomon_run::plan::{Environment, Measure};
 use rashomon_run::{FabricKind, Plan, PlanError};
 
-use super::faults::{Treatment, time, treatments};
+use super::faults::{DEFAULT_KINDS, Treatment, time, treatments};
 use super::vary::{Variant, named_once};
 use super::wrong;
 use crate::args::{CompareArguments, PlanArguments};
@@ -35,10 +35,11 @@ impl Design {
             wrong("command line", "name the systems, such as `rashomon compare raft paxos`")
         })?;
         named_once("command line", &systems)?;
-        let mut trials = Vec::new();
+        let (mut trials, mut impossible) = (Vec::new(), Vec::new());
         for mut variant in Variant::all(arguments)? {
             let request = read(&variant.arguments, &variant.flags(first))?;
             let plans = equalize(&mut variant, &systems, &request)?;
+            impossible.extend(plans.iter().flat_map(|plan| plan.impossible_faults.clone()));
             for treatment in treatments(&variant, &request, &plans)? {
                 for system in &systems {
                     trials.push(Planned::new(&variant, system, &treatment, &plans[0])?);
@@ -47,10 +48,12 @@ impl Design {
         }
         let mut facts = trials[0].facts.clone();
         facts.retain(|fact| trials.iter().all(|trial| trial.facts.contains(fact)));
-        Ok(Design {
-            setup: format!("{}, {}.", facts.join(", "), counted(arguments.seeds, "seed", "seeds")),
-            trials,
-        })
+        let mut setup = format!("{}, {}.", facts.join(", "), counted(arguments.seeds, "seed", "seeds"));
+        impossible.retain(|fault| arguments.plan.nemesis.is_some() || DEFAULT_KINDS.contains(&fault.kind));
+        impossible.sort_unstable();
+        impossible.dedup();
+        setup.extend(untested::listed(&impossible).iter().map(|(_, text)| format!(" Not possible: {text}.")));
+        Ok(Design { trials, setup })
     }
 }
 

@@ -12,7 +12,7 @@ use super::vary::{Variant, named_once};
 use super::wrong;
 use crate::commands::plan::{Request, quoted};
 
-const DEFAULT_KINDS: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Partition, FaultKind::Pause];
+pub(super) const DEFAULT_KINDS: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Partition, FaultKind::Pause];
 const STEADY_TIME: Duration = Duration::from_secs(2);
 const FAULT_TIME: Duration = Duration::from_secs(5);
 
