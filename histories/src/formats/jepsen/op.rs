@@ -124,6 +124,7 @@ impl Notation {
 
 /// An op, and what else its text says.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a separate field of the file")]
 pub(in crate::formats) struct Entry {
     pub(in crate::formats) op: Op,
     /// The index that it names.
