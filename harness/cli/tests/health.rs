@@ -1,6 +1,6 @@
-//! Valid means healthy: no broken program passes, no correct one fails, and the cause is on the screen.
+//! The cause of a verdict is on the screen. `verdict_table` checks the verdicts under all faults.
 //!
-//! The program is `programs/flawed_store.rs`.
+//! The program is `programs/store`.
 
 mod support;
 
@@ -8,16 +8,13 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use support::example;
+use support::store::{Outcome, folder};
+use support::{command, example};
 
-/// Restarts n1 when every key has been written.
-const RESTART: &str =
-    r#"{"at": "1500ms", "do": {"fault": "kill", "target": {"nodes": ["n1"]}}, "for": "200ms"}"#;
-const HTTP: &str = r#"[client.http]
-base = "http://{ip}:8000"
-read = { get = "/{key}", value = "/value" }
-write = { put = "/{key}/{value}" }
-fail = [409, 503]"#;
+/// Restarts the only node when every key has been written.
+const RESTART: &str = r#"{"at": "1500ms", "do": {"fault": "kill"}, "for": "200ms"}"#;
+const RESTART_FOLLOWER: &str =
+    r#"{"at": "1500ms", "do": {"fault": "kill", "target": {"nodes": ["n3"]}}, "for": "200ms"}"#;
 
 /// A test of the store.
 struct Test {
@@ -34,29 +31,25 @@ fn store(flaw: &'static str) -> Test {
 }
 
 fn cluster(flaw: &'static str) -> Test {
-    Test { nodes: 3, ..store(flaw) }
+    Test { nodes: 3, script: RESTART_FOLLOWER, ..store(flaw) }
 }
 
 impl Test {
     fn run(self) -> Run {
         let Test { flaw, nodes, node, has_client_program, script } = self;
-        let command = format!("command = \"'{}' {flaw}", example("flawed-store").display());
         let client = if has_client_program {
-            format!("[client.command]\ntimeout = \"2s\"\n{command} client\"")
+            format!("[client.command]\ntimeout = '2s'\ncommand = 'test-store {flaw} lines'")
         } else {
-            HTTP.to_owned()
+            String::new()
         };
         let file = format!(
-            "name = \"store\"\nnodes = {nodes}\nworkloads = [\"read-write\"]\nrecovery-timeout = \"3s\"\n\
-             [node]\n{command} {{node}} {{ip}} {{dir}}\"\nready = \"tcp://{{ip}}:8000\"\ntimeout = \"4s\"\n{node}\n{client}"
+            "nodes = {nodes}\nrecovery-timeout = '3s'\nsettings.behaviour = '{flaw}'\n\
+             [node]\ntimeout = '4s'\n{node}\n{client}"
         );
         let plan = format!(
             r#"{{"version": 1, "time-limit": "2s", "rate": 200, "nemesis": {{"script": [{script}]}}}}"#
         );
-        rashomon(
-            &[("store.toml", &file), ("plan.json", &plan)],
-            &["test", "store.toml", "--plan", "plan.json", "--seed", "4"],
-        )
+        rashomon(&mut command(&folder(&file, &plan), "test store.toml --plan plan.json --seed 4"))
     }
 }
 
@@ -67,21 +60,11 @@ struct Run {
     verdict: Value,
 }
 
-fn rashomon(files: &[(&str, &str)], arguments: &[&str]) -> Run {
-    let folder = tempfile::tempdir().unwrap();
-    for (name, text) in files {
-        std::fs::write(folder.path().join(name), text).unwrap();
-    }
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-    let output = command.args(arguments).env("RUST_BACKTRACE", "0").current_dir(&folder).output().unwrap();
-    let verdict = std::fs::read_to_string(folder.path().join("runs/latest/verdict.json"));
-    let screen = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+fn rashomon(command: &mut Command) -> Run {
+    let Outcome { ended, mut verdicts } = support::store::run(command);
+    let screen = ended.screen();
     assert!(!screen.contains("Some("), "{screen}");
-    Run {
-        code: output.status.code(),
-        screen,
-        verdict: verdict.map_or(Value::Null, |text| text.parse().unwrap()),
-    }
+    Run { code: ended.code, screen, verdict: verdicts.pop().unwrap_or_default() }
 }
 
 impl Run {
@@ -95,10 +78,9 @@ impl Run {
         self.exits(1)
     }
 
-    /// It has this liveness violation. On a starved machine, that must be `unknown`.
+    /// It has this liveness violation.
     fn stalls(self, anomaly: &str) -> Run {
-        let is_starved = self.verdict["problems"][0]["cause"] == "starved";
-        if is_starved { self.exits(2) } else { self.violates("liveness") }.shows(anomaly)
+        self.violates("liveness").shows(anomaly)
     }
 
     /// The screen has these words, wherever its lines break.
@@ -128,7 +110,7 @@ impl Run {
 
 #[test]
 fn correct_programs_are_valid() {
-    cluster("none").run().exits(0).shows("and a new write at every node");
+    cluster("correct").run().exits(0).shows("and a new write at every node");
     store("slow-election").run().exits(0);
 }
 
@@ -142,10 +124,10 @@ fn followers_need_not_serve_clients() {
 fn a_success_with_impossible_content_is_a_violation() {
     store("garbage").run().violates("malformed-reply").shows(r#""value":"@@garbage""#);
     cluster("then-not-json").run().violates("malformed-reply").shows("status 200: <html>");
-    let flags = ["maelstrom", "test", "-w", "txn-rw-register", "--time-limit", "1", "--bin"];
-    let arguments = [example("flawed-store").to_str().unwrap(), "--", "none", "maelstrom"].map(str::to_owned);
-    let all: Vec<&str> = flags.into_iter().chain(arguments.iter().map(String::as_str)).collect();
-    rashomon(&[], &all).violates("malformed-reply").shows(r#""type":"txn_ok""#);
+    let folder = tempfile::tempdir().unwrap();
+    let mut maelstrom = command(&folder, "maelstrom test -w txn-rw-register --time-limit 1 --bin");
+    maelstrom.arg(example("test-store")).args(["--", "correct", "lines"]);
+    rashomon(&mut maelstrom).violates("malformed-reply").shows(r#""type":"txn_ok""#);
 }
 
 #[test]
@@ -163,20 +145,14 @@ fn every_key_must_be_readable_at_the_end() {
 #[test]
 fn other_nodes_do_not_hide_one_that_is_broken() {
     for flaw in ["then-unreadable-keys", "then-unavailable"] {
-        cluster(flaw).run().stalls("unreadable").shows("through n1");
+        cluster(flaw).run().stalls("unreadable").shows("through n3");
     }
-    cluster("then-read-only").run().stalls("unwritable").shows("n1 accepted no write");
-}
-
-#[test]
-fn a_new_write_must_succeed_at_the_end() {
-    store("then-read-only").run().stalls("unwritable").shows("read only");
+    cluster("then-read-only").run().stalls("unwritable").shows("n3 accepted no write").shows("read only");
 }
 
 #[test]
 fn a_deadlock_is_a_violation() {
     store("then-deadlock").run().stalls("unreadable").shows("timed out");
-    store("then-never-listens").run().stalls("not-ready");
 }
 
 #[test]
@@ -205,18 +181,22 @@ fn reports_in_a_log_are_pointed_out_or_fatal() {
         .run()
         .violates("assertion")
         .shows_once("main.put()");
-    Test { node: r#"fatal-log = "(""#, ..store("none") }.run().exits(254).shows("store.toml");
+    Test { node: r#"fatal-log = "(""#, ..store("correct") }.run().exits(254).shows("store.toml");
 }
 
 #[test]
 fn a_target_that_cannot_be_resolved_is_refused() {
     let script = r#"{"at": "1s", "do": {"fault": "kill", "target": "source"}}"#;
-    Test { script, ..cluster("none") }.run().exits(254).shows("cannot be resolved");
-    // Only the run shows that no leader can be inferred.
+    Test { script, ..cluster("correct") }.run().exits(254).shows("cannot be resolved");
+    // Only the run shows that no leader can be found.
+    let node = "leader = { log = 'elected' }";
     let script = r#"{"at": "1s", "do": {"fault": "kill", "target": "leader"}}"#;
-    Test { script, ..cluster("none") }.run().exits(2).shows("targets the leader, and there was none");
+    Test { script, nodes: 3, node, ..store("correct") }
+        .run()
+        .exits(2)
+        .shows("targets the leader, and there was none");
     let plan = r#"{"version": 1, "nemesis": {"script": [{"at": "1s", "do": {"fault": "partition", "shape": "leader"}}]}}"#;
-    rashomon(&[("plan.json", plan)], &["sim", "dynamo", "--plan", "plan.json"])
+    rashomon(&mut command(&folder("", plan), "sim dynamo --plan plan.json"))
         .exits(254)
         .shows("cannot be resolved");
 }
@@ -224,7 +204,7 @@ fn a_target_that_cannot_be_resolved_is_refused() {
 #[test]
 fn a_run_that_tested_little_says_so() {
     let script = r#"{"at": "300ms", "do": {"fault": "kill", "target": "all"}}"#;
-    Test { script, ..store("none") }.run().exits(0).notes("little-tested").shows("--time-limit");
+    Test { script, ..store("correct") }.run().exits(0).notes("little-tested").shows("--time-limit");
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Runs the binary for tests. Arguments are separated by spaces.
 #![expect(dead_code, reason = "each test program uses only a part")]
 
+pub(crate) mod store;
+
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

@@ -1,0 +1,28 @@
+//! A key-value store for testing the harness. It is correct unless its behaviour names a flaw.
+//!
+//! - `test-store BEHAVIOUR NODE IP DIR PRIMARY` is a node that serves `GET /KEY` and `PUT /KEY/VALUE`.
+//! - `test-store BEHAVIOUR lines` is a client program, or a node for Maelstrom.
+//! - `test-store model` is the model of a custom workload.
+//!
+//! The node with the address `PRIMARY` executes all requests under one lock, so the store is linearizable.
+//! Other nodes forward requests to it, and keep a copy of the writes that they forward. There is no failover.
+//! A node exits if its log is damaged or cannot be written.
+//!
+//! A behaviour with the prefix `then-` begins at the first restart.
+
+mod http;
+mod lines;
+mod log;
+mod node;
+
+use std::io;
+
+fn main() -> io::Result<()> {
+    let words: Vec<&str> = std::env::args().skip(1).map(|word| &*word.leak()).collect();
+    match words[..] {
+        ["model"] => lines::model(),
+        [behaviour, "lines"] => lines::serve(behaviour),
+        [behaviour, name, ip, dir, primary] => node::run(behaviour, name, ip, dir.as_ref(), primary),
+        _ => Err(io::Error::other("unknown arguments")),
+    }
+}

@@ -1,0 +1,180 @@
+//! A node and its behaviours.
+
+use std::io::{self, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+use std::{fs, process, thread};
+
+use rustix::process::{Resource, Rlimit, Signal, getpid, kill_process, setrlimit};
+use rustix::time::{ClockId, clock_gettime};
+
+use crate::http::{self, PORT, Reply, Upstream};
+use crate::log::{Durability, Log};
+
+struct Node {
+    behaviour: &'static str,
+    name: &'static str,
+    /// `None` at the primary.
+    primary: Option<SocketAddr>,
+    has_restarted: bool,
+    started: Instant,
+    requests: AtomicUsize,
+    log: Mutex<Log>,
+}
+
+pub(crate) fn run(
+    behaviour: &'static str,
+    name: &'static str,
+    ip: &str,
+    dir: &Path,
+    primary: &str,
+) -> io::Result<()> {
+    setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
+    let has_restarted = dir.join("log").exists();
+    let behaviour = behaviour.strip_prefix("then-").filter(|_| has_restarted).unwrap_or(behaviour);
+    ctrlc::set_handler(move || stop(behaviour)).map_err(io::Error::other)?;
+    if !has_restarted {
+        Log::create(dir)?;
+    }
+    let durability = match behaviour {
+        "in-memory" => Durability::Memory,
+        "no-fsync" => Durability::PageCache,
+        _ => Durability::Disk,
+    };
+    let log = Log::open(dir, durability);
+    let is_damaged = log.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidData);
+    match behaviour {
+        "cannot-start" => panic!("corrupt log"),
+        "never-listens" => thread::sleep(Duration::MAX),
+        "hangs-on-damage" if is_damaged => thread::sleep(Duration::MAX),
+        "race" => eprintln!("WARNING: DATA RACE\n  main.put()"),
+        _ => {}
+    }
+    let node = &Node {
+        behaviour,
+        name,
+        primary: (ip != primary).then(|| SocketAddr::new(primary.parse().unwrap(), PORT)),
+        has_restarted,
+        started: Instant::now(),
+        requests: AtomicUsize::new(0),
+        log: Mutex::new(log?),
+    };
+    let listener = TcpListener::bind((ip, PORT))?;
+    eprintln!("listening as {}", if node.primary.is_none() { "the primary" } else { "a follower" });
+    thread::scope(|scope| {
+        for stream in listener.incoming().flatten() {
+            scope.spawn(move || match behaviour {
+                "tls" => node.serve(http::accept_tls(stream), dir),
+                _ => node.serve(stream, dir),
+            });
+        }
+    });
+    Ok(())
+}
+
+/// Handles SIGTERM. Acknowledged writes are already synced, so there is nothing to flush.
+fn stop(behaviour: &str) {
+    match behaviour {
+        "ignores-sigterm" => {}
+        "segfault-on-stop" => segfault(),
+        "abort-on-stop" => process::abort(),
+        "status-on-stop" => process::exit(3),
+        _ => process::exit(0),
+    }
+}
+
+fn segfault() -> ! {
+    // Rust's handler for stack overflows consumes the first signal.
+    loop {
+        kill_process(getpid(), Signal::SEGV).unwrap();
+    }
+}
+
+impl Node {
+    fn serve(&self, stream: impl Read + Write, dir: &Path) -> io::Result<()> {
+        let (mut stream, mut upstream) = (BufReader::new(stream), Upstream::default());
+        loop {
+            let path = http::read_head(&mut stream)?;
+            let (key, value) =
+                path[1..].split_once('/').map_or((&path[1..], None), |(key, value)| (key, Some(value)));
+            let count = self.requests.fetch_add(1, Ordering::Relaxed);
+            match self.behaviour {
+                "aborts" if count == 20 && !self.has_restarted => process::abort(),
+                "segfaults-once" if count == 2 && fs::create_dir(dir.join("crashed")).is_ok() => segfault(),
+                "deadlock" => thread::sleep(Duration::MAX),
+                "cut-short" if value.is_none() && count.is_multiple_of(3) => {
+                    return stream.get_mut().write_all(b"HTTP/1.0 200 OK\r\n\r\n{\"val");
+                }
+                _ => {}
+            }
+            let mut reply = match (self.intercept(key, value.is_some(), count), self.primary) {
+                (Some((status, body)), _) => (status, body.to_owned()),
+                (None, None) => self.execute(key, value),
+                (None, Some(primary)) => self.relay(upstream.forward(primary, &path), key, value),
+            };
+            if self.behaviour == "error-in-200" && value.is_some() && count % 4 == 3 {
+                reply = (200, r#"{"error":"timeout"}"#.to_owned());
+            }
+            http::write_reply(stream.get_mut(), &reply)?;
+        }
+    }
+
+    /// The reply to a request that this node does not execute. `count` is the number of earlier requests.
+    fn intercept(&self, key: &str, is_write: bool, count: usize) -> Option<(u16, &'static str)> {
+        let age = self.started.elapsed().as_millis();
+        Some(match (self.behaviour, is_write) {
+            // Custom faults and `leave` create this file.
+            _ if Path::new(self.name).with_extension("drained").exists() => (503, "drained"),
+            ("unauthorized", _) => (401, "no token"),
+            ("slow-election", _) if count < 4 => (500, "no leader yet"),
+            ("404-at-start", _) if age < 700 => (404, "no routes yet"),
+            ("recovers-in-2s", _) if age < 2000 => (503, "recovering"),
+            ("recovers-in-7s", _) if age < 7000 => (503, "recovering"),
+            ("unavailable", _) => (503, "try another node"),
+            ("redirects", _) if self.primary.is_some() => (503, "not the leader"),
+            ("rejects", _) if self.primary.is_some() => (409, "not the leader"),
+            ("read-only", true) => (507, "read only"),
+            ("write-outage", true) if (count > 10 || self.has_restarted) && self.is_in_outage() => {
+                (507, "compacting")
+            }
+            // Otherwise new writes could replace all lost values before a client reads one.
+            ("in-memory" | "no-fsync", true) if self.has_restarted && count < 15 => (507, "warming up"),
+            ("unreadable-keys", false) if key != "0" => (500, "checksum mismatch"),
+            ("garbage", false) if count > 10 => (200, r#"{"value":"@@garbage"}"#),
+            ("not-json", false) if count > 2 => (200, "<html>"),
+            _ => return None,
+        })
+    }
+
+    /// Whether the first call at the primary was less than 4 s ago, regardless of restarts and clock faults.
+    fn is_in_outage(&self) -> bool {
+        let now = Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap().as_millis();
+        let mut log = self.log.lock().unwrap();
+        if log.get("outage-end").is_none() {
+            log.put("outage-end", &(now + 4000).to_string());
+        }
+        self.primary.is_none() && now < log.get("outage-end").unwrap().parse().unwrap()
+    }
+
+    /// Handles the reply of the primary at a follower. With `stale-reads`, its copy is never updated.
+    fn relay(&self, reply: Reply, key: &str, value: Option<&str>) -> Reply {
+        match (reply.0, value) {
+            (200, Some(value)) if self.behaviour != "stale-reads" => self.log.lock().unwrap().put(key, value),
+            (503 | 504, None) if self.behaviour == "stale-reads" => return self.execute(key, None),
+            _ => {}
+        }
+        reply
+    }
+
+    fn execute(&self, key: &str, value: Option<&str>) -> Reply {
+        let mut log = self.log.lock().unwrap();
+        let Some(value) = value else {
+            return (200, format!(r#"{{"value":{}}}"#, log.get(key).unwrap_or("null")));
+        };
+        log.put(key, value);
+        (200, r#"{"done":true}"#.to_owned())
+    }
+}

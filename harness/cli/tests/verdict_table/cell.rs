@@ -1,0 +1,182 @@
+//! One cell of the table: its files, its command, and the check of its verdict.
+
+use std::sync::LazyLock;
+
+use rashomon_core::FaultKind;
+use rashomon_live::program;
+use serde_json::{Value, json};
+
+use crate::rows::{Law, Row};
+use crate::support;
+use crate::support::store::{self, Outcome, list};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Column {
+    /// No fault besides the trigger.
+    None,
+    /// The faults that the harness chooses.
+    Default,
+    Fault(FaultKind),
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Cell {
+    pub(crate) row: &'static Row,
+    pub(crate) column: Column,
+    pub(crate) workload: &'static str,
+    /// `test` runs a script, and `explore` a closed loop.
+    pub(crate) command: &'static str,
+    /// Whether there are three nodes even if the faults need only one.
+    pub(crate) prefers_cluster: bool,
+}
+
+impl Cell {
+    pub(crate) fn name(&self) -> String {
+        let column = match self.column {
+            Column::None => "none",
+            Column::Default => "default",
+            Column::Fault(kind) => kind.name(),
+        };
+        format!("{}/{column}/{}/{}", self.row.name, self.workload, self.command)
+    }
+
+    /// Whether the law of the row says anything about this column.
+    pub(crate) fn is_applicable(&self) -> bool {
+        match self.column {
+            Column::None => true,
+            Column::Default => matches!(self.row.law, Law::Correct),
+            Column::Fault(kind) => !self.row.except.contains(&kind) && self.row.trigger() != Some(kind),
+        }
+    }
+
+    /// The trigger comes last, so that the other fault cannot repair the store but may serve as an excuse.
+    fn faults(&self) -> impl Iterator<Item = FaultKind> {
+        let added = if let Column::Fault(kind) = self.column { Some(kind) } else { None };
+        added.into_iter().chain(self.row.trigger())
+    }
+
+    /// Checks that this machine can inject the faults. The error says why not.
+    pub(crate) fn check_machine(&self) -> Result<(), String> {
+        static TUN: LazyLock<Result<(), String>> = LazyLock::new(|| {
+            let doctor = support::run(tempfile::tempdir().unwrap(), "doctor").stdout;
+            let line = doctor.lines().find(|line| line.starts_with("tun fabric")).unwrap();
+            if line.split_whitespace().nth(2) == Some("ok") { Ok(()) } else { Err(line.to_owned()) }
+        });
+        self.faults().try_for_each(|kind| match kind {
+            FaultKind::PowerOff | FaultKind::FullDisk => program::check_own_disks(),
+            FaultKind::SlowDisk | FaultKind::FsyncError => program::check_slow_disks(),
+            FaultKind::Clock => program::check_clocks(),
+            _ if kind.is_link() => TUN.clone(),
+            _ => Ok(()),
+        })
+    }
+
+    /// Runs the cell. If it fails, its folder is kept.
+    pub(crate) fn run(&self) -> Result<(), String> {
+        let Row { behaviour, overrides, .. } = self.row;
+        // Many flaws show only when the timeout expires.
+        let timeout =
+            if self.row.trigger().is_some() { "recovery-timeout = '4s'\nnode.timeout = '4s'" } else { "" };
+        let file =
+            format!("nodes = {}\nsettings.behaviour = '{behaviour}'\n{timeout}\n{overrides}", self.nodes());
+        let folder = store::folder(&file, &self.plan().to_string());
+        let fabric = match self.column {
+            Column::Default => "",
+            _ if self.faults().any(FaultKind::is_link) => " --fabric tun",
+            _ => " --fabric loopback",
+        };
+        let seeds = if self.command == "explore" { " --seeds 1" } else { "" };
+        let seed = crc32c::crc32c(self.name().as_bytes()) % 1000;
+        let arguments = format!("{} store.toml --plan plan.json --seed {seed}{seeds}{fabric}", self.command);
+        let outcome = store::run(&mut support::command(&folder, &arguments));
+        self.check(&outcome).map_err(|error| {
+            format!(
+                "{error}\ncd {} && rashomon {arguments}\n{}",
+                folder.keep().display(),
+                outcome.ended.screen()
+            )
+        })
+    }
+
+    fn nodes(&self) -> u16 {
+        use FaultKind::{Membership, SlowNode, Wipe};
+        let needs_cluster = |kind: FaultKind| kind.is_link() || matches!(kind, Membership | SlowNode | Wipe);
+        if self.row.spares_primary() {
+            4
+        } else if self.prefers_cluster || self.faults().any(needs_cluster) {
+            3
+        } else {
+            1
+        }
+    }
+
+    fn plan(&self) -> Value {
+        let mut plan = json!({"version": 1, "workload": self.workload, "concurrency": 6});
+        if self.column == Column::Default {
+            return plan;
+        }
+        let kinds: Vec<FaultKind> = self.faults().collect();
+        let is_closed_loop = self.command == "explore" && !kinds.is_empty();
+        let seconds = match self.row.law {
+            Law::Flawed { trigger: None, .. } => 7,
+            // The violation ends the run earlier.
+            Law::Flawed { .. } if is_closed_loop => 20,
+            Law::Correct if is_closed_loop => 6,
+            _ => 2 * kinds.len().max(1) + 1,
+        };
+        plan["time-limit"] = json!(format!("{seconds}s"));
+        if is_closed_loop {
+            plan["nemesis"] = json!({"kinds": kinds, "closed-loop": true, "late": "200ms"});
+        } else {
+            let step = |(index, kind)| {
+                let at = format!("{}s", 2 * index + 1);
+                json!({"at": at, "do": self.scripted(kind), "for": "1500ms"})
+            };
+            plan["nemesis"] = json!({"script": kinds.into_iter().enumerate().map(step).collect::<Vec<_>>()});
+        }
+        plan
+    }
+
+    /// A fault in a script. It targets the primary where that is allowed.
+    fn scripted(&self, kind: FaultKind) -> Value {
+        let target = if self.row.spares_primary() { json!("all") } else { json!({"nodes": ["n1"]}) };
+        match kind {
+            FaultKind::Custom(name) => json!({"fault": "custom", "name": name}),
+            FaultKind::Partition => json!({"fault": kind, "shape": {"groups": [["n1"], ["n2", "n3"]]}}),
+            FaultKind::Bandwidth => json!({"fault": kind, "bytes_per_second": 2000}),
+            FaultKind::Clock => json!({"fault": kind, "target": target, "skew": {"ahead": "10m"}}),
+            FaultKind::Wipe | FaultKind::Membership => json!({"fault": kind}),
+            _ => json!({"fault": kind, "target": target}),
+        }
+    }
+
+    fn check(&self, Outcome { ended, verdicts }: &Outcome) -> Result<(), String> {
+        match (self.row.law, ended.code) {
+            (Law::Correct, Some(0)) => self.faults().try_for_each(|kind| {
+                let took_effect =
+                    |fault: &Value| fault["kind"] == kind.name() && fault["took_effect"].as_u64() > Some(0);
+                if list(&verdicts[0]["coverage"]).any(took_effect) {
+                    Ok(())
+                } else {
+                    Err(format!("{kind} had no effect"))
+                }
+            }),
+            (Law::Correct, _) => Err("expected valid".to_owned()),
+            (Law::Flawed { reasons, .. }, Some(1))
+                if verdicts.iter().any(|verdict| reasons.iter().any(|reason| violates(verdict, reason))) =>
+            {
+                Ok(())
+            }
+            (Law::Flawed { reasons, .. }, _) => Err(format!("expected invalid: {}", reasons.join(" or "))),
+        }
+    }
+}
+
+fn violates(verdict: &Value, reason: &str) -> bool {
+    let (class, anomaly) = reason.split_once('/').map_or((reason, None), |(class, name)| (class, Some(name)));
+    let failed = list(&verdict["checkers"]).filter(|checker| checker["valid"] == "invalid");
+    let mut found = failed.flat_map(|checker| list(&checker["anomalies"]));
+    verdict["valid"] == "invalid"
+        && verdict["class"] == class
+        && anomaly.is_none_or(|name| found.any(|found| found["name"] == name))
+}

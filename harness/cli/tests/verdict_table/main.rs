@@ -1,0 +1,93 @@
+//! The verdicts for one store: behaviour x fault x workload x command. See `docs/development/verdict-table.md`.
+
+mod cell;
+mod rows;
+#[path = "../support/mod.rs"]
+mod support;
+
+use std::env;
+use std::process::ExitCode;
+
+use libtest_mimic::{Arguments, Trial};
+use rashomon_core::FaultKind;
+
+use cell::{Cell, Column};
+use rows::ROWS;
+
+/// The cells that run without `RASHOMON_WHOLE_TABLE`. They need neither root nor the tun fabric.
+const SHORT: &[&str] = &[
+    "correct/kill/read-write/test",
+    "correct/kill/custom/explore",
+    "correct/pause/custom/test",
+    "correct/stop/read-write/explore",
+    "correct/wipe/read-write/test",
+    "correct/truncate/custom/test",
+    "correct/fsync-error/read-write/test",
+    "correct/drain/custom/test",
+    "cache/default/read-write/explore",
+    "404-at-start/kill/read-write/test",
+    "error-in-200/none/read-write/test",
+    "slow-within-timeout/kill/read-write/explore",
+    "status-on-stop/stop/read-write/test",
+    "spared-role/kill/read-write/explore",
+    "dead/clock/read-write/explore",
+    "dead/bit-flip/custom/test",
+    "never-ready/none/read-write/test",
+    "slow-recovery/none/read-write/explore",
+    "read-only/none/custom/test",
+    "read-only/pause/read-write/test",
+    "hangs-on-damage/none/read-write/test",
+    "segfault-on-stop/none/read-write/test",
+    "abort-on-stop/drain/custom/explore",
+    "ignores-sigterm/none/read-write/test",
+    "segfault-later/none/read-write/test",
+    "segfault-supervised/none/custom/test",
+    "lost-writes/none/custom/test",
+    "lost-writes/pause/read-write/explore",
+    "write-outage/none/read-write/test",
+];
+
+/// The pairs of workload and command.
+const MODES: [(&str, &str); 4] =
+    [("read-write", "test"), ("custom", "explore"), ("custom", "test"), ("read-write", "explore")];
+
+fn main() -> ExitCode {
+    let is_whole = env::var_os("RASHOMON_WHOLE_TABLE").is_some();
+    let mut arguments = Arguments::from_args();
+    // Cells mostly wait, so there are more threads than cores.
+    arguments.test_threads.get_or_insert(if is_whole { 10 } else { 5 });
+    let trials = cells(is_whole).into_iter().map(|cell| trial(cell, &arguments));
+    libtest_mimic::run(&arguments, trials.collect()).exit_code()
+}
+
+/// The first row and the first two columns have all modes. Elsewhere the modes rotate.
+fn cells(is_whole: bool) -> Vec<Cell> {
+    let kinds = FaultKind::builtin().map(|(kind, ..)| kind).chain([FaultKind::custom("drain")]);
+    let columns: Vec<Column> =
+        [Column::None, Column::Default].into_iter().chain(kinds.map(Column::Fault)).collect();
+    let mut cells = Vec::new();
+    for (y, row) in ROWS.iter().enumerate() {
+        for (x, &column) in columns.iter().enumerate() {
+            for (mode, (workload, command)) in MODES.into_iter().enumerate() {
+                // A period of three is independent of the rotation of the four modes.
+                let cell = Cell { row, column, workload, command, prefers_cluster: (x + y + mode) % 3 == 0 };
+                let has_turn = y == 0 || x < 2 || (x + y) % MODES.len() == mode;
+                if cell.is_applicable() && (is_whole && has_turn || SHORT.contains(&cell.name().as_str())) {
+                    cells.push(cell);
+                }
+            }
+        }
+    }
+    assert!(is_whole || cells.len() == SHORT.len(), "the short part names an unknown cell");
+    cells
+}
+
+fn trial(cell: Cell, arguments: &Arguments) -> Trial {
+    let Err(reason) = cell.check_machine() else { return Trial::test(cell.name(), move || Ok(cell.run()?)) };
+    let message = format!("SKIPPED {}: {reason}", cell.name());
+    let trial = Trial::test(cell.name(), || Err(reason.into()));
+    if !arguments.is_filtered_out(&trial) {
+        eprintln!("{message}");
+    }
+    trial.with_ignored_flag(env::var_os("RASHOMON_NO_SKIPS").is_none())
+}
