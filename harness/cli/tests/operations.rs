@@ -100,10 +100,10 @@ fn heal_ends_the_fault_that_a_killed_test_left_on_a_host() {
 #[test]
 fn a_custom_fault_must_start_and_heal() {
     let plan = plan("2s", &[drain()]);
-    test(&folder("", &plan)).exits(0).prints("503: drained");
+    test(folder("", &plan)).exits(0).prints("503: drained");
     for (key, cause) in [("start", "vacuous"), ("heal", "harness")] {
         let file = format!("recovery-timeout = '2s'\n[faults.drain]\ntimeout = '2s'\n{key} = 'false'");
-        let outcome = store::run(&mut command(&folder(&file, &plan), TEST));
+        let outcome = store::run(&mut command(folder(&file, &plan), TEST));
         outcome.ended.exits(2).prints("drain");
         assert_eq!(outcome.verdicts[0]["problems"][0]["cause"], cause);
     }

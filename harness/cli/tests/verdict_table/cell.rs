@@ -113,6 +113,8 @@ impl Cell {
     fn plan(&self) -> Value {
         let mut plan = json!({"version": 1, "workload": self.workload, "concurrency": 6});
         if self.column == Column::Default {
+            // Some seeds would draw a much longer run.
+            plan["time-limit"] = json!("30s");
             return plan;
         }
         let kinds: Vec<FaultKind> = self.faults().collect();
