@@ -1,5 +1,4 @@
 //! Runs the binary for tests. Arguments are separated by spaces.
-#![expect(dead_code, reason = "each test program uses only a part")]
 
 pub(crate) mod store;
 

@@ -2,6 +2,7 @@
 
 mod cell;
 mod rows;
+#[expect(dead_code, reason = "the table uses only a part")]
 #[path = "../support/mod.rs"]
 mod support;
 

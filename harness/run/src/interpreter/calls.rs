@@ -1,40 +1,25 @@
 //! The way of an operation: from its invocation to a request, and from the outcome to its completion.
 
 use rashomon_core::generator::{Generator, Invocation};
-use rashomon_core::rpc::Body;
 use rashomon_core::{AnyProbe, Call, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Process, Value};
 use rashomon_results::measurement::stall;
 
-use super::{Completed, Interpreter, InterpreterError, Open, Thread};
-
-/// The field of a reply that a process sends back with its next request for the same key.
-const CONTEXT: &str = "context";
-/// For how many keys a process keeps it. Workloads use far fewer at a time.
-const MAX_CONTEXTS: usize = 1_000;
+use super::{Completed, Interpreter, InterpreterError, Open};
 
 impl Interpreter<'_> {
-    pub(super) fn invoke(&mut self, thread: usize, invocation: Invocation) -> Result<(), InterpreterError> {
-        self.free.retain(|free| *free != thread);
-        self.call(thread, invocation, Fallback::Always)
-    }
-
     pub(super) fn call(
         &mut self,
         thread: usize,
         invocation: Invocation,
         fallback: Fallback,
     ) -> Result<(), InterpreterError> {
-        let client = &mut self.threads[thread];
-        client.sequence += 1;
-        let Thread { process, sequence, home, .. } = *client;
         let mut request = self.clients.inner().request(&invocation);
-        if let Some((_, context)) = client.contexts.iter().find(|(key, _)| *key == invocation.key) {
-            request.body.insert(CONTEXT.to_owned(), context.clone());
-        }
+        let (process, sequence) = self.pool.prepare(thread, &invocation, &mut request.body);
         if !self.plan.scenarios.is_empty() {
-            self.last_requests.insert(invocation.f, request.body.clone());
+            self.scenario.last_requests.insert(invocation.f, request.body.clone());
         }
-        let mut nodes = self.route(home, &invocation, &request.body);
+        let is_pinned = self.clients.inner().is_pinned(&invocation);
+        let mut nodes = self.router.route(self.pool.home(thread), invocation.node, is_pinned, &request.body);
         self.keep_side(thread, &mut nodes);
         let reserved = self.observation.is_reader(thread);
         let first = nodes[0];
@@ -42,7 +27,7 @@ impl Interpreter<'_> {
         let is_recorded = self.is_recording;
         let op = if is_recorded { self.write(op)? } else { op };
         self.clients.update(thread, &op);
-        if let Some(meter) = self.meter.as_mut().filter(|_| thread < self.clients_at_a_time) {
+        if let Some(meter) = self.meter.as_mut().filter(|_| thread < self.pool.concurrency()) {
             meter.sent(process, op.time, self.clients.inner().is_write(&invocation));
         }
         let call = Call {
@@ -54,34 +39,9 @@ impl Interpreter<'_> {
             fallback,
             reserved,
         };
-        self.open.insert(process, Open { thread, invocation, first, invoked: op.time, is_recorded });
+        self.pool.begin(process, Open { thread, invocation, first, invoked: op.time, is_recorded });
         self.world.call(call);
         Ok(())
-    }
-
-    /// The nodes that serve a request, in the order in which the client tries them.
-    ///
-    /// The order starts at the node that the invocation names, or else at the client's own node if that serves the
-    /// request.
-    fn route(&self, home: NodeId, invocation: &Invocation, body: &Body) -> Vec<NodeId> {
-        let is_pinned = self.clients.inner().is_pinned(invocation);
-        if let Some(node) = invocation.node.filter(|_| is_pinned) {
-            return vec![node];
-        }
-        let nodes = &self.serving(body);
-        let wanted = invocation.node.unwrap_or(home);
-        let first = if nodes.contains(&wanted) { wanted } else { nodes[usize::from(home.0) % nodes.len()] };
-        if is_pinned { vec![first] } else { NodeId::starting_at(first, nodes) }
-    }
-
-    /// The nodes that serve a request, or else all. Avoided nodes are left out, unless there are no others.
-    pub(crate) fn serving(&self, body: &Body) -> Vec<NodeId> {
-        let serving = self.roles.serving(body.get("type").and_then(Value::as_str).unwrap_or_default());
-        let mut nodes = if serving.is_empty() { self.nodes.clone() } else { serving };
-        if !nodes.iter().all(|node| self.avoided.contains(node)) {
-            nodes.retain(|node| !self.avoided.contains(node));
-        }
-        nodes
     }
 
     fn op(
@@ -107,15 +67,7 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn complete(&mut self, process: u64, outcome: Outcome) -> Result<Completed, InterpreterError> {
-        let open = self.open.remove(&process).expect("a completion of an open op");
-        if let Outcome::Ok(_, reply) = &outcome
-            && let Some(context) = reply.get(CONTEXT)
-        {
-            let contexts = &mut self.threads[open.thread].contexts;
-            contexts.retain(|(key, _)| *key != open.invocation.key);
-            contexts.push_front((open.invocation.key.clone(), context.clone()));
-            contexts.truncate(MAX_CONTEXTS);
-        }
+        let open = self.pool.end(process, &outcome);
         let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
         // The rules of a custom workload may forbid every further write, so at the end it is enough that one is refused.
         let is_refused = is_mismatch && !self.is_recording && crate::custom::of(self.plan).is_some();
@@ -161,7 +113,7 @@ impl Interpreter<'_> {
         if let Some(meter) = &mut self.meter {
             meter.ended(process, &op, is_mismatch);
         }
-        if let Some(service) = &mut self.service {
+        if let Some(service) = &mut self.scenario.service {
             let is_read = self.clients.inner().request(&open.invocation).read_only;
             service.observe(open.invoked, open.first, is_read, &op);
         }
@@ -173,11 +125,7 @@ impl Interpreter<'_> {
         }
         if op.kind == Kind::Info {
             // The operation may still take effect, so this process must not do anything else.
-            self.retire(open.thread);
-        }
-        if open.thread < self.clients_at_a_time {
-            let position = self.free.partition_point(|free| *free < open.thread);
-            self.free.insert(position, open.thread);
+            self.pool.retire(open.thread);
         }
         Ok(Completed {
             thread: open.thread,
@@ -185,12 +133,6 @@ impl Interpreter<'_> {
             op,
             is_malformed: malformed.is_some(),
         })
-    }
-
-    pub(super) fn retire(&mut self, thread: usize) {
-        let home = self.threads[thread].home;
-        self.threads[thread] = Thread::new(self.next_process, home);
-        self.next_process += 1;
     }
 
     /// Turns the outcome of a call into a completion. Returns also why the reply is malformed, if it is.

@@ -50,8 +50,9 @@ impl Interpreter<'_> {
         self.record.totals.settle = Time::ZERO + self.plan.system.settle;
         self.observer.event(&Event::Phase(Phase::FinalReads));
         self.close()?;
-        let first = self.index;
-        let reads = self.final_reads(&[]).inspect(|_| self.record.final_reads = first..self.index);
+        let first = self.history.next_index();
+        let reads =
+            self.final_reads(&[]).inspect(|_| self.record.final_reads = first..self.history.next_index());
         // An invariant is nearer to the cause of reads that fail.
         self.check_recovery(Duration::ZERO, &[])?;
         let reads = reads?;
@@ -64,7 +65,7 @@ impl Interpreter<'_> {
 
     /// Runs the [closing phase](rashomon_workloads::Workload::close) of the workload, if it has one.
     fn close(&mut self) -> Step {
-        let timeout = self.recovery_timeout;
+        let timeout = self.recovery.timeout();
         if !self.clients.inner_mut().close(timeout) {
             return Ok(());
         }
@@ -90,12 +91,11 @@ impl Interpreter<'_> {
     /// Waits for open operations for one deadline. The rest becomes `info`.
     pub(crate) fn drain(&mut self) -> Result<(), InterpreterError> {
         let end = self.world.now() + self.world.call_limit() + TICK;
-        while !self.open.is_empty() && self.world.now() < end {
+        while !self.pool.is_idle() && self.world.now() < end {
             // As before the time limit, so that the schedule of the run repeats it.
             self.change_membership(end)?;
         }
-        let late: Vec<u64> = self.open.keys().copied().collect();
-        for process in late {
+        for process in self.pool.open_processes() {
             self.complete(process, Outcome::Info("still open at the end of the run".to_owned()))?;
         }
         Ok(())
@@ -152,7 +152,7 @@ impl Interpreter<'_> {
     /// Changes the membership until it is as the active faults want it. Without any, every node is a member.
     pub(crate) fn await_membership(&mut self, goal: &str, clients: Clients) -> Step {
         let recovery = self.plan.system.recovery;
-        let timeout = if recovery.black_box { self.recovery_timeout } else { RECOVERY };
+        let timeout = if recovery.black_box { self.recovery.timeout() } else { RECOVERY };
         let end = self.calm_from() + timeout;
         while !self.faults.membership_is_settled() {
             self.check_interruption()?;
@@ -201,20 +201,10 @@ impl Interpreter<'_> {
     /// system gets `settle` more than usual. After a crash nothing is checked, since the other nodes may miss that node.
     pub(crate) fn check_recovery(&mut self, settle: Duration, killed: &[NodeId]) -> Step {
         let end = self.calm_from() + settle + RECOVERY;
-        let mut broken: Vec<usize> = (0..self.invariants.len())
-            .filter(|position| self.invariants[*position].needs_recovery())
-            .collect();
+        let mut broken = self.invariants.about_recovery();
         while self.crashed.is_empty() {
             self.check_interruption()?;
-            let status = self.world.status();
-            let status = status.iter().map(|(node, probe)| (*node, probe)).collect();
-            let mut violations = Vec::new();
-            broken.retain(|position| {
-                let checked = self.invariants[*position].check_recovery(&status);
-                let holds = checked.is_ok();
-                violations.extend(checked.err());
-                !holds
-            });
+            let violations = self.invariants.check_recovery(&mut broken, &self.world.status());
             let now = self.world.now();
             if broken.is_empty() || now >= end {
                 for mut violation in violations {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{AnyProbe, Cause, NodeId, ProbeKind, StateView, Time};
+use rashomon_core::{AnyProbe, Cause, NodeId, ProbeKind, ProbeRecord, StateView, Time};
 
 use super::Interpreter;
 use crate::plan::ProbeMatch;
@@ -13,7 +13,27 @@ const MAX_FIELDS: usize = 256;
 const MAX_SHOWN: usize = 80;
 
 /// The names of the events that could have triggered a fault, each with the names of its fields.
-pub(super) type SeenEvents = BTreeMap<String, BTreeSet<String>>;
+#[derive(Default)]
+pub(super) struct SeenEvents(BTreeMap<String, BTreeSet<String>>);
+
+impl SeenEvents {
+    fn add(&mut self, event: &ProbeRecord) {
+        let fields = self.0.entry(event.probe.clone()).or_default();
+        fields.extend(event.fields.keys().take(MAX_FIELDS - fields.len()).cloned());
+    }
+
+    /// Describes the events that came instead of this one, for the end of a message.
+    fn describe(&self, on: &ProbeMatch) -> String {
+        let (what, names): (_, Vec<String>) = match self.0.get(&on.probe) {
+            Some(fields) => (
+                "it came with other values or at other nodes, and has the fields",
+                fields.iter().cloned().collect(),
+            ),
+            None => ("seen", self.0.keys().cloned().collect()),
+        };
+        if names.is_empty() { String::new() } else { format!(" ({what}: {:.500})", names.join(", ")) }
+    }
+}
 
 /// The view with a lane for each node and name of an event.
 pub(crate) fn event_view() -> StateView<AnyProbe> {
@@ -34,27 +54,20 @@ impl Interpreter<'_> {
         if let Some(meter) = &mut self.meter {
             meter.count_leaders(at, self.faults.leader_changes());
         }
-        if let Some(trigger) = &mut self.trigger {
+        if let Some(trigger) = &mut self.scenario.trigger {
             trigger.observe(node, probe);
         }
-        self.sink.probe(at, node, probe);
-        self.record.probes += 1;
-        let observed = self.invariants.iter_mut().map(|invariant| invariant.observe(at, node, probe));
-        for violation in observed.filter_map(Result::err).collect::<Vec<_>>() {
+        self.history.sink().probe(at, node, probe);
+        for violation in self.invariants.observe(at, node, probe, &mut self.record) {
             self.record.is_unsafe = true;
             self.violation(at, violation);
-        }
-        for (control, invariant) in &mut self.controls {
-            if let Err(broken) = invariant.observe(at, node, probe) {
-                self.record.add_control(control, broken.because);
-            }
         }
     }
 
     /// Passes an event to the nemesis and the timeline. Other probes are hidden in a black box.
     pub(super) fn observe_event(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
         let Some(event) = probe.as_event() else { return };
-        self.sink.probe(at, node, probe);
+        self.history.sink().probe(at, node, probe);
         // A fault for an event of the warm-up would come at some unrelated moment. But a leader still leads then.
         if self.faults.is_stopped() && event.probe != ProbeKind::LEADER.name {
             return;
@@ -64,23 +77,12 @@ impl Interpreter<'_> {
         if let Some(meter) = self.meter.as_mut().filter(|_| self.plan.system.leads.is_some()) {
             meter.count_leaders(at, self.faults.leader_changes());
         }
-        let fields = self.events.entry(event.probe.clone()).or_default();
-        fields.extend(event.fields.keys().take(MAX_FIELDS - fields.len()).cloned());
+        self.events.add(event);
     }
 
     /// Reports the steps of the plan that never fired.
     pub(super) fn report_unfired_steps(&mut self) {
-        let seen = |on: &ProbeMatch| {
-            let (what, names): (_, Vec<String>) = match self.events.get(&on.probe) {
-                Some(fields) => (
-                    "it came with other values or at other nodes, and has the fields",
-                    fields.iter().cloned().collect(),
-                ),
-                None => ("seen", self.events.keys().cloned().collect()),
-            };
-            if names.is_empty() { String::new() } else { format!(" ({what}: {:.500})", names.join(", ")) }
-        };
-        for step in self.faults.scheduler.unfired(self.plan.time_limit, seen) {
+        for step in self.faults.scheduler.unfired(self.plan.time_limit, |on| self.events.describe(on)) {
             self.problem(Cause::Vacuous, &format!("vacuous: {step}"));
         }
     }
@@ -88,7 +90,7 @@ impl Interpreter<'_> {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::{LaneState, ProbeRecord};
+    use rashomon_core::LaneState;
 
     use super::*;
 

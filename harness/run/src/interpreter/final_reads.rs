@@ -32,7 +32,7 @@ impl Interpreter<'_> {
     /// how many reads succeeded.
     pub(crate) fn final_reads(&mut self, killed: &[NodeId]) -> Step<usize> {
         let mut readers = self.readers(killed);
-        let (start, timeout) = (self.calm_from(), self.recovery_timeout);
+        let (start, timeout) = (self.calm_from(), self.recovery.timeout());
         let (mut done, mut last_done) = (0, start);
         loop {
             let now = self.world.now();
@@ -51,7 +51,7 @@ impl Interpreter<'_> {
             }
             let due = readers.values().filter_map(|reader| reader.due).min();
             let is_over =
-                due.is_none() && self.open.is_empty() || now >= last_done + timeout * (MAX_TIMEOUTS + 1);
+                due.is_none() && self.pool.is_idle() || now >= last_done + timeout * (MAX_TIMEOUTS + 1);
             if is_over || !self.crashed.is_empty() {
                 break;
             }
@@ -66,7 +66,7 @@ impl Interpreter<'_> {
         let missing_text = format!("{missing} of {} final reads are missing", done + missing);
         for (thread, reader) in &readers {
             let Some(op) = &reader.failed else { continue };
-            let (waited, home) = (op.time.since(reader.last_ok), self.threads[*thread].home);
+            let (waited, home) = (op.time.since(reader.last_ok), self.pool.home(*thread));
             let text = format!(
                 "`{}` through {home} kept failing for {:.0} s after {}{}; {missing_text}{}",
                 op.f,
@@ -88,13 +88,14 @@ impl Interpreter<'_> {
         let reads = vec![self.clients.inner().final_reads(); self.plan.system.recovery.passes].concat();
         let (now, mut readers) = (self.world.now(), BTreeMap::new());
         for node in self.nodes.clone().into_iter().filter(|node| !killed.contains(node)) {
-            let is_served =
-                |read: &&Invocation| self.serving(&self.clients.inner().request(read).body).contains(&node);
+            let is_served = |read: &&Invocation| {
+                self.router.serving(&self.clients.inner().request(read).body).contains(&node)
+            };
             let left: VecDeque<Invocation> = reads.iter().filter(is_served).cloned().collect();
             if !left.is_empty() {
-                let fallback = self.fallbacks.get(&node).copied().unwrap_or(Fallback::Redirect);
+                let fallback = self.router.fallback(node);
                 readers.insert(
-                    self.add_thread(node),
+                    self.pool.add_thread(node),
                     Reader { left, node, fallback, due: Some(now), last_ok: now, failed: None },
                 );
             }
@@ -110,10 +111,7 @@ impl Interpreter<'_> {
     ) -> bool {
         let (now, is_ok) = (self.world.now(), op.kind == Kind::Ok);
         // A program may answer with an error for a key that it has never stored.
-        let is_unwritten = self.plan.system.recovery.black_box
-            && self.writes.is_tried
-            && !self.writes.keys.contains(&op.key)
-            && (op.key.is_some() || self.writes.keys.is_empty());
+        let is_unwritten = self.plan.system.recovery.black_box && self.writes.is_unwritten(op.key.as_ref());
         let next = self
             .clients
             .inner()
@@ -131,7 +129,7 @@ impl Interpreter<'_> {
             (reader.due, reader.failed) = (Some(now + RETRY), Some(op));
             if reader.fallback == Fallback::Always {
                 // Not every failure makes a client go on to the next node.
-                let servers = self.serving(&self.clients.inner().request(&invocation).body);
+                let servers = self.router.serving(&self.clients.inner().request(&invocation).body);
                 reader.node = NodeId::starting_at(reader.node, &servers)[1 % servers.len()];
             }
         }

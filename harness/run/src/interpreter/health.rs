@@ -1,22 +1,17 @@
 //! Violations that no checker finds in a history: malformed replies, crashes, and a system that does not serve its clients.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Anomaly, Cause, Class, Kind, Map, NodeId, Op, ProcessExit, Serves, Value, Verdict};
+use rashomon_core::{Anomaly, Cause, Class, Map, NodeId, Op, ProcessExit, Value, Verdict};
 use rashomon_results::Ended;
 
-use super::{Interpreter, InterpreterError, Open, names};
+use super::{Interpreter, InterpreterError, Open};
 use crate::progress::Event;
 use crate::verdict::{Deadline, Guarantees, Late, Observation, Symptom, excuse};
 
 /// The row of the verdict that says whether the system is healthy at the end.
 pub(super) const RECOVERY_CHECK: &str = "recovery";
-/// So many writes in a row must succeed at the node that was asked first, to show that every node accepts writes.
-const STREAK: u32 = 30;
-/// The mean time between two operations for each node that must accept a write at the end.
-const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The result of a part of a run.
 pub(crate) type Step<T = ()> = Result<T, Halt>;
@@ -78,23 +73,6 @@ impl Failure {
         self.anomaly.events.push(op.index);
         self
     }
-}
-
-/// What has become of the writes of a run.
-#[derive(Default)]
-pub(super) struct Writes {
-    /// Whether one was tried.
-    pub(super) is_tried: bool,
-    /// The keys of those that succeeded.
-    pub(super) keys: BTreeSet<Option<String>>,
-    /// The nodes that have acknowledged one.
-    nodes: BTreeSet<NodeId>,
-    /// How many in a row succeeded at the node that was asked first, and at which nodes.
-    streak: (u32, BTreeSet<NodeId>),
-    /// Whether a streak has shown that every node accepts them.
-    is_symmetric: bool,
-    /// The last one that did not succeed.
-    last_failed: Option<(Invocation, Op)>,
 }
 
 impl Interpreter<'_> {
@@ -199,7 +177,7 @@ impl Interpreter<'_> {
     pub(super) fn report_late_start(&mut self, node: NodeId, report: &str) {
         let failure = Failure::liveness(
             "not-ready",
-            self.recovery_timeout,
+            self.recovery.timeout(),
             &format!("after a restart, {node} {report}"),
         );
         self.report(RECOVERY_CHECK, failure);
@@ -244,87 +222,8 @@ impl Interpreter<'_> {
             op.error.as_deref().unwrap_or_default()
         )
     }
-
-    /// The nodes that may serve clients.
-    pub(super) fn servers(&self) -> Vec<NodeId> {
-        let serving = self
-            .roles
-            .iter()
-            .filter(|(role, _)| self.plan.system.file.is_none() || role.serves != Serves::Nothing);
-        serving.flat_map(|(_, nodes)| nodes).copied().collect()
-    }
-
-    /// Counts an operation if it is a write. One that found another value than it expected is `ok`, but no success.
-    pub(super) fn observe_write(&mut self, open: &Open, op: &Op, is_success: bool) {
-        // Only of a black box is there more to learn than that one write succeeds.
-        let is_known = !self.plan.system.recovery.black_box && !self.writes.nodes.is_empty();
-        if is_known || op.kind == Kind::Ok && !is_success || !self.clients.inner().is_write(&open.invocation)
-        {
-            return;
-        }
-        let servers = self.servers().len();
-        let writes = &mut self.writes;
-        writes.is_tried = true;
-        let node = node_of(op).filter(|_| op.kind == Kind::Ok || is_success && op.kind == Kind::Fail);
-        if let Some(node) = node {
-            writes.nodes.insert(node);
-            writes.keys.insert(op.key.clone());
-        } else {
-            writes.last_failed = Some((open.invocation.clone(), op.clone()));
-        }
-        if node == Some(open.first) {
-            writes.streak.0 += 1;
-            writes.streak.1.insert(open.first);
-            writes.is_symmetric |= writes.streak.0 >= STREAK && writes.streak.1.len() == servers;
-        } else {
-            writes.streak = Default::default();
-        }
-    }
-
-    /// Lets the clients continue until a new write succeeds: at every node, if every node accepted writes before. Returns the end
-    /// of a sentence that says so.
-    ///
-    /// Checkers expect that nothing changes after the final reads, so these operations are not in the history.
-    pub(super) fn await_write(&mut self) -> Step<&'static str> {
-        if self.is_exhausted || self.writes.nodes.is_empty() || self.record.ended == Ended::Complete {
-            return Ok("");
-        }
-        let needed = if self.writes.is_symmetric { self.servers().len() } else { 1 };
-        (self.writes, self.is_recording) = (Writes::default(), false);
-        let timeout = self.recovery_timeout;
-        // A system may be healthy, and too slow for its clients. So in the second half they send less and wait longer.
-        // At last each client sends often, since its session may expire between two requests.
-        let (usual, often) = (WRITE_INTERVAL / needed as u32, WRITE_INTERVAL / self.clients_at_a_time as u32);
-        for (interval, factor, duration) in
-            [(usual, 1, timeout / 2), (usual * 5, 5, timeout / 2), (often, 1, timeout / 5)]
-        {
-            self.clients.set_mean(interval);
-            self.world.scale_timeouts(factor);
-            self.run_clients_until(duration, &|run| run.writes.nodes.len() >= needed)?;
-            self.drain()?;
-        }
-        if crate::custom::of(self.plan).is_some() && !self.writes.is_tried {
-            return Ok("; the generator sent no new write");
-        }
-        let served = &self.writes.nodes;
-        if served.len() >= needed && crate::custom::of(self.plan).is_some() {
-            return Ok(", and a new write was answered");
-        }
-        if served.len() >= needed {
-            return Ok(if needed > 1 { ", and a new write at every node" } else { ", and a new write" });
-        }
-        let others: Vec<NodeId> = self.servers().into_iter().filter(|node| !served.contains(node)).collect();
-        let evidence =
-            self.writes.last_failed.as_ref().map(|(write, op)| self.evidence(write, op)).unwrap_or_default();
-        let text = format!(
-            "{} accepted no write for {timeout:?} after all faults were healed{}{evidence}",
-            names(&others),
-            self.timeout_key()
-        );
-        Err(Failure::liveness("unwritable", timeout, &text).into())
-    }
 }
 
-fn node_of(op: &Op) -> Option<NodeId> {
+pub(super) fn node_of(op: &Op) -> Option<NodeId> {
     op.node.as_ref()?.parse().ok()
 }

@@ -118,7 +118,7 @@ impl Interpreter<'_> {
         let Some(measure) = self.plan.measure.filter(|_| !self.is_exhausted) else { return Ok(None) };
         self.clients.set_mean(self.mean_interval());
         let warm = self
-            .run_clients_until(self.recovery_timeout, &|run| run.record.totals.ok > 0)
+            .run_clients_until(self.recovery.timeout(), &|run| run.record.totals.ok > 0)
             .and_then(|()| self.run_clients(MAX_WARM_UP.min(measure.steady.unwrap_or_default() / 2)));
         // The limits must say that nothing was left to measure.
         if !matches!(warm, Err(Halt::Ended(Ended::Complete))) {
@@ -183,7 +183,7 @@ impl Interpreter<'_> {
             .plan
             .measure
             .is_some_and(|measure| measure.max_p99.is_some() || measure.limits().next().is_none());
-        self.run_until_recovered(self.world.now() + self.recovery_timeout, must_catch_up)
+        self.run_until_recovered(self.world.now() + self.recovery.timeout(), must_catch_up)
     }
 
     fn run_until_recovered(&mut self, end: Time, must_catch_up: bool) -> Step {

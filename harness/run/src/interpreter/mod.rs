@@ -9,6 +9,9 @@
 mod warm_up;
 
 mod calls;
+mod pool;
+mod router;
+mod invariants;
 mod events;
 mod faults;
 mod leader;
@@ -18,6 +21,7 @@ mod observation;
 mod ending;
 mod final_reads;
 mod health;
+mod writes;
 mod recovery;
 
 mod limits;
@@ -25,7 +29,7 @@ mod measure;
 mod record;
 mod state;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -33,7 +37,7 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next, St
 use rashomon_core::rpc::Body;
 use rashomon_core::{
     AnyProbe, Call, Cause, Event as WorldEvent, Fallback, Invariant, NodeId, Op, Outcome, ProbeKind, Problem,
-    Rng, Roles, Time, Value, Violation, World, WorldError,
+    Rng, Roles, Time, Violation, World, WorldError,
 };
 use rashomon_results::{Ended, StoreError};
 use rashomon_workloads::Workload;
@@ -42,16 +46,20 @@ use thiserror::Error;
 use crate::nemesis::{ClosedLoop, FaultCommand, FaultScheduler, Timeouts};
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
-use crate::scenarios::{Service, Trigger};
+use crate::scenarios::ScenarioState;
 use crate::starvation::Monitor;
 pub(crate) use ending::{Clients, RECOVERY, after, names};
 pub(crate) use events::event_view;
 pub use faults::Faults;
-use health::Writes;
 pub(crate) use health::{Failure, Halt, Step};
+pub(crate) use invariants::Invariants;
 pub use measure::STEADY_MARGIN;
+use pool::{ClientPool, Open};
+use record::HistoryLog;
 pub use record::{Files, Record, Sink};
+use router::Router;
 pub use state::StateRecorder;
+use writes::Writes;
 
 /// The interval at which the interpreter flushes the history and checks for an interruption.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
@@ -78,36 +86,20 @@ pub struct Interpreter<'a> {
     /// The workload at the plan's rate.
     clients: Stagger<&'a mut dyn Workload, Invocation>,
     pub(crate) plan: &'a Plan,
-    sink: &'a mut dyn Sink,
+    history: HistoryLog<'a>,
     pub(crate) observer: &'a mut dyn Observer,
     interrupted: &'a AtomicBool,
     rng: Rng,
     pub(crate) nodes: Vec<NodeId>,
-    roles: Roles,
-    open: BTreeMap<u64, Open>,
-    threads: Vec<Thread>,
-    /// The number of client threads. Threads after them make the final reads.
-    clients_at_a_time: usize,
-    /// The threads without an open operation, in ascending order.
-    pub(crate) free: Vec<usize>,
-    next_process: u64,
+    pub(crate) router: Router,
+    pub(crate) pool: ClientPool,
     pub(crate) faults: Faults,
-    pub(crate) invariants: Vec<Invariant<AnyProbe>>,
-    /// Allowed behaviour that looks like a bug, each with the invariant that it violates.
-    pub(crate) controls: Vec<(&'static str, Invariant<AnyProbe>)>,
+    pub(crate) invariants: Invariants,
     /// The nodes that have crashed. They stay down.
     pub(crate) crashed: BTreeSet<NodeId>,
-    /// The nodes that clients do not ask, because they would only wait there.
-    pub(crate) avoided: Vec<NodeId>,
-    /// When another node may serve a final read in place of each node. By default only after a redirection.
-    fallbacks: BTreeMap<NodeId, Fallback>,
     writes: Writes,
-    /// How long the system may take to recover.
-    recovery_timeout: Duration,
     recovery: recovery::RecoveryWatch,
-    /// The position of the first slow recovery among the observations.
-    slow_recovery: Option<usize>,
-    observation: observation::Observation,
+    observation: observation::ExternalView,
     events: events::SeenEvents,
     /// Whether new operations are written to the history.
     is_recording: bool,
@@ -119,41 +111,8 @@ pub struct Interpreter<'a> {
     monitor: Option<Monitor>,
     /// Observes requests and faults, while the run is measured.
     meter: Option<measure::Meter>,
-    /// Observes whether clients are served, during a scenario.
-    pub(crate) service: Option<Service>,
-    /// What the next kill of a failover waits for.
-    pub(crate) trigger: Option<Trigger>,
-    /// The last request of each operation, if the run has scenarios.
-    pub(crate) last_requests: BTreeMap<&'static str, Body>,
-    index: u64,
-    last_flush: Time,
+    pub(crate) scenario: ScenarioState,
     pub(crate) record: Record,
-}
-
-/// An operation that has not ended.
-struct Open {
-    thread: usize,
-    invocation: Invocation,
-    /// The node that was asked first.
-    first: NodeId,
-    invoked: Time,
-    is_recorded: bool,
-}
-
-/// A client thread: one process after the other.
-struct Thread {
-    process: u64,
-    sequence: u64,
-    /// The node that it prefers.
-    home: NodeId,
-    /// The last context that the process got for each key, the latest first.
-    contexts: VecDeque<(Option<String>, Value)>,
-}
-
-impl Thread {
-    fn new(process: u64, home: NodeId) -> Thread {
-        Thread { process, sequence: 0, home, contexts: VecDeque::new() }
-    }
 }
 
 /// An operation that has ended.
@@ -192,59 +151,35 @@ impl<'a> Interpreter<'a> {
         Interpreter {
             faults: Faults::new(scheduler, nodes.clone(), &plan.system, roles.clone()),
             rng: plan.seed.split("clients").rng(),
-            open: BTreeMap::new(),
-            threads: (0..plan.concurrency)
-                .map(|thread| Thread::new(thread as u64, nodes[thread % nodes.len()]))
-                .collect(),
-            clients_at_a_time: plan.concurrency,
-            free: (0..plan.concurrency).collect(),
-            next_process: plan.concurrency as u64,
+            pool: ClientPool::new((0..plan.concurrency as u64).zip(nodes.iter().copied().cycle())),
             crashed: BTreeSet::new(),
-            avoided: Vec::new(),
-            fallbacks: BTreeMap::new(),
             writes: Writes::default(),
-            recovery_timeout: plan.system.recovery.timeout,
-            recovery: recovery::RecoveryWatch::default(),
-            slow_recovery: None,
-            observation: observation::Observation::new(plan),
-            events: BTreeMap::new(),
+            recovery: recovery::RecoveryWatch::new(plan.system.recovery.timeout),
+            observation: observation::ExternalView::new(plan),
+            events: events::SeenEvents::default(),
             is_recording: true,
             is_exhausted: false,
             last_ok: None,
             monitor: None,
             meter: None,
-            service: None,
-            trigger: None,
-            last_requests: BTreeMap::new(),
-            index: 0,
-            last_flush: Time::ZERO,
+            scenario: ScenarioState::default(),
             record: Record::new(plan.kinds()),
             world,
             clients: workload.stagger(Duration::ZERO),
             plan,
-            sink,
+            history: HistoryLog::new(sink),
             observer,
             interrupted,
             nodes,
-            roles,
-            invariants,
-            controls: plan
-                .system
-                .controls
-                .iter()
-                .map(|control| (control.name, (control.violates)()))
-                .collect(),
+            router: Router::new(roles),
+            invariants: Invariants::new(invariants, plan.system.controls),
         }
     }
 
     /// Replaces the plan's clients by these processes, each with the node that it prefers.
     pub fn with_clients(mut self, clients: &[(u64, NodeId)]) -> Interpreter<'a> {
-        let thread = |(process, home): &(u64, NodeId)| Thread::new(*process, *home);
-        self.threads = clients.iter().map(thread).collect();
-        self.free = (0..clients.len()).collect();
-        self.clients_at_a_time = clients.len();
+        self.pool = ClientPool::new(clients.iter().copied());
         self.is_exhausted = true;
-        self.next_process = clients.iter().map(|(process, _)| process + 1).max().unwrap_or(0);
         self
     }
 
@@ -265,20 +200,7 @@ impl<'a> Interpreter<'a> {
         if self.record.ended == Ended::TimeLimit && self.has_no_faults_left() {
             self.record.ended = Ended::FaultsDone;
         }
-        if let Some(position) = self.slow_recovery {
-            // If the system never recovered, the report should say that first.
-            self.record.observations[position..].rotate_left(1);
-        }
-        if !self.record.has_failed
-            && self.faults.scheduler.closed_loop().is_some_and(|closed| closed.reached.gave_up)
-        {
-            let text = format!(
-                "inconclusive: the faults ended early, since no recovery was seen within {:?}{}",
-                self.recovery_timeout,
-                self.timeout_key()
-            );
-            self.problem(Cause::Inconclusive, &text);
-        }
+        self.end_recovery_watch();
         self.record.totals.leader_changes = self.faults.leader_changes();
         (self.record, failure)
     }
@@ -295,7 +217,7 @@ impl<'a> Interpreter<'a> {
         self.faults.stop();
         let recovered = self.end();
         self.conclude(health::RECOVERY_CHECK, recovered)?;
-        Ok(self.sink.flush()?)
+        Ok(self.history.sink().flush()?)
     }
 
     /// Runs the workload under the faults of the plan.
@@ -353,20 +275,21 @@ impl<'a> Interpreter<'a> {
             }
             self.nemesis(now)?;
             let mut wake = end.min(now + TICK);
-            while !self.free.is_empty() {
+            while !self.pool.free().is_empty() {
                 let now = self.world.now();
                 if let Some(meter) = &mut self.meter {
                     meter.due = self.clients.due();
                 }
-                let threads = self.clients_at_a_time;
-                let mut context = GeneratorContext { now, free: &self.free, threads, rng: &mut self.rng };
+                let threads = self.pool.concurrency();
+                let mut context =
+                    GeneratorContext { now, free: self.pool.free(), threads, rng: &mut self.rng };
                 match self.clients.next(&mut context) {
-                    Next::Do(thread, invocation) => self.invoke(thread, invocation)?,
+                    Next::Do(thread, invocation) => self.call(thread, invocation, Fallback::Always)?,
                     Next::Wait(until) => {
                         wake = wake.min(until.unwrap_or(Time::MAX));
                         break;
                     }
-                    Next::Done if self.open.is_empty() => return Err(Halt::Ended(Ended::Complete)),
+                    Next::Done if self.pool.is_idle() => return Err(Halt::Ended(Ended::Complete)),
                     Next::Done => break,
                 }
                 if is_done(self) {
@@ -402,8 +325,7 @@ impl<'a> Interpreter<'a> {
 
     /// Makes one call that is not an operation of the workload.
     pub(crate) fn request(&mut self, nodes: Vec<NodeId>, body: Body) -> Result<Outcome, InterpreterError> {
-        let own = self.next_process;
-        self.next_process += 1;
+        let own = self.pool.new_process();
         self.world.call(Call::new(own, nodes, body));
         loop {
             match self.world.poll(self.world.now() + TICK) {
@@ -412,13 +334,6 @@ impl<'a> Interpreter<'a> {
                 None => self.tick()?,
             }
         }
-    }
-
-    /// Adds a thread that the workload does not use.
-    fn add_thread(&mut self, home: NodeId) -> usize {
-        self.threads.push(Thread::new(self.next_process, home));
-        self.next_process += 1;
-        self.threads.len() - 1
     }
 
     /// Waits for an event, and handles it and all others that are available.
@@ -438,13 +353,11 @@ impl<'a> Interpreter<'a> {
 
     fn tick(&mut self) -> Result<(), InterpreterError> {
         let now = self.world.now();
-        if now.since(self.last_flush) >= TICK {
-            self.last_flush = now;
+        if self.history.flush_if_due(now)? {
             self.observe_traffic(now);
             if let Some(monitor) = &self.monitor {
                 monitor.set_nodes(self.world.process_ids());
             }
-            self.sink.flush()?;
             self.observer.event(&Event::Tick(now));
         }
         Ok(())
@@ -466,7 +379,13 @@ impl<'a> Interpreter<'a> {
 
     pub(crate) fn carry_out(&mut self, command: FaultCommand) -> Result<(), InterpreterError> {
         let measured = self.meter.is_some().then(|| command.clone());
-        let ops = self.faults.carry_out(command, self.world, self.sink, self.observer, &mut self.record)?;
+        let ops = self.faults.carry_out(
+            command,
+            self.world,
+            self.history.sink(),
+            self.observer,
+            &mut self.record,
+        )?;
         if let (Some(meter), Some(command)) = (&mut self.meter, measured) {
             meter.fault(&command, &ops);
         }
@@ -478,10 +397,8 @@ impl<'a> Interpreter<'a> {
 
     /// Records an event and assigns its index.
     fn write(&mut self, mut op: Op) -> Result<Op, InterpreterError> {
-        op.index = self.index;
-        self.index += 1;
+        self.history.append(&mut op)?;
         self.record.count(&op);
-        self.sink.op(&op)?;
         self.observer.event(&Event::Op(&op));
         Ok(op)
     }
@@ -491,7 +408,7 @@ impl<'a> Interpreter<'a> {
             WorldEvent::Completion { process, outcome } => {
                 let now = self.world.now();
                 // An operation is no longer open if it outlasted the end of the run.
-                if !self.faults.completed(now, process, &outcome) && self.open.contains_key(&process) {
+                if !self.faults.completed(now, process, &outcome) && self.pool.is_open(process) {
                     return self.complete(process, outcome).map(Some);
                 }
             }

@@ -23,7 +23,7 @@ const QUIET: Duration = Duration::from_millis(400);
 const STALL: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
-pub(super) struct Observation {
+pub(super) struct ExternalView {
     /// `None` if the system reports its leader, or is known to have none.
     inference: Option<Inference>,
     /// The thread of each node's reader, and when it last read.
@@ -33,10 +33,10 @@ pub(super) struct Observation {
     last_ack: Time,
 }
 
-impl Observation {
-    pub(super) fn new(plan: &Plan) -> Observation {
+impl ExternalView {
+    pub(super) fn new(plan: &Plan) -> ExternalView {
         let infers = plan.system.recovery.black_box && plan.system.leads.is_none() && plan.nodes > 1;
-        Observation { inference: infers.then(Inference::default), ..Observation::default() }
+        ExternalView { inference: infers.then(Inference::default), ..ExternalView::default() }
     }
 
     pub(super) fn is_reader(&self, thread: usize) -> bool {
@@ -110,15 +110,14 @@ impl Interpreter<'_> {
         let Some(read) = self.clients.inner().read_back(write) else { return Ok(()) };
         let now = self.world.now();
         let is_quiet = self.faults.active().is_empty() && now.since(self.faults.changed) > QUIET;
-        for node in self.serving(&self.clients.inner().request(&read).body) {
+        for node in self.router.serving(&self.clients.inner().request(&read).body) {
             let (thread, last) = match self.observation.readers.get(&node) {
                 Some(reader) => *reader,
-                None => (self.add_thread(node), Time::ZERO),
+                None => (self.pool.add_thread(node), Time::ZERO),
             };
             // The writer's own reader only keeps its connection open.
             let pause = if is_quiet || node == writer { QUIET } else { BUSY };
-            let is_due = now.since(last) >= pause.max(self.mean_interval() * 4)
-                && !self.open.contains_key(&self.threads[thread].process);
+            let is_due = now.since(last) >= pause.max(self.mean_interval() * 4) && !self.pool.is_busy(thread);
             self.observation.readers.insert(node, (thread, if is_due { now } else { last }));
             if is_due {
                 self.call(thread, read.clone(), Fallback::Always)?;

@@ -12,8 +12,8 @@ use rashomon_results::{
     StoreError, Totals,
 };
 
-use super::MAX_KEPT;
 use super::state::StateRecorder;
+use super::{MAX_KEPT, TICK};
 use crate::verdict::{InjectedFault, Late, Observation, Work};
 
 /// Where the events of a run are written.
@@ -26,6 +26,42 @@ pub trait Sink {
     fn probe(&mut self, _at: Time, _node: NodeId, _probe: &AnyProbe) {}
     /// Writes everything that is still buffered.
     fn flush(&mut self) -> Result<(), StoreError>;
+}
+
+/// Numbers the events of the history, and flushes them regularly.
+pub(super) struct HistoryLog<'a> {
+    sink: &'a mut dyn Sink,
+    next_index: u64,
+    last_flush: Time,
+}
+
+impl<'a> HistoryLog<'a> {
+    pub(super) fn new(sink: &'a mut dyn Sink) -> HistoryLog<'a> {
+        HistoryLog { sink, next_index: 0, last_flush: Time::ZERO }
+    }
+
+    pub(super) fn sink(&mut self) -> &mut dyn Sink {
+        self.sink
+    }
+
+    pub(super) fn next_index(&self) -> u64 {
+        self.next_index
+    }
+
+    pub(super) fn append(&mut self, op: &mut Op) -> Result<(), StoreError> {
+        op.index = self.next_index;
+        self.next_index += 1;
+        self.sink.op(op)
+    }
+
+    /// Flushes once for each [`TICK`]. Returns whether it did.
+    pub(super) fn flush_if_due(&mut self, now: Time) -> Result<bool, StoreError> {
+        if now.since(self.last_flush) < TICK {
+            return Ok(false);
+        }
+        self.last_flush = now;
+        self.sink.flush().map(|()| true)
+    }
 }
 
 /// The files of a run folder.

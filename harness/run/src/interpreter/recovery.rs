@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Op, Time};
+use rashomon_core::{Cause, Op, Time};
 
 use super::health::RECOVERY_CHECK;
 use super::{Failure, Interpreter, Open};
@@ -16,6 +16,9 @@ const FIRST_STARTS: u32 = 2;
 /// The progress of the current recovery.
 #[derive(Debug, Default)]
 pub(super) struct RecoveryWatch {
+    timeout: Duration,
+    /// The position of the first slow recovery among the observations.
+    reported: Option<usize>,
     /// When the recovery began.
     since: Time,
     reads: Progress,
@@ -31,15 +34,17 @@ struct Progress {
 }
 
 impl RecoveryWatch {
+    pub(super) fn new(timeout: Duration) -> RecoveryWatch {
+        RecoveryWatch { timeout, ..RecoveryWatch::default() }
+    }
+
+    /// How long the system may take to recover.
+    pub(super) fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
     /// Records an operation. Returns whether it shows that the recovery that began at `since` took too long.
-    fn is_late(
-        &mut self,
-        since: Time,
-        timeout: Duration,
-        invoked: Time,
-        is_write: bool,
-        succeeded: bool,
-    ) -> bool {
+    fn is_late(&mut self, since: Time, invoked: Time, is_write: bool, succeeded: bool) -> bool {
         if std::mem::replace(&mut self.since, since) != since {
             (self.reads.failing_since, self.writes.failing_since) = (None, None);
         }
@@ -52,7 +57,7 @@ impl RecoveryWatch {
         }
         // After an idle time, the first operations may fail because their connections or sessions have expired.
         let failing_for = invoked.since(*progress.failing_since.get_or_insert(invoked));
-        invoked > since + timeout && failing_for >= timeout / 4
+        invoked > since + self.timeout && failing_for >= self.timeout / 4
     }
 }
 
@@ -61,11 +66,29 @@ impl Interpreter<'_> {
     pub(super) fn adapt_recovery_timeout(&mut self) {
         if self.plan.system.recovery.is_adaptive {
             let first_start = self.record.totals.first_ok.unwrap_or_default().since(Time::ZERO);
-            self.recovery_timeout =
-                self.recovery_timeout.max(Duration::from_secs((first_start * FIRST_STARTS).as_secs()));
-            self.faults.scheduler.set_recovery_timeout(self.recovery_timeout);
+            self.recovery.timeout =
+                self.recovery.timeout.max(Duration::from_secs((first_start * FIRST_STARTS).as_secs()));
+            self.faults.scheduler.set_recovery_timeout(self.recovery.timeout);
         }
-        self.world.set_recovery_timeout(self.recovery_timeout);
+        self.world.set_recovery_timeout(self.recovery.timeout);
+    }
+
+    /// Completes the record about recoveries when the run has ended.
+    pub(super) fn end_recovery_watch(&mut self) {
+        if let Some(position) = self.recovery.reported {
+            // If the system never recovered, the report should say that first.
+            self.record.observations[position..].rotate_left(1);
+        }
+        if !self.record.has_failed
+            && self.faults.scheduler.closed_loop().is_some_and(|closed| closed.reached.gave_up)
+        {
+            let text = format!(
+                "inconclusive: the faults ended early, since no recovery was seen within {:?}{}",
+                self.recovery.timeout,
+                self.timeout_key()
+            );
+            self.problem(Cause::Inconclusive, &text);
+        }
     }
 
     /// Names the setting for the recovery timeout, for the end of a message.
@@ -75,9 +98,9 @@ impl Interpreter<'_> {
 
     /// Reports a slow recovery if this operation is the first to show one.
     pub(super) fn watch_recovery(&mut self, open: &Open, op: &Op, is_write: bool, succeeded: bool) {
-        let (since, timeout) = (self.faults.calm_since().unwrap_or(Time::MAX), self.recovery_timeout);
-        if self.recovery.is_late(since, timeout, open.invoked, is_write, succeeded)
-            && self.slow_recovery.is_none()
+        let (since, timeout) = (self.faults.calm_since().unwrap_or(Time::MAX), self.recovery.timeout);
+        if self.recovery.is_late(since, open.invoked, is_write, succeeded)
+            && self.recovery.reported.is_none()
             && self.crashed.is_empty()
         {
             let text = format!(
@@ -87,7 +110,7 @@ impl Interpreter<'_> {
                 op.time,
                 self.evidence(&open.invocation, op)
             );
-            self.slow_recovery = Some(self.record.observations.len());
+            self.recovery.reported = Some(self.record.observations.len());
             self.report(RECOVERY_CHECK, Failure::liveness("slow-recovery", op.time.since(since), &text));
         }
     }
@@ -101,10 +124,10 @@ mod tests {
     fn only_lasting_failures_after_the_timeout_are_late() {
         // The fault ends at 10 s, and the timeout at 14 s. Reads always succeed.
         let is_late = |writes: &[(u64, bool)]| {
-            let (mut watch, time) = (RecoveryWatch::default(), Duration::from_secs);
+            let (mut watch, time) = (RecoveryWatch::new(Duration::from_secs(4)), Duration::from_secs);
             [(1, true)].iter().chain(writes).any(|(at, succeeded)| {
                 let mut op = |is_write, succeeded| {
-                    watch.is_late(time(10).into(), time(4), time(*at).into(), is_write, succeeded)
+                    watch.is_late(time(10).into(), time(*at).into(), is_write, succeeded)
                 };
                 op(false, true) || op(true, *succeeded)
             })

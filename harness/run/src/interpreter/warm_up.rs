@@ -33,15 +33,15 @@ impl Interpreter<'_> {
 
     /// Runs one operation at a time until a write succeeds. If only reads do, the verdict will say that.
     fn await_first_write(&mut self) -> Step {
-        let timeout = self.recovery_timeout;
+        let timeout = self.recovery.timeout();
         let (end, mut pause, mut evidence) = (self.world.now() + timeout, MAX_PAUSE / 64, String::new());
-        while self.writes.keys.is_empty()
-            && (self.writes.is_tried || self.record.totals.ok < READS)
+        while self.writes.nodes().is_empty()
+            && (self.writes.is_tried() || self.record.totals.ok < READS)
             && self.record.checks.is_empty()
             && !self.record.has_failed
             && self.world.now() < end
         {
-            self.run_clients_until(timeout, &|run| !run.open.is_empty())?;
+            self.run_clients_until(timeout, &|run| !run.pool.is_idle())?;
             for Completed { invocation, op, .. } in self.await_open()? {
                 let Some(error) = &op.error else { continue };
                 if pause == MAX_PAUSE / 2 {
@@ -66,9 +66,10 @@ impl Interpreter<'_> {
     /// Sends a read to each node alone, to see whether it serves the read itself, refers to another node, or does neither.
     fn learn_fallbacks(&mut self) -> Step {
         let reads = self.clients.inner().final_reads();
-        let read = reads.iter().find(|read| self.writes.keys.contains(&read.key)).or(reads.first());
-        let servers =
-            read.map(|read| self.serving(&self.clients.inner().request(read).body)).unwrap_or_default();
+        let read = reads.iter().find(|read| self.writes.has_key(read.key.as_ref())).or(reads.first());
+        let servers = read
+            .map(|read| self.router.serving(&self.clients.inner().request(read).body))
+            .unwrap_or_default();
         let Some(read) = read.filter(|_| servers.len() > 1) else { return Ok(()) };
         let mut others = self.unserved(read, &servers, Fallback::Never)?;
         for _ in 1..TRIES {
@@ -95,7 +96,7 @@ impl Interpreter<'_> {
             }
         }
         let fallback = |node: &NodeId| (*node, if exempt.contains(node) { Fallback::Always } else { usual });
-        self.fallbacks = servers.iter().map(fallback).collect();
+        self.router.set_fallbacks(servers.iter().map(fallback).collect());
         Ok(())
     }
 
@@ -106,7 +107,7 @@ impl Interpreter<'_> {
         self.is_recording = !self.clients.inner().request(read).read_only;
         let value = if self.is_recording && read.value == "final" { Value::Null } else { read.value.clone() };
         for node in nodes {
-            let thread = self.add_thread(*node);
+            let thread = self.pool.add_thread(*node);
             self.call(
                 thread,
                 Invocation { node: Some(*node), value: value.clone(), ..read.clone() },
@@ -115,7 +116,7 @@ impl Interpreter<'_> {
         }
         self.is_recording = true;
         let failed = self.await_open()?.into_iter().filter(|completed| completed.op.kind != Kind::Ok);
-        let mut nodes: Vec<NodeId> = failed.map(|completed| self.threads[completed.thread].home).collect();
+        let mut nodes: Vec<NodeId> = failed.map(|completed| self.pool.home(completed.thread)).collect();
         nodes.sort_unstable();
         Ok(nodes)
     }
@@ -123,7 +124,7 @@ impl Interpreter<'_> {
     /// Waits for the end of all open operations. A client program that starts can take longer than their deadline.
     fn await_open(&mut self) -> Step<Vec<Completed>> {
         let mut completed = Vec::new();
-        while !self.open.is_empty() {
+        while !self.pool.is_idle() {
             completed.extend(self.next_completion(Time::MAX)?);
         }
         Ok(completed)

@@ -10,7 +10,7 @@ use rand::seq::SliceRandom;
 use rashomon_core::rpc::Body;
 use rashomon_core::{Class, Rng, Scenario, Value};
 
-use crate::interpreter::{Failure, Halt, Interpreter, Step};
+use crate::interpreter::{Failure, Halt, Interpreter, Invariants, Step};
 
 /// The number of bad requests in one run.
 const REQUESTS: usize = 40;
@@ -20,13 +20,12 @@ const TOO_MANY: usize = 10_000;
 const LONGEST_WORK: Duration = Duration::from_mins(1);
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
-    run.invariants.clear();
-    run.controls.clear();
-    let mut requests: Vec<Body> = run.last_requests.values().flat_map(variants).collect();
+    run.invariants = Invariants::default();
+    let mut requests: Vec<Body> = run.scenario.last_requests.values().flat_map(variants).collect();
     requests.shuffle(rng);
     for body in requests.into_iter().take(REQUESTS) {
         // Some go to nodes of any role.
-        let mut nodes = if rng.random_ratio(1, 5) { run.nodes.clone() } else { run.serving(&body) };
+        let mut nodes = if rng.random_ratio(1, 5) { run.nodes.clone() } else { run.router.serving(&body) };
         nodes.shuffle(rng);
         run.request(nodes, body.clone())?;
         if !run.crashed.is_empty() {

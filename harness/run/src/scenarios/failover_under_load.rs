@@ -63,7 +63,7 @@ fn disturb(run: &mut Interpreter<'_>, killed: &[NodeId], rng: &mut Rng) -> Step 
 /// Kills one node, and then more while the system reacts. Half of the time the first one returns, and is killed again while
 /// it catches up. The other nodes at most restart, so the system must be able to continue with them.
 fn kill_one_by_one(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Vec<NodeId>> {
-    run.trigger = Some(Trigger::default());
+    run.scenario.trigger = Some(Trigger::default());
     run.run_clients(WARM_UP)?;
     arm_trigger(run, 0);
     let mut groups = run.plan.tolerances();
@@ -93,7 +93,7 @@ fn kill_one_by_one(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Vec<NodeId>
         await_unusual_probe(run, rng)?;
     }
     run.restart_others(&killed, rng)?;
-    run.trigger = None;
+    run.scenario.trigger = None;
     killed.sort_unstable();
     Ok(killed)
 }
@@ -101,7 +101,7 @@ fn kill_one_by_one(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Vec<NodeId>
 /// Runs the clients until one of the next unusual probes, or a little longer. Returns the node that emitted it.
 fn await_unusual_probe(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Option<NodeId>> {
     arm_trigger(run, rng.random_range(1..=6));
-    run.run_clients_until(LONGEST_GAP, &|run| run.trigger.as_ref().is_some_and(Trigger::has_fired))?;
+    run.run_clients_until(LONGEST_GAP, &|run| run.scenario.trigger.as_ref().is_some_and(Trigger::has_fired))?;
     let source = arm_trigger(run, 0);
     if rng.random_bool(0.5) {
         run.run_clients(up_to(REACTION, rng))?;
@@ -111,7 +111,7 @@ fn await_unusual_probe(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Option<
 
 /// Lets the trigger fire after so many unusual probes, or never with 0. Returns the node that fired it before.
 fn arm_trigger(run: &mut Interpreter<'_>, probes: u32) -> Option<NodeId> {
-    let trigger = run.trigger.as_mut()?;
+    let trigger = run.scenario.trigger.as_mut()?;
     trigger.wanted = Some(probes);
     trigger.source.take()
 }

@@ -19,12 +19,12 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
         let links = Link::all(&run.nodes).filter(|link| link.to == node).collect();
         let rule = LinkRule { cut: true, ..LinkRule::default() };
         run.inject(fault, Disruption::Links { kind: FaultKind::Isolate, links, rule })?;
-        run.avoided.push(node);
+        run.router.avoid(node);
         run.run_clients(up_to(LONGEST_GAP, rng))?;
         // The others must also elect a leader while a node is cut off.
         wanted = run.faults.leader(&run.nodes);
     }
-    let cut_off = run.avoided.clone();
+    let cut_off = run.router.avoided().to_vec();
     run.restart_others(&cut_off, rng)?;
     run.await_service(&format!("{} stopped receiving messages", names(&cut_off)))
 }

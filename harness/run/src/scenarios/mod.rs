@@ -113,6 +113,17 @@ pub(crate) fn select(
     Ok(scenarios)
 }
 
+/// The observers that scenarios attach to a run.
+#[derive(Default)]
+pub(crate) struct ScenarioState {
+    /// Observes whether clients are served.
+    pub(crate) service: Option<Service>,
+    /// The event that the next kill of a failover waits for.
+    pub(crate) trigger: Option<Trigger>,
+    /// The last request of each operation, if the run has scenarios.
+    pub(crate) last_requests: std::collections::BTreeMap<&'static str, rashomon_core::rpc::Body>,
+}
+
 /// Runs the scenarios of the plan that belong to this stage. None runs after a check has failed, or the run has ended early.
 pub(crate) fn run(run: &mut Interpreter<'_>, now: Stage) -> Step {
     for scenario in run.plan.scenarios.iter().copied().filter(|scenario| stage(*scenario) == now) {
@@ -145,7 +156,9 @@ fn run_one(run: &mut Interpreter<'_>, scenario: Scenario) -> Step {
     };
     run.conclude(scenario.name(), result.and(summary))?;
     run.faults.stop();
-    (run.trigger, run.service, run.avoided) = (None, None, Vec::new());
+    run.scenario.trigger = None;
+    run.scenario.service = None;
+    run.router.avoid_none();
     run.drain()?;
     let healed = run.heal();
     // The table of faults is about those of the plan.

@@ -22,9 +22,9 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
         if round == ROUNDS || !run.record.violations.is_empty() || !run.faults.resume(run.world.now()) {
             break;
         }
-        let waiting = if round % 4 == 3 { std::mem::take(&mut run.free) } else { Vec::new() };
+        let waiting = if round % 4 == 3 { run.pool.replace_free(Vec::new()) } else { Vec::new() };
         let result = run.run_clients(up_to(LONGEST_FAULTS, rng));
-        run.free.extend(waiting);
+        run.pool.replace_free([run.pool.free(), &waiting].concat());
         result?;
         run.drain()?;
         run.heal()?;
@@ -34,7 +34,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
 }
 
 fn expect_recovery(run: &mut Interpreter<'_>) -> Step {
-    if !run.invariants.iter().any(rashomon_core::Invariant::needs_recovery) {
+    if run.invariants.about_recovery().is_empty() {
         // Then only clients can show it.
         return run.await_service(&after(&[]));
     }

@@ -104,10 +104,10 @@ impl Interpreter<'_> {
     /// Runs the clients for this long. The system must serve them, and so must each node of `must_serve`.
     pub(super) fn expect_service(&mut self, duration: Duration, must_serve: &[NodeId], when: &str) -> Step {
         let (since, leader_changes) = (self.world.now(), self.faults.leader_changes());
-        self.service = Some(Service::new(since, self.world.call_limit() / 2, must_serve));
+        self.scenario.service = Some(Service::new(since, self.world.call_limit() / 2, must_serve));
         self.run_clients(duration)?;
         self.drain()?;
-        let service = self.service.take().expect("it was set above");
+        let service = self.scenario.service.take().expect("it was set above");
         if service.refused.is_empty() {
             self.problem(Cause::Vacuous, "vacuous: no operation began during a scenario");
             return Err(Halt::Reported);

@@ -48,12 +48,12 @@ fn serve_one_client(run: &mut Interpreter<'_>, factor: u32, after: &str, rng: &m
         run.restart(run.nodes.clone())?;
         grace = SLOW_RECOVERY;
     }
-    let one = run.free.choose(rng).into_iter().copied().collect();
-    let all = std::mem::replace(&mut run.free, one);
+    let one = run.pool.free().choose(rng).into_iter().copied().collect();
+    let all = run.pool.replace_free(one);
     run.world.scale_timeouts(factor);
     let result = run.await_service_for(SERVED * factor, grace, after);
     run.drain()?;
     run.world.scale_timeouts(1);
-    run.free = all;
+    run.pool.replace_free(all);
     result
 }

@@ -1,13 +1,11 @@
 //! A run uses what the machine allows, names the faults that it lacks, and has its cluster to itself.
 
-mod support;
-
 use std::fs::{read_to_string, write};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use support::run;
+use crate::support::run;
 
 /// A client that needs no node: it keeps each register in a file.
 const CLIENT: &str = r#"field() { rest=${line#*\"$1\":}; echo "${rest%%[,\}]*}"; }

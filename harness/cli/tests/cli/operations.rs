@@ -1,7 +1,5 @@
 //! The commands and settings that operate a program: `shrink`, `exec`, `heal`, custom faults and TLS.
 
-mod support;
-
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -9,8 +7,8 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use support::store::{self, folder};
-use support::{Ended, command, example, run};
+use crate::support::store::{self, folder};
+use crate::support::{Ended, command, example, run};
 
 const TEST: &str = "test store.toml --plan plan.json --fabric loopback --seed 1";
 
@@ -117,7 +115,7 @@ fn clients_verify_the_name_in_a_certificate() {
              tls = {{ ca = 'ca.pem', server-name = '{name}' }}"
         );
         let folder = folder(&file, &plan("1s", &[]));
-        fs::write(folder.path().join("ca.pem"), include_str!("programs/store/store.test.pem")).unwrap();
+        fs::write(folder.path().join("ca.pem"), include_str!("../programs/store/store.test.pem")).unwrap();
         test(&folder)
     };
     test_with("store.test").exits(0);

@@ -1,13 +1,11 @@
 //! The documents that the program writes, compared with their description in `docs/reference/formats.md`.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde_json::Value;
 
-use support::run;
+use crate::support::run;
 
 /// The fields of a kind of document: name, type, and whether it may be missing.
 type Fields = BTreeMap<String, (String, bool)>;

@@ -1,13 +1,11 @@
 //! The commands `check`, `convert` and `generate`.
 
-mod support;
-
 use std::io::Write;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use support::{command, feed, run, wait};
+use crate::support::{command, feed, run, wait};
 
 const VALID: &str =
     "[{:process 0 :type :invoke :f :write :value 1} {:process 0 :type :ok :f :write :value 1}]";

@@ -1,16 +1,14 @@
 //! `mapreduce` and `spark` count the words of a text under faults, as `sort | uniq -c` does.
 
-mod support;
-
 use std::fs;
 use std::process::Command;
 
-use support::run;
+use crate::support::run;
 
 fn assert_counts(command: &str) {
     let folder = tempfile::tempdir().unwrap();
     let text =
-        [" 羅生門\r\n\u{1}\"\\\x0bno\u{a0}break\x0c", include_str!("../../../LICENSE"), "end"].concat();
+        [" 羅生門\r\n\u{1}\"\\\x0bno\u{a0}break\x0c", include_str!("../../../../LICENSE"), "end"].concat();
     fs::write(folder.path().join("text"), text.repeat(3)).unwrap();
     let pipeline = r"export LC_ALL=C; tr -s '[:space:]' '\n' < text | grep -a . | sort | uniq -c";
     let expected = Command::new("sh").args(["-c", pipeline]).current_dir(&folder).output().unwrap().stdout;

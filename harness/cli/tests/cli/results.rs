@@ -1,13 +1,11 @@
 //! Results of several runs: shards, the files for a CI system, and the index.
 
-mod support;
-
 use std::path::Path;
 use std::process::Stdio;
 
 use serde_json::Value;
 
-use support::{Ended, command, interrupt, run};
+use crate::support::{Ended, command, interrupt, run};
 
 /// Runs a command that must end with this exit code.
 fn expect(folder: &Path, code: i32, arguments: &str) -> String {
@@ -80,7 +78,7 @@ fn the_index_lists_the_runs_of_several_commands_at_once() {
     let folder = folder.path();
     let command = |seed: u64| format!("sim echo --seed {seed} --time-limit 1s --system-version v{seed}");
     let start = |seed| {
-        let mut command = support::command(folder, &command(seed));
+        let mut command = crate::support::command(folder, &command(seed));
         command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
     };
     let children: Vec<_> = (70..76).map(start).collect();

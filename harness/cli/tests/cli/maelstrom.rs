@@ -1,13 +1,11 @@
 //! `rashomon maelstrom test`, with the programs of `examples/maelstrom/rust`.
 
-mod support;
-
 use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::Value;
 
-use support::example;
+use crate::support::example;
 
 const PARTITIONS: [&str; 4] = ["--nemesis", "partition", "--nemesis-interval", "1"];
 

@@ -1,6 +1,6 @@
 //! The pages and tables of systems in the documentation, made from the registry and from the essay of each system.
 //!
-//! `UPDATE_DOCS=1 cargo test --test book` writes them.
+//! `UPDATE_DOCS=1 cargo test --test cli book` writes them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -24,7 +24,7 @@ fn assert_current(file: &str, wanted: &str) {
         fs::write(&path, wanted).unwrap();
     }
     let is_current = fs::read_to_string(path).is_ok_and(|text| text == wanted);
-    assert!(is_current, "{file} is stale: run `UPDATE_DOCS=1 cargo test --test book`");
+    assert!(is_current, "{file} is stale: run `UPDATE_DOCS=1 cargo test --test cli book`");
 }
 
 /// The same for the part of a file between two marks.
@@ -59,7 +59,7 @@ fn page(system: &SystemInfo, chapter: &str) -> String {
         )
     };
     let mut page = format!(
-        "<!-- Generated from {folder} by `UPDATE_DOCS=1 cargo test --test book`. -->\n\n# {name}\n\n{essay}\n\n\
+        "<!-- Generated from {folder} by `UPDATE_DOCS=1 cargo test --test cli book`. -->\n\n# {name}\n\n{essay}\n\n\
          ## Run it\n\n```sh\nrashomon test {name}\nrashomon sim {name} --seeds 100\nrashomon list systems {name}\n```\n\n\
          - Code: `{folder}`\n- Nodes by default: {nodes}\n- [Workloads](../reference/workloads.md): `{}`\n",
         system.workloads.join("`, `")

@@ -1,7 +1,5 @@
 //! The workload `ack-queue` against `examples/broker.rs`, which `cargo test` builds as well.
 
-mod support;
-
 const FILE: &str = r#"
 name = "broker"
 nodes = 1
@@ -24,11 +22,11 @@ const COMMAND: &str = "[client.command]\ncommand = \"'BROKER' client {ip}:8000\"
 /// The test of this system file ends with this code, and prints these words.
 #[track_caller]
 fn test(file: &str, code: i32, words: &str) {
-    let (broker, folder) = (support::example("broker"), tempfile::tempdir().unwrap());
+    let (broker, folder) = (crate::support::example("broker"), tempfile::tempdir().unwrap());
     std::fs::write(folder.path().join("broker.toml"), file.replace("BROKER", broker.to_str().unwrap()))
         .unwrap();
     let arguments = "test broker.toml --nemesis none --time-limit 3s --rate 500";
-    let text = support::run(&folder, arguments).exits(code).screen();
+    let text = crate::support::run(&folder, arguments).exits(code).screen();
     assert!(text.contains(words), "{text}");
 }
 

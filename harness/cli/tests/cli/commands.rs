@@ -1,7 +1,5 @@
 //! The binary as its users meet it: one test for each exit code, and for each promise about processes.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -11,7 +9,7 @@ use rashomon_core::History;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use support::{command, interrupt, run, wait};
+use crate::support::{command, interrupt, run, wait};
 
 fn folder() -> TempDir {
     tempfile::tempdir().unwrap()

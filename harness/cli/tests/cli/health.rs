@@ -2,14 +2,12 @@
 //!
 //! The program is `programs/store`.
 
-mod support;
-
 use std::process::Command;
 
 use serde_json::{Value, json};
 
-use support::store::{Outcome, folder};
-use support::{command, example};
+use crate::support::store::{Outcome, folder};
+use crate::support::{command, example};
 
 /// Restarts the only node when every key has been written.
 const RESTART: &str = r#"{"at": "1500ms", "do": {"fault": "kill"}, "for": "200ms"}"#;
@@ -61,7 +59,7 @@ struct Run {
 }
 
 fn rashomon(command: &mut Command) -> Run {
-    let Outcome { ended, mut verdicts } = support::store::run(command);
+    let Outcome { ended, mut verdicts } = crate::support::store::run(command);
     let screen = ended.screen();
     assert!(!screen.contains("Some("), "{screen}");
     Run { code: ended.code, screen, verdict: verdicts.pop().unwrap_or_default() }

@@ -1,0 +1,21 @@
+//! Tests of the binary. They share one test program, because each program takes long to link.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod ack_queue;
+mod book;
+mod check;
+mod commands;
+mod compare;
+mod events;
+mod formats;
+mod health;
+mod jepsen;
+mod machines;
+mod maelstrom;
+mod operations;
+mod parsers;
+mod results;
+mod scripted;
+mod word_count;

@@ -1,0 +1,137 @@
+//! Tracks which nodes accept writes, and checks that they still do at the end of a run.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_core::generator::Invocation;
+use rashomon_core::{Kind, NodeId, Op, Serves};
+use rashomon_results::Ended;
+
+use super::health::node_of;
+use super::{Failure, Interpreter, Open, Step, names};
+
+/// So many writes in a row must succeed at the node that was asked first, to show that every node accepts writes.
+const STREAK: u32 = 30;
+/// The mean time between two operations for each node that must accept a write at the end.
+const WRITE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// What has become of the writes of a run.
+#[derive(Default)]
+pub(super) struct Writes {
+    /// Whether one was tried.
+    is_tried: bool,
+    /// The keys of those that succeeded.
+    keys: BTreeSet<Option<String>>,
+    /// The nodes that have acknowledged one.
+    nodes: BTreeSet<NodeId>,
+    /// How many in a row succeeded at the node that was asked first, and at which nodes.
+    streak: (u32, BTreeSet<NodeId>),
+    /// Whether a streak has shown that every node accepts them.
+    is_symmetric: bool,
+    /// The last one that did not succeed.
+    last_failed: Option<(Invocation, Op)>,
+}
+
+impl Writes {
+    pub(super) fn is_tried(&self) -> bool {
+        self.is_tried
+    }
+
+    /// The nodes that have acknowledged a write.
+    pub(super) fn nodes(&self) -> &BTreeSet<NodeId> {
+        &self.nodes
+    }
+
+    /// Whether a write of this key was acknowledged.
+    pub(super) fn has_key(&self, key: Option<&String>) -> bool {
+        self.keys.contains(&key.cloned())
+    }
+
+    /// Whether the workload writes, but has not succeeded for this key. A read without a key covers all keys.
+    pub(super) fn is_unwritten(&self, key: Option<&String>) -> bool {
+        self.is_tried && !self.has_key(key) && (key.is_some() || self.keys.is_empty())
+    }
+}
+
+impl Interpreter<'_> {
+    /// The nodes that may serve clients.
+    pub(super) fn servers(&self) -> Vec<NodeId> {
+        let serving = self
+            .router
+            .roles()
+            .iter()
+            .filter(|(role, _)| self.plan.system.file.is_none() || role.serves != Serves::Nothing);
+        serving.flat_map(|(_, nodes)| nodes).copied().collect()
+    }
+
+    /// Counts an operation if it is a write. One that found another value than it expected is `ok`, but no success.
+    pub(super) fn observe_write(&mut self, open: &Open, op: &Op, is_success: bool) {
+        // Only of a black box is there more to learn than that one write succeeds.
+        let is_known = !self.plan.system.recovery.black_box && !self.writes.nodes.is_empty();
+        if is_known || op.kind == Kind::Ok && !is_success || !self.clients.inner().is_write(&open.invocation)
+        {
+            return;
+        }
+        let servers = self.servers().len();
+        let writes = &mut self.writes;
+        writes.is_tried = true;
+        let node = node_of(op).filter(|_| op.kind == Kind::Ok || is_success && op.kind == Kind::Fail);
+        if let Some(node) = node {
+            writes.nodes.insert(node);
+            writes.keys.insert(op.key.clone());
+        } else {
+            writes.last_failed = Some((open.invocation.clone(), op.clone()));
+        }
+        if node == Some(open.first) {
+            writes.streak.0 += 1;
+            writes.streak.1.insert(open.first);
+            writes.is_symmetric |= writes.streak.0 >= STREAK && writes.streak.1.len() == servers;
+        } else {
+            writes.streak = Default::default();
+        }
+    }
+
+    /// Lets the clients continue until a new write succeeds: at every node, if every node accepted writes before. Returns the end
+    /// of a sentence that says so.
+    ///
+    /// Checkers expect that nothing changes after the final reads, so these operations are not in the history.
+    pub(super) fn await_write(&mut self) -> Step<&'static str> {
+        if self.is_exhausted || self.writes.nodes.is_empty() || self.record.ended == Ended::Complete {
+            return Ok("");
+        }
+        let needed = if self.writes.is_symmetric { self.servers().len() } else { 1 };
+        (self.writes, self.is_recording) = (Writes::default(), false);
+        let timeout = self.recovery.timeout();
+        // A system may be healthy, and too slow for its clients. So in the second half they send less and wait longer.
+        // At last each client sends often, since its session may expire between two requests.
+        let (usual, often) =
+            (WRITE_INTERVAL / needed as u32, WRITE_INTERVAL / self.pool.concurrency() as u32);
+        for (interval, factor, duration) in
+            [(usual, 1, timeout / 2), (usual * 5, 5, timeout / 2), (often, 1, timeout / 5)]
+        {
+            self.clients.set_mean(interval);
+            self.world.scale_timeouts(factor);
+            self.run_clients_until(duration, &|run| run.writes.nodes.len() >= needed)?;
+            self.drain()?;
+        }
+        if crate::custom::of(self.plan).is_some() && !self.writes.is_tried {
+            return Ok("; the generator sent no new write");
+        }
+        let served = &self.writes.nodes;
+        if served.len() >= needed && crate::custom::of(self.plan).is_some() {
+            return Ok(", and a new write was answered");
+        }
+        if served.len() >= needed {
+            return Ok(if needed > 1 { ", and a new write at every node" } else { ", and a new write" });
+        }
+        let others: Vec<NodeId> = self.servers().into_iter().filter(|node| !served.contains(node)).collect();
+        let evidence =
+            self.writes.last_failed.as_ref().map(|(write, op)| self.evidence(write, op)).unwrap_or_default();
+        let text = format!(
+            "{} accepted no write for {timeout:?} after all faults were healed{}{evidence}",
+            names(&others),
+            self.timeout_key()
+        );
+        Err(Failure::liveness("unwritable", timeout, &text).into())
+    }
+}
