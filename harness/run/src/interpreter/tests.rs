@@ -1,9 +1,9 @@
 //! The interpreter against a fake world: each rule of the design on its own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::generator::Keys;
-use rashomon_core::{Counter, Disruption, FaultId, Impact};
+use rashomon_core::{Counter, Disruption, FaultId, Impact, Value};
 use rashomon_results::ScheduleEntry;
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
 use rashomon_systems::raft;

@@ -42,8 +42,9 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
 pub(super) fn logs(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
     // An excerpt appears once, although a crash has the end of the same log, and other nodes may print the same.
     let unseen = |matches: LogMatches, record: &Record| {
-        let evidence =
-            record.checks.iter().flat_map(|check| &check.anomalies).flat_map(|anomaly| &anomaly.evidence);
+        let failures = record.observations.iter().filter(|_| record.has_failed).map(|seen| &seen.anomaly);
+        let anomalies = record.checks.iter().flat_map(|check| &check.anomalies).chain(failures);
+        let evidence = anomalies.flat_map(|anomaly| &anomaly.evidence);
         let mut shown = evidence.chain(record.notes.iter().flat_map(|note| &note.excerpt));
         if shown.any(|line| line.trim() == matches.excerpt[0].trim()) { Vec::new() } else { matches.excerpt }
     };
