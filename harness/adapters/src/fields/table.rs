@@ -176,6 +176,8 @@ fn merge(base: &mut Vec<Field>, over: Vec<Field>, path: &[&str]) {
 fn are_alternatives(path: &[&str], one: &str, other: &str) -> bool {
     let groups: &[&[&str]] = match path {
         ["client"] | ["node", "ready" | "leader"] | ["roles", _, "ready" | "leader"] => return true,
+        // New roles replace the number of nodes, but a new number keeps the roles.
+        [] if (one, other) == ("roles", "nodes") => return false,
         [] => &[&["node", "roles"], &["nodes", "roles"], &["isolation", "promised"]],
         ["node"] | ["roles", _] => &[&["command", "hosts"], &["count", "hosts"]],
         ["defaults", "nemesis"] => &[&["kinds", "script"], &["interval", "script"]],

@@ -175,8 +175,9 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn report_late_start(&mut self, node: NodeId, report: &str) {
-        let failure = Failure::liveness(
+        let failure = Failure::late(
             "not-ready",
+            Deadline::Start(self.recovery.timeout()),
             self.recovery.timeout(),
             &format!("after a restart, {node} {report}"),
         );

@@ -118,11 +118,12 @@ fn settle(used: &UsedExcuse, symptom: &Symptom, experiment: &RunVerdict) -> Opti
     let fails_again =
         experiment.checkers.iter().any(|row| row.valid == Validity::Invalid && row.class == symptom.class());
     let passes = experiment.valid == Validity::Valid || crate::sweep::is_vacuous(experiment);
+    let hangs = matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), .. }));
     match used.fault {
         Some(fault) if fails_again => Some(format!("It also fails without `{fault}`")),
         None if fails_again => Some("It also fails when the machine is not starved".to_owned()),
         // Refusing to serve from a damaged file is correct, so that case stays unknown.
-        Some(fault) if passes && used.excuse != Excuse::DamagedFile => Some(format!(
+        Some(fault) if passes && (hangs || used.excuse != Excuse::DamagedFile) => Some(format!(
             "The system does not recover from `{fault}`: the same run passes without that fault"
         )),
         Some(_) | None => None,

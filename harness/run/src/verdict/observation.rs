@@ -50,6 +50,8 @@ pub(crate) struct Late {
 pub(crate) enum Deadline {
     /// The system made no progress for this long.
     Timeout(Duration),
+    /// A restarted node neither got ready nor exited for this long.
+    Start(Duration),
     /// One operation or heartbeat was late.
     Operation,
     /// A measured time was above its limit.
@@ -60,7 +62,9 @@ impl Deadline {
     /// The length of time in which delays add up to a missed deadline.
     pub(crate) fn window(self) -> Duration {
         match self {
-            Deadline::Timeout(length) | Deadline::Limit { measured: length, .. } => length,
+            Deadline::Timeout(length)
+            | Deadline::Start(length)
+            | Deadline::Limit { measured: length, .. } => length,
             Deadline::Operation => Duration::from_millis(500),
         }
     }
@@ -69,7 +73,7 @@ impl Deadline {
     pub(super) fn margin(self) -> Duration {
         match self {
             // How much more time the system needed is unknown.
-            Deadline::Timeout(length) => length / 4,
+            Deadline::Timeout(length) | Deadline::Start(length) => length / 4,
             // This is about one heartbeat interval.
             Deadline::Operation => Duration::from_millis(50),
             Deadline::Limit { measured, limit } => measured.saturating_sub(limit),
