@@ -2,9 +2,7 @@
 
 use std::fmt;
 
-use rashomon_core::{History, Time, Validity, Verdict};
-use rashomon_results::report::{Parts, render_parts};
-use rashomon_results::{Ended, RunVerdict, Totals};
+use rashomon_core::{History, Validity, Verdict};
 
 /// The result of a check. `Display` explains it in one line.
 #[derive(Clone, Debug)]
@@ -28,9 +26,13 @@ impl Report {
     }
 
     /// A page that draws the history and its violation. It needs no other file.
+    #[cfg(feature = "html")]
     pub fn html(&self) -> String {
+        use rashomon_results::report::{Parts, render_parts};
+        use rashomon_results::{Ended, RunVerdict, Totals};
+
         let mut totals = Totals::of(&self.history);
-        if self.history.ops().iter().all(|op| op.time == Time(op.index)) {
+        if self.history.ops().iter().all(|op| op.time.0 == op.index) {
             totals = totals.without_times();
         }
         let verdict =

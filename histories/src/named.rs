@@ -41,12 +41,13 @@ macro_rules! named_enum {
         }
 
         impl std::str::FromStr for $Enum {
-            type Err = String;
+            type Err = rashomon_core::ParseError;
 
-            fn from_str(name: &str) -> Result<$Enum, String> {
+            fn from_str(name: &str) -> Result<$Enum, Self::Err> {
                 $Enum::ALL.into_iter().find(|one| one.name() == name).ok_or_else(|| {
                     let names = $Enum::ALL.map($Enum::name).join(", ");
-                    format!("`{name}` is not {}; there are {names}", $what)
+                    let message = format!("`{name}` is not {}; there are {names}", $what);
+                    rashomon_core::ParseError(message)
                 })
             }
         }

@@ -47,6 +47,9 @@ impl AckQueue {
         ],
         checkers: &["ack-queue", "stats", "availability"],
         make: || Box::new(AckQueue { keys: Keys::new(3), last_enqueued: 0, acks: BTreeMap::new() }),
+        // A hidden message would count as lost.
+        needs_settle: Some("a time after which a message without an ack is visible again"),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
@@ -84,7 +87,7 @@ impl Generator<Invocation> for AckQueue {
 impl Workload for AckQueue {
     fn request(&self, invocation: &Invocation) -> Request {
         let (key, value) = (("key", invocation.key.clone().into()), &invocation.value);
-        match invocation.f {
+        match &*invocation.f {
             "receive" => Request::new("receive", [key]),
             "ack" => Request::new(
                 "ack",
@@ -125,7 +128,7 @@ impl Workload for AckQueue {
 
     /// Receives and acknowledges until the queue is empty.
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
-        match (invocation.f, completion.kind) {
+        match (&*invocation.f, completion.kind) {
             ("receive", Kind::Ok) => ack(completion),
             _ => invocation.key.as_ref().map(final_receive),
         }

@@ -49,6 +49,7 @@ impl AppendOnly {
         ],
         checkers: &["append-only", "stats", "availability"],
         make: || AppendOnly::over(Keys::new(ACTIVE_FILES)),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
@@ -64,12 +65,12 @@ impl KeyedWorkload for AppendOnly {
                 ("append", json!(self.appended))
             }
         };
-        Next::Do(thread, Invocation { f, key: Some(key), value, node: None })
+        Next::Do(thread, Invocation { f: f.into(), key: Some(key), value, node: None })
     }
 
     fn request(&self, invocation: &Invocation) -> Request {
         let key = json!(invocation.key);
-        match invocation.f {
+        match &*invocation.f {
             "append" => Request::new("append_file", [("key", key), ("value", invocation.value.clone())]),
             "close" => Request::new("close_file", [("key", key)]),
             _ => read_file(invocation),
@@ -77,7 +78,7 @@ impl KeyedWorkload for AppendOnly {
     }
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
-        match invocation.f {
+        match &*invocation.f {
             "append" => {
                 expect_type(reply, "append_file_ok")?;
                 let offset = reply.get("offset").and_then(Value::as_u64);

@@ -54,6 +54,7 @@ impl Bank {
         ],
         checkers: &["atomic-commitment", "bank", "linearizable-bank", "stats", "availability"],
         make: || Bank::over(Keys::with_limits(ACTIVE_KEYS, Bank::OPS, Keys::MAX_INFOS)),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
@@ -78,7 +79,7 @@ impl KeyedWorkload for Bank {
     fn request(&self, invocation: &Invocation) -> Request {
         let key = ("key", invocation.key.clone().into());
         let field = |name| invocation.value[name].clone();
-        match invocation.f {
+        match &*invocation.f {
             "read" => Request::new("read_accounts", [key]).read_only(),
             _ => Request::new(
                 "transfer",

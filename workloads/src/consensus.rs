@@ -32,7 +32,6 @@ impl Consensus {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "consensus",
         summary: "propose values for keys and learn which value is decided",
-        notes: "",
         ops: &["propose", "learn"],
         requests: &[
             RequestExample {
@@ -46,6 +45,7 @@ impl Consensus {
         ],
         checkers: &["consensus", "stats", "availability"],
         make: || Consensus::over(Keys::with_limits(ACTIVE_KEYS, MAX_OPS, Keys::MAX_INFOS)),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
@@ -69,7 +69,7 @@ impl KeyedWorkload for Consensus {
 
     fn request(&self, invocation: &Invocation) -> Request {
         let key = ("key", invocation.key.clone().into());
-        match invocation.f {
+        match &*invocation.f {
             "learn" => Request::new("learn", [key]).read_only(),
             _ => Request::new("propose", [key, ("value", invocation.value.clone())]),
         }

@@ -80,6 +80,7 @@ impl ConsumerGroup {
         ],
         checkers: &["consumer-group", "stats", "availability"],
         make: || Box::new(ConsumerGroup::new()),
+        ..WorkloadInfo::DEFAULT
     };
 
     /// A fresh workload.
@@ -165,7 +166,7 @@ impl Generator<Invocation> for ConsumerGroup {
 impl Workload for ConsumerGroup {
     fn request(&self, invocation: &Invocation) -> Request {
         let value = &invocation.value;
-        let mut request = match invocation.f {
+        let mut request = match &*invocation.f {
             "init" => Request::new("init_producer", [("producer", value.clone())]),
             "subscribe" => Request::new("subscribe", []),
             "commit" => {
@@ -175,7 +176,7 @@ impl Workload for ConsumerGroup {
             }
             _ => self.kafka.request(invocation),
         };
-        let (field, detail) = match invocation.f {
+        let (field, detail) = match &*invocation.f {
             "commit" => ("generation", &value["generation"]),
             "poll" => ("generation", &value[0][1]),
             "send" => ("producer", &value[0][3]),
@@ -189,7 +190,7 @@ impl Workload for ConsumerGroup {
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
         let field = |name: &str| reply.get(name).unwrap_or(&Value::Null);
-        match invocation.f {
+        match &*invocation.f {
             "init" => {
                 expect_type(reply, "init_producer_ok")?;
                 let epoch = field("epoch");
@@ -256,7 +257,7 @@ mod tests {
             time: Time::ZERO,
             kind,
             process: Process::Client(0),
-            f: invocation.f.into(),
+            f: invocation.f.to_string(),
             value,
             key: None,
             error: None,

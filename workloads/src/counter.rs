@@ -22,7 +22,6 @@ impl Counter {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "counter",
         summary: "add amounts to counters and read them",
-        notes: "",
         ops: &["add", "read"],
         requests: &[
             RequestExample {
@@ -36,6 +35,7 @@ impl Counter {
         ],
         checkers: &["counter", "linearizable-counter", "stats", "availability"],
         make: || Counter::over(Keys::new(ACTIVE_KEYS)),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
@@ -56,7 +56,7 @@ impl KeyedWorkload for Counter {
 
     fn request(&self, invocation: &Invocation) -> Request {
         let key = ("key", invocation.key.clone().into());
-        match invocation.f {
+        match &*invocation.f {
             "read" => Request::new("read", [key]).read_only(),
             _ => Request::new("add", [key, ("delta", invocation.value.clone())]),
         }

@@ -17,7 +17,6 @@ impl Echo {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "echo",
         summary: "send numbers that must come back unchanged, which measures the harness alone",
-        notes: "",
         ops: &["echo"],
         requests: &[RequestExample {
             request: r#"{"type":"echo","echo":7}"#,
@@ -25,13 +24,17 @@ impl Echo {
         }],
         checkers: &["echo", "stats", "availability"],
         make: || Box::new(Echo::default()),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
 impl Generator<Invocation> for Echo {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         self.last += 1;
-        Next::Do(context.thread(), Invocation { f: "echo", key: None, value: self.last.into(), node: None })
+        Next::Do(
+            context.thread(),
+            Invocation { f: "echo".into(), key: None, value: self.last.into(), node: None },
+        )
     }
 
     fn update(&mut self, _thread: usize, _op: &Op) {}
@@ -48,6 +51,6 @@ impl Workload for Echo {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        vec![Invocation { f: "echo", key: None, value: (self.last + 1).into(), node: None }]
+        vec![Invocation { f: "echo".into(), key: None, value: (self.last + 1).into(), node: None }]
     }
 }

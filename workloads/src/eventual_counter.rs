@@ -30,6 +30,7 @@ impl EventualCounter {
         ],
         checkers: &["g-counter", "stats", "availability"],
         make: || Box::new(EventualCounter { least: 1 }),
+        ..WorkloadInfo::DEFAULT
     };
 
     /// A counter that also goes down.
@@ -43,7 +44,7 @@ impl EventualCounter {
 }
 
 fn invocation(f: &'static str, value: impl Into<Value>) -> Invocation {
-    Invocation { f, key: None, value: value.into(), node: None }
+    Invocation { f: f.into(), key: None, value: value.into(), node: None }
 }
 
 impl Generator<Invocation> for EventualCounter {
@@ -61,7 +62,7 @@ impl Generator<Invocation> for EventualCounter {
 
 impl Workload for EventualCounter {
     fn request(&self, invocation: &Invocation) -> Request {
-        match invocation.f {
+        match &*invocation.f {
             "read" => Request::new("read", []).read_only(),
             _ => Request::new("add", [("delta", invocation.value.clone())]),
         }

@@ -36,6 +36,7 @@ impl EventualSet {
         ],
         checkers: &["g-set", "stats", "availability"],
         make: || Box::new(EventualSet { last_added: 0, add: "add", element: "element" }),
+        ..WorkloadInfo::DEFAULT
     };
 
     /// The same with the requests of Maelstrom's `broadcast`.
@@ -54,11 +55,12 @@ impl EventualSet {
         ],
         checkers: &["broadcast", "stats", "availability"],
         make: || Box::new(EventualSet { last_added: 0, add: "broadcast", element: "message" }),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
 fn invocation(f: &'static str, value: Value) -> Invocation {
-    Invocation { f, key: None, value, node: None }
+    Invocation { f: f.into(), key: None, value, node: None }
 }
 
 impl Generator<Invocation> for EventualSet {
@@ -78,7 +80,7 @@ impl Generator<Invocation> for EventualSet {
 
 impl Workload for EventualSet {
     fn request(&self, invocation: &Invocation) -> Request {
-        match invocation.f {
+        match &*invocation.f {
             "read" => Request::new("read", []).read_only(),
             add => Request::new(add, [(self.element, invocation.value.clone())]),
         }

@@ -47,7 +47,7 @@ pub(crate) fn read_file(invocation: &Invocation) -> Request {
 /// The final reads: each replica of each file.
 pub(crate) fn read_every_replica(keys: &Keys) -> Vec<Invocation> {
     let read = |key: &String, replica| Invocation {
-        f: "read",
+        f: "read".into(),
         key: Some(key.clone()),
         value: json!({ "replica": replica }),
         node: None,
@@ -83,6 +83,7 @@ impl Files {
         ],
         checkers: &["files", "stats", "availability"],
         make: || Files::over(Keys::new(ACTIVE_FILES)),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
@@ -103,12 +104,12 @@ impl KeyedWorkload for Files {
                 ("write", json!([draw(0..REGIONS - length + 1), length, self.written]))
             }
         };
-        Next::Do(thread, Invocation { f, key: Some(key), value, node: None })
+        Next::Do(thread, Invocation { f: f.into(), key: Some(key), value, node: None })
     }
 
     fn request(&self, invocation: &Invocation) -> Request {
         let (key, value) = (json!(invocation.key), &invocation.value);
-        match invocation.f {
+        match &*invocation.f {
             "write" => Request::new(
                 "write_file",
                 [
@@ -132,7 +133,7 @@ impl KeyedWorkload for Files {
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
         let value = &invocation.value;
-        match invocation.f {
+        match &*invocation.f {
             "write" => expect_type(reply, "write_file_ok").map(|()| value.clone()),
             "append" => {
                 expect_type(reply, "append_record_ok")?;

@@ -71,6 +71,7 @@ impl Kafka {
         ],
         checkers: &["kafka", "stats", "availability"],
         make: || Box::new(Kafka::new()),
+        ..WorkloadInfo::DEFAULT
     };
 
     /// A fresh workload.
@@ -86,7 +87,7 @@ impl Default for Kafka {
 }
 
 pub(crate) fn invocation(f: &'static str, value: Value) -> Invocation {
-    Invocation { f, key: None, value, node: None }
+    Invocation { f: f.into(), key: None, value, node: None }
 }
 
 pub(crate) fn poll(offsets: &Offsets) -> Invocation {
@@ -180,7 +181,7 @@ fn assigned(value: &Value) -> &Value {
 impl Workload for Kafka {
     fn request(&self, invocation: &Invocation) -> Request {
         let value = &invocation.value;
-        match invocation.f {
+        match &*invocation.f {
             "assign" => {
                 Request::new("list_committed_offsets", [("keys", assigned(value).clone())]).read_only()
             }
@@ -193,7 +194,7 @@ impl Workload for Kafka {
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
         let value = &invocation.value;
         let field = |name: &str| reply.get(name).unwrap_or(&Value::Null);
-        match invocation.f {
+        match &*invocation.f {
             "assign" => {
                 expect_type(reply, "list_committed_offsets_ok")?;
                 let committed = reply.get("offsets").and_then(offsets).ok_or_else(|| {
@@ -266,7 +267,7 @@ mod tests {
             time: Time::ZERO,
             kind,
             process: Process::Client(0),
-            f: invocation.f.into(),
+            f: invocation.f.to_string(),
             value,
             key: None,
             error: None,

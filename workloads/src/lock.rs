@@ -41,6 +41,7 @@ impl Lock {
             },
         ],
         make: || Lock::over(Keys::new(ACTIVE_KEYS)),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
@@ -59,7 +60,7 @@ impl KeyedWorkload for Lock {
 
     fn request(&self, invocation: &Invocation) -> Request {
         let key = ("key", invocation.key.clone().into());
-        match invocation.f {
+        match &*invocation.f {
             "read" => Request::new("read", [key]).read_only(),
             _ => Request::new("work", [key, ("work", invocation.value.clone())]),
         }

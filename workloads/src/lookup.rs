@@ -32,6 +32,9 @@ impl Lookup {
         }],
         checkers: &["lookup-agreement", "stats", "availability"],
         make: || Box::new(Lookup),
+        // Final lookups must agree, and a failover changes the owners of keys.
+        allows_failover: false,
+        ..WorkloadInfo::DEFAULT
     };
 }
 

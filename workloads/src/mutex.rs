@@ -69,6 +69,7 @@ impl Mutex {
         ],
         checkers: &["linearizable-mutex", "stats", "availability"],
         make: || Box::new(Mutex::new(false)),
+        ..WorkloadInfo::DEFAULT
     };
 
     /// Locks whose fencing tokens must increase.
@@ -142,7 +143,7 @@ impl Generator<Invocation> for Mutex {
 impl Workload for Mutex {
     fn request(&self, invocation: &Invocation) -> Request {
         let fields = [("key", invocation.key.clone().into()), ("owner", invocation.value.clone())];
-        Request::new(invocation.f, fields)
+        Request::new(&invocation.f, fields)
     }
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
@@ -192,7 +193,7 @@ mod tests {
             time: Time::ZERO,
             kind,
             process: Process::Client(3),
-            f: invocation.f.into(),
+            f: invocation.f.to_string(),
             value,
             key: invocation.key.clone(),
             error: None,
@@ -202,7 +203,7 @@ mod tests {
         mutex.update(3, &op(Kind::Invoke, &acquire, acquire.value.clone()));
         mutex.update(3, &op(Kind::Ok, &acquire, 77.into()));
         let release = next(&mut mutex);
-        assert_eq!((release.f, &release.key, &release.value), ("release", &acquire.key, &acquire.value));
+        assert_eq!((&*release.f, &release.key, &release.value), ("release", &acquire.key, &acquire.value));
         mutex.update(3, &op(Kind::Invoke, &release, release.value.clone()));
         mutex.update(3, &op(Kind::Fail, &release, release.value.clone()));
         assert!(mutex.held.is_empty(), "it is not released again");

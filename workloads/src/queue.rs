@@ -44,6 +44,7 @@ impl Queue {
         ],
         checkers: &["total-queue", "unordered-queue", "stats", "availability"],
         make: || Box::new(Queue::new()),
+        ..WorkloadInfo::DEFAULT
     };
 
     /// The same in the order in which the elements were put in: first in, first out.
@@ -101,7 +102,7 @@ impl Generator<Invocation> for Queue {
 impl Workload for Queue {
     fn request(&self, invocation: &Invocation) -> Request {
         let key = ("key", invocation.key.clone().into());
-        match invocation.f {
+        match &*invocation.f {
             "dequeue" => Request::new("dequeue", [key]),
             _ => Request::new("enqueue", [key, ("value", invocation.value.clone())]),
         }

@@ -51,6 +51,8 @@ impl Register {
         ],
         checkers: &["linearizable-register", "stats", "availability"],
         make: || Box::new(Register::new()),
+        implies: &["read-write"],
+        ..WorkloadInfo::DEFAULT
     };
 
     /// The same for systems without compare-and-set.
@@ -70,6 +72,7 @@ impl Register {
             },
         ],
         make: || Box::new(Register { has_cas: false, ..Register::new() }),
+        implies: &[],
         ..Register::INFO
     };
 
@@ -157,7 +160,7 @@ impl Workload for Register {
         let name = invocation.key.clone().unwrap_or_default();
         let number = name.parse::<u64>().ok().filter(|_| self.has_integer_keys);
         let key = ("key", number.map_or_else(|| name.into(), Value::from));
-        match invocation.f {
+        match &*invocation.f {
             "read" => Request::new("read", [key]).read_only(),
             "write" => Request::new("write", [key, ("value", invocation.value.clone())]),
             _ => Request::new(
@@ -168,7 +171,7 @@ impl Workload for Register {
     }
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
-        match invocation.f {
+        match &*invocation.f {
             "read" => {
                 expect_type(reply, "read_ok")?;
                 match reply.get("value") {
@@ -229,7 +232,7 @@ mod tests {
     fn written_values_are_unique() {
         let mut seen = BTreeSet::new();
         for invocation in invocations(2000) {
-            let written = match invocation.f {
+            let written = match &*invocation.f {
                 "write" => invocation.value,
                 "cas" => invocation.value[1].clone(),
                 _ => continue,

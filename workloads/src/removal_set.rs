@@ -55,6 +55,7 @@ impl RemovalSet {
             let (keys, present) = (Keys::new(ACTIVE_KEYS), BTreeMap::new());
             Box::new(RemovalSet { keys, set: Set::default(), last_added: 0, present })
         },
+        ..WorkloadInfo::DEFAULT
     };
 }
 

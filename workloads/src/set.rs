@@ -24,7 +24,6 @@ impl Set {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "set",
         summary: "add unique elements to sets and read whole sets",
-        notes: "",
         ops: &["add", "read"],
         requests: &[
             RequestExample {
@@ -38,6 +37,7 @@ impl Set {
         ],
         checkers: &["set", "stats", "availability"],
         make: || Set::over(Keys::new(ACTIVE_KEYS)),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
@@ -59,7 +59,7 @@ impl KeyedWorkload for Set {
 
     fn request(&self, invocation: &Invocation) -> Request {
         let key = ("key", invocation.key.clone().into());
-        match invocation.f {
+        match &*invocation.f {
             "read" => Request::new("read_set", [key]).read_only(),
             _ => Request::new("add", [key, ("element", invocation.value.clone())]),
         }

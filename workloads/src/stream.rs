@@ -87,6 +87,7 @@ impl Stream {
         ],
         checkers: &["stream", "stats", "availability"],
         make: || Box::<Stream>::default(),
+        ..WorkloadInfo::DEFAULT
     };
 
     fn emit(&mut self, partition: usize, time: u64, rng: &mut Rng) -> Invocation {
@@ -172,7 +173,7 @@ impl Stream {
 }
 
 fn operation(f: &'static str, value: Value) -> Invocation {
-    Invocation { f, key: None, value, node: None }
+    Invocation { f: f.into(), key: None, value, node: None }
 }
 
 fn control(f: &'static str, rng: &mut Rng) -> Invocation {
@@ -230,7 +231,7 @@ impl Generator<Invocation> for Stream {
 impl Workload for Stream {
     fn request(&self, invocation: &Invocation) -> Request {
         let field = |name: &'static str| (name, invocation.value[name].clone());
-        match invocation.f {
+        match &*invocation.f {
             "emit" => Request::new("emit", ["partition", "id", "key", "time"].map(field)),
             "results" => Request::new("results", [field("cursor")]).read_only(),
             "rescale" => Request::new("rescale", [("parallelism", invocation.value.clone())]),

@@ -58,6 +58,7 @@ impl Transactions {
         }],
         checkers: &["list-append", "stats", "availability"],
         make: || Box::new(Transactions::append(Contention::default())),
+        ..WorkloadInfo::DEFAULT
     };
 
     /// Transactions that write and read registers, for systems without lists.
@@ -116,7 +117,7 @@ fn read(key: &str) -> Value {
 }
 
 fn transaction(micro_ops: Vec<Value>) -> Invocation {
-    Invocation { f: "txn", key: None, value: micro_ops.into(), node: None }
+    Invocation { f: "txn".into(), key: None, value: micro_ops.into(), node: None }
 }
 
 impl Generator<Invocation> for Transactions {

@@ -23,11 +23,12 @@ impl UniqueIds {
         }],
         checkers: &["unique-ids", "stats", "availability"],
         make: || Box::new(UniqueIds),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
 fn generate() -> Invocation {
-    Invocation { f: "generate", key: None, value: Value::Null, node: None }
+    Invocation { f: "generate".into(), key: None, value: Value::Null, node: None }
 }
 
 impl Generator<Invocation> for UniqueIds {

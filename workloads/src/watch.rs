@@ -65,11 +65,12 @@ impl Watch {
         ],
         checkers: &["watch", "stats", "availability"],
         make: || Box::new(Watch::default()),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
 fn invocation(f: &'static str, value: impl Into<Value>) -> Invocation {
-    Invocation { f, key: None, value: value.into(), node: None }
+    Invocation { f: f.into(), key: None, value: value.into(), node: None }
 }
 
 impl Generator<Invocation> for Watch {
@@ -111,7 +112,7 @@ impl Generator<Invocation> for Watch {
 impl Workload for Watch {
     fn request(&self, invocation: &Invocation) -> Request {
         let value = &invocation.value;
-        match invocation.f {
+        match &*invocation.f {
             "put" => Request::new("put", [("key", value[0].clone()), ("value", value[1].clone())]),
             "delete" => Request::new("delete", [("key", value.clone())]),
             "range" => Request::new("range", []).read_only(),
@@ -129,7 +130,7 @@ impl Workload for Watch {
             let is_change = event[1] == "delete" || event[1] == "put" && event[3].is_i64();
             event[0].is_u64() && (event[1] == "progress" || is_change && event[2].is_string())
         };
-        match invocation.f {
+        match &*invocation.f {
             "put" if revision.is_u64() => Ok(revision),
             "delete" if revision.is_u64() || revision.is_null() => Ok(revision),
             "range" if revision.is_u64() && kvs.as_object().is_some_and(|kvs| kvs.values().all(is_item)) => {
@@ -181,7 +182,7 @@ mod tests {
             let mut context = GeneratorContext { now: Time::ZERO, free: &[0, 1], threads: 2, rng: &mut rng };
             let invocations = (0..500).map(|_| watch.next(&mut context));
             let compacted = |next| match next {
-                Next::Do(_, Invocation { f: "compact", value, .. }) => value.as_u64(),
+                Next::Do(_, Invocation { f, value, .. }) if f == "compact" => value.as_u64(),
                 _ => None,
             };
             invocations.filter_map(compacted).collect()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rashomon_core::generator::{Generator, Invocation, Keys};
 use rashomon_core::rpc::Body;
 pub use rashomon_core::rpc::RequestExample;
-use rashomon_core::{Kind, NodeId, Op, Value};
+use rashomon_core::{Kind, NodeId, Op, ParseError, Value};
 
 use crate::{
     AckQueue, AppendOnly, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
@@ -91,7 +91,7 @@ pub trait Workload: Generator<Invocation> {
     }
 
     /// Takes the text that the user gives with `--input`, or says what is wrong with it. `None` if it needs no input.
-    fn set_input(&mut self, _text: &str) -> Option<Result<(), String>> {
+    fn set_input(&mut self, _text: &str) -> Option<Result<(), ParseError>> {
         None
     }
 
@@ -125,11 +125,33 @@ pub struct WorkloadInfo {
     /// The names of its operations, final reads included.
     pub ops: &'static [&'static str],
     /// An example of each request with its reply. A system must serve them to run the workload.
-    pub requests: &'static [RequestExample],
+    pub requests: &'static [RequestExample<'static>],
     /// The names of the checkers for its histories.
     pub checkers: &'static [&'static str],
     /// Makes a workload for one run.
     pub make: fn() -> Box<dyn Workload>,
+    /// Whether its checkers allow a node to fail permanently.
+    pub allows_failover: bool,
+    /// The meaning of `settle` for this workload, if a system file must set it.
+    pub needs_settle: Option<&'static str>,
+    /// Workloads that use a subset of its requests. A plan may name them for any system that serves this one.
+    pub implies: &'static [&'static str],
+}
+
+impl WorkloadInfo {
+    /// The default properties. A workload must set all fields from `name` to `make`, except for `notes`.
+    pub const DEFAULT: WorkloadInfo = WorkloadInfo {
+        name: "",
+        summary: "",
+        notes: "",
+        ops: &[],
+        requests: &[],
+        checkers: &[],
+        make: || panic!("the workload does not set `make`"),
+        allows_failover: true,
+        needs_settle: None,
+        implies: &[],
+    };
 }
 
 /// Every workload.
@@ -244,7 +266,7 @@ mod tests {
             }
             assert!(!drawn.is_empty(), "{} generates nothing", info.name);
             for invocation in drawn {
-                assert!(info.ops.contains(&invocation.f), "{} generates {}", info.name, invocation.f);
+                assert!(info.ops.contains(&&*invocation.f), "{} generates {}", info.name, invocation.f);
             }
         }
     }
@@ -298,7 +320,7 @@ mod tests {
                 unused.retain(|other| *other != example);
                 // These replies refer to what was asked.
                 let request = &examples[example].0;
-                match invocation.f {
+                match &*invocation.f {
                     "txn" => invocation.value = request["txn"].clone(),
                     "poll" => invocation.value = json!([["poll", null, request["offsets"]]]),
                     _ => {}
@@ -308,7 +330,7 @@ mod tests {
                     time: Time::ZERO,
                     kind: Kind::Invoke,
                     process: rashomon_core::Process::Client(0),
-                    f: invocation.f.to_owned(),
+                    f: invocation.f.to_string(),
                     value: invocation.value.clone(),
                     key: invocation.key.clone(),
                     error: None,

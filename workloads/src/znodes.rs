@@ -58,7 +58,7 @@ const NODES: u8 = 4;
 const EXPIRED: &str = "(14)";
 
 fn invocation(f: &'static str, value: Value) -> Invocation {
-    Invocation { f, key: None, value, node: None }
+    Invocation { f: f.into(), key: None, value, node: None }
 }
 
 impl Znodes {
@@ -102,6 +102,7 @@ impl Znodes {
         ],
         checkers: &["znodes", "stats", "availability"],
         make: || Box::new(Znodes::default()),
+        ..WorkloadInfo::DEFAULT
     };
 }
 
@@ -177,15 +178,15 @@ impl Generator<Invocation> for Znodes {
 
 impl Workload for Znodes {
     fn request(&self, invocation: &Invocation) -> Request {
-        let mut request = Request::new(invocation.f, []);
+        let mut request = Request::new(&invocation.f, []);
         request.body.extend(invocation.value.as_object().cloned().unwrap_or_default());
-        if matches!(invocation.f, "get" | "sync") { request.read_only() } else { request }
+        if matches!(&*invocation.f, "get" | "sync") { request.read_only() } else { request }
     }
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
         expect_type(reply, &format!("{}_ok", invocation.f))?;
         let has = |name: &str, fits: fn(&Value) -> bool| reply.get(name).is_some_and(fits);
-        let is_complete = match invocation.f {
+        let is_complete = match &*invocation.f {
             "connect" => has("id", Value::is_u64),
             "create" => has("path", Value::is_string),
             "set" => has("version", Value::is_u64),
@@ -212,7 +213,7 @@ impl Workload for Znodes {
     }
 
     fn is_write(&self, invocation: &Invocation) -> bool {
-        matches!(invocation.f, "create" | "set")
+        matches!(&*invocation.f, "create" | "set")
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
@@ -253,7 +254,7 @@ mod tests {
     }
 
     fn end(znodes: &mut Znodes, invocation: &Invocation, kind: Kind, value: Value, error: Option<&str>) {
-        let mut op = Op::new(Process::Client(0), Kind::Invoke, invocation.f, invocation.value.clone());
+        let mut op = Op::new(Process::Client(0), Kind::Invoke, &*invocation.f, invocation.value.clone());
         znodes.update(0, &op);
         (op.kind, op.value, op.error) = (kind, value, error.map(str::to_owned));
         znodes.update(0, &op);

@@ -6,6 +6,7 @@ use rashomon_core::history::Pair;
 use rashomon_core::{Anomaly, History, Kind, Value, Verdict};
 use serde_json::json;
 
+use super::ProtocolError;
 use crate::anomalies::{MAX_DESCRIBED, anomaly};
 
 /// The name of the verdict of a check.
@@ -14,10 +15,11 @@ pub const CHECK: &str = "check";
 const MAX_SHOWN: usize = 100;
 
 /// The verdict of a check that has printed `output`. An error says what is wrong with that.
-pub fn verdict_of_check(output: &str, history: &History) -> Result<Verdict, String> {
+pub fn verdict_of_check(output: &str, history: &History) -> Result<Verdict, ProtocolError> {
     let (mut counts, mut anomalies) = (BTreeMap::<String, usize>::new(), Vec::new());
     for line in output.lines().filter(|line| !line.trim().is_empty()) {
-        let anomaly = parse(line, history).map_err(|reason| format!("printed `{line:.200}`: {reason}"))?;
+        let anomaly = parse(line, history)
+            .map_err(|reason| ProtocolError(format!("printed `{line:.200}`: {reason}")))?;
         let count = counts.entry(anomaly.name.clone()).or_default();
         *count += 1;
         if *count <= MAX_DESCRIBED && anomalies.len() < MAX_SHOWN {

@@ -10,8 +10,8 @@ use rashomon_core::{History, Kind, Op, Validity, Value, Verdict};
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::effects;
 use super::steps::{Action, INITIAL, Oracle, Steps};
+use super::{ProtocolError, effects};
 use crate::describe::returned;
 use crate::linearizable::{DataType, Effect, Linearizable};
 use crate::undecided::Undecided;
@@ -29,12 +29,12 @@ pub fn check_model(
     reads: &[String],
     history: &History,
     budget: &Budget<'_>,
-) -> Result<Verdict, String> {
-    let history = &with_keys(history)?;
+) -> Result<Verdict, ProtocolError> {
+    let history = &with_keys(history).map_err(ProtocolError)?;
     let model = RemoteModel::new(oracle, reads, history);
     let mut verdict = model.check(history, u64::MAX, budget);
     if let Some(failure) = model.steps().failure.take() {
-        return Err(failure);
+        return Err(ProtocolError(failure));
     }
     if verdict.valid == Validity::Unknown && model.steps().bytes > budget.bytes {
         verdict = Undecided::out_of_memory().verdict(MODEL);

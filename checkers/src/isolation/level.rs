@@ -2,6 +2,8 @@
 
 use std::fmt;
 use std::str::FromStr;
+
+use rashomon_core::ParseError;
 use std::sync::LazyLock;
 
 use crate::named_enum;
@@ -209,9 +211,9 @@ impl fmt::Display for Level {
 }
 
 impl FromStr for Level {
-    type Err = String;
+    type Err = ParseError;
 
-    fn from_str(name: &str) -> Result<Level, String> {
+    fn from_str(name: &str) -> Result<Level, ParseError> {
         let lowercase = name.trim_start_matches(':').to_ascii_lowercase();
         if lowercase == "strict-serializable" || lowercase == "pl-ss" {
             return Ok(Level::STRICT_SERIALIZABLE);
@@ -228,12 +230,12 @@ impl FromStr for Level {
             Some((_, isolation)) if stripped.is_none() => {
                 Ok(Level { isolation, order: isolation.own_order() })
             }
-            _ => Err(format!(
+            _ => Err(ParseError(format!(
                 "`{name}` is not an isolation level; the levels are {}, each also with the prefix strong-session- or \
                  strong-, and without a prefix strict-serializable, {}",
                 Isolation::rows().map(Isolation::name).collect::<Vec<_>>().join(", "),
                 Level::others().map(|level| level.isolation.name()).collect::<Vec<_>>().join(", ")
-            )),
+            ))),
         }
     }
 }
@@ -293,7 +295,7 @@ mod tests {
         ] {
             assert_eq!(alias.parse::<Level>().unwrap().to_string(), name);
         }
-        assert!("serialisable".parse::<Level>().unwrap_err().contains("strict-serializable"));
+        assert!("serialisable".parse::<Level>().unwrap_err().to_string().contains("strict-serializable"));
     }
 
     #[test]

@@ -61,7 +61,7 @@ fn bank(setup: &Setup<'_>) -> Box<dyn Checker> {
 
 /// A checker of one session guarantee, or of all.
 const fn session(name: &'static str, build: fn(&Setup<'_>) -> Box<dyn Checker>) -> CheckerEntry {
-    CheckerEntry { can_begin_with: |_| true, ..CheckerEntry::new(name, build) }
+    CheckerEntry { can_begin_with: |_| true, is_conclusive: true, ..CheckerEntry::new(name, build) }
 }
 
 fn only(guarantee: Guarantee, setup: &Setup<'_>) -> Box<dyn Checker> {
@@ -74,7 +74,13 @@ const fn model(
     aliases: &'static [&'static str],
     build: fn(&Setup<'_>) -> Box<dyn Checker>,
 ) -> CheckerEntry {
-    CheckerEntry { aliases, has_search: true, ..CheckerEntry::new(name, build) }
+    CheckerEntry {
+        aliases,
+        has_search: true,
+        is_by_key: true,
+        is_conclusive: true,
+        ..CheckerEntry::new(name, build)
+    }
 }
 
 /// All checkers. A static and not a constant, since other crates would compile all checkers again for a constant.
@@ -116,48 +122,75 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     model("linearizable-fenced-mutex", &["lock"], |setup| mutex(Mutex::fenced(), setup)),
     model("linearizable-bank", &[], |setup| setup.linearizable(Bank::new(BANK))),
     // Sets, queues and counters.
-    CheckerEntry { aliases: &["set-full"], ..CheckerEntry::new("set", |_| Box::new(Set::default())) },
+    CheckerEntry {
+        aliases: &["set-full"],
+        is_by_key: true,
+        ..CheckerEntry::new("set", |_| Box::new(Set::default()))
+    },
     CheckerEntry::new("g-set", |_| Box::new(EventualSet::grow_only())),
     CheckerEntry::new("broadcast", |_| Box::new(EventualSet::broadcast())),
-    CheckerEntry::new("or-set", |_| Box::new(EventualSet::observed_remove())),
+    CheckerEntry {
+        is_by_key: true,
+        ..CheckerEntry::new("or-set", |_| Box::new(EventualSet::observed_remove()))
+    },
     CheckerEntry::new("unordered-queue", |_| Box::new(UnorderedQueue)),
     CheckerEntry::new("total-queue", |_| Box::new(TotalQueue::default())),
     CheckerEntry::new("ack-queue", |_| Box::new(TotalQueue::with_acks())),
     CheckerEntry::new("counter", |_| Box::new(counters::Counter)),
     CheckerEntry::new("g-counter", |_| Box::new(EventualCounter::grow_only())),
     CheckerEntry::new("pn-counter", |_| Box::new(EventualCounter::positive_negative())),
-    CheckerEntry::new("unique-ids", |_| Box::new(UniqueIds)),
+    CheckerEntry { is_conclusive: true, ..CheckerEntry::new("unique-ids", |_| Box::new(UniqueIds)) },
     CheckerEntry::new("echo", |_| Box::new(Echo)),
     // Agreement.
-    CheckerEntry::new("consensus", |_| Box::new(Consensus)),
+    CheckerEntry {
+        is_by_key: true,
+        is_conclusive: true,
+        ..CheckerEntry::new("consensus", |_| Box::new(Consensus))
+    },
     CheckerEntry::new("lookup-agreement", |_| Box::new(LookupAgreement)),
     CheckerEntry {
         aliases: &["sections"],
+        is_by_key: true,
         ..CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections))
     },
     // Transactions.
     CheckerEntry {
         has_levels: true,
+        is_conclusive: true,
+        accepts_stale_reads: true,
         ..CheckerEntry::new("list-append", |setup| isolated(Isolated::lists(), setup))
     },
     CheckerEntry {
         has_levels: true,
         can_begin_with: |value| !value.is_null(),
+        is_conclusive: true,
+        accepts_stale_reads: true,
         ..CheckerEntry::new("rw-register", |setup| {
             isolated(Isolated::registers_beginning_with(setup.initial.clone()), setup)
         })
     },
     CheckerEntry {
         can_begin_with: |value| Balances::parse(value).is_ok(),
+        is_by_key: true,
+        is_conclusive: true,
         ..CheckerEntry::new("bank", bank)
     },
-    CheckerEntry::new("atomic-commitment", |_| Box::new(AtomicCommitment)),
+    CheckerEntry {
+        is_by_key: true,
+        ..CheckerEntry::new("atomic-commitment", |_| Box::new(AtomicCommitment))
+    },
     CheckerEntry::new("long-fork", |_| Box::new(LongFork)),
     CheckerEntry::new("causal-reverse", |_| Box::new(CausalReverse)),
     CheckerEntry::new("adya", |_| Box::new(Adya)),
     // Sessions.
-    session("sequential", |setup| Box::new(Sequential::of(setup.register()))),
-    session("session-guarantees", |setup| Box::new(SessionGuarantees::default().of(setup.register()))),
+    CheckerEntry {
+        is_conclusive: false,
+        ..session("sequential", |setup| Box::new(Sequential::of(setup.register())))
+    },
+    CheckerEntry {
+        accepts_stale_reads: true,
+        ..session("session-guarantees", |setup| Box::new(SessionGuarantees::default().of(setup.register())))
+    },
     session("read-your-writes", |setup| only(Guarantee::ReadYourWrites, setup)),
     session("monotonic-reads", |setup| only(Guarantee::MonotonicReads, setup)),
     session("monotonic-writes", |setup| only(Guarantee::MonotonicWrites, setup)),
@@ -171,10 +204,13 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("append-only", |_| Box::new(AppendOnly)),
     CheckerEntry::new("znodes", |_| Box::new(Znodes)),
     // Jobs.
-    CheckerEntry::new("effects", |_| Box::new(Effects)),
-    CheckerEntry::new("cluster", |_| Box::new(Cluster)),
-    CheckerEntry::new("batch", |_| Box::new(Batch)),
-    CheckerEntry::new("stream", |_| Box::new(Stream)),
+    CheckerEntry { timeout_anomalies: &["stuck"], ..CheckerEntry::new("effects", |_| Box::new(Effects)) },
+    CheckerEntry {
+        timeout_anomalies: &["stuck", "leak"],
+        ..CheckerEntry::new("cluster", |_| Box::new(Cluster))
+    },
+    CheckerEntry { timeout_anomalies: &["stuck"], ..CheckerEntry::new("batch", |_| Box::new(Batch)) },
+    CheckerEntry { timeout_anomalies: &["stuck"], ..CheckerEntry::new("stream", |_| Box::new(Stream)) },
     // Statistics.
     CheckerEntry::new("stats", |_| Box::new(Stats)),
     CheckerEntry::new("availability", |_| Box::new(Availability)),

@@ -31,6 +31,7 @@ static EXTERNAL: OnceLock<Vec<(CheckerEntry, ExternalChecker)>> = OnceLock::new(
 
 /// What the registry knows of a checker.
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "the properties are independent")]
 pub struct CheckerEntry {
     /// Its name: in workloads, in verdicts, and for `rashomon check --model`.
     pub name: &'static str,
@@ -42,6 +43,14 @@ pub struct CheckerEntry {
     has_search: bool,
     /// Whether it checks by an isolation level that the system promises.
     pub has_levels: bool,
+    /// Whether it checks each key independently, so that a long history can be checked key by key.
+    pub is_by_key: bool,
+    /// Whether a violation in a prefix of a history is final, so that a live run can stop early.
+    pub is_conclusive: bool,
+    /// Whether it may accept final reads that lack acknowledged writes. A run then also checks durability.
+    pub accepts_stale_reads: bool,
+    /// The anomalies that it reports when the workload's closing phase has waited for its whole timeout.
+    pub timeout_anomalies: &'static [&'static str],
     /// Makes the checker.
     build: fn(&Setup<'_>) -> Box<dyn Checker>,
 }
@@ -115,6 +124,10 @@ impl CheckerEntry {
             can_begin_with: |_| false,
             has_search: false,
             has_levels: false,
+            is_by_key: false,
+            is_conclusive: false,
+            accepts_stale_reads: false,
+            timeout_anomalies: &[],
             build,
         }
     }
@@ -180,16 +193,27 @@ pub fn checkers() -> impl Iterator<Item = &'static CheckerEntry> {
     EXTERNAL.get().into_iter().flatten().map(|(entry, _)| entry).chain(entries::CHECKERS)
 }
 
-/// Adds checkers, once for the whole program. An error says that a name is taken, or that checkers were added before.
-pub fn register(added: &[ExternalChecker]) -> Result<(), String> {
+/// Why extensions cannot be registered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RegisterError {
+    /// Two extensions of this kind have this name.
+    #[error("two {0} are called `{1}`")]
+    Duplicate(&'static str, &'static str),
+    /// A program can register extensions only once.
+    #[error("extensions were added before")]
+    Repeated,
+}
+
+/// Adds checkers, once for the whole program.
+pub fn register(added: &[ExternalChecker]) -> Result<(), RegisterError> {
     for (position, ExternalChecker { name, .. }) in added.iter().enumerate() {
         if find(name).is_some() || added[..position].iter().any(|other| other.name == *name) {
-            return Err(format!("two checkers are called `{name}`"));
+            return Err(RegisterError::Duplicate("checkers", name));
         }
     }
     let build = |setup: &Setup<'_>| (external(setup.name).expect("it is registered").make)();
     let entries = added.iter().map(|checker| (CheckerEntry::new(checker.name, build), *checker));
-    EXTERNAL.set(entries.collect()).map_err(|_| "extensions were added before".to_owned())
+    EXTERNAL.set(entries.collect()).map_err(|_| RegisterError::Repeated)
 }
 
 fn external(name: &str) -> Option<&'static ExternalChecker> {

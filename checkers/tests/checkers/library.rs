@@ -32,6 +32,7 @@ fn an_open_call_may_take_effect_and_a_failed_one_may_not() {
     call.fail();
     let report = history.check(Swap(0));
     assert!(report.to_string().starts_with("invalid: key x: "), "{report}");
+    #[cfg(feature = "html")]
     assert!(report.html().contains("<b>impossible</b>"));
 }
 

@@ -17,7 +17,7 @@ pub type Expand<'a> = &'a dyn Fn(&Template) -> String;
 /// A protocol over TCP, as a system file configures it.
 pub trait Adapter: Debug + Send + Sync {
     /// Whether clients can send requests like this one. An error says what is missing.
-    fn expresses(&self, example: &RequestExample) -> Result<(), String>;
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String>;
 
     /// Its certificates, which checks of nodes over HTTPS use too.
     fn tls(&self) -> Option<&Tls> {
@@ -57,7 +57,7 @@ impl ClientProtocol {
     /// executed. `examples` are those of all workloads.
     pub fn read<'a>(
         protocol: &Field,
-        examples: impl IntoIterator<Item = &'a RequestExample>,
+        examples: impl IntoIterator<Item = &'a RequestExample<'a>>,
     ) -> Result<(Duration, ClientProtocol, Option<ProgramError>), ProgramError> {
         let names: Vec<&str> = ADAPTERS.iter().map(|(name, _)| *name).chain(["command"]).collect();
         let not_known = protocol.unknown("client protocol", &names);
@@ -76,7 +76,7 @@ impl ClientProtocol {
     }
 
     /// Whether clients can send requests like this one. An error says what is missing.
-    pub fn expresses(&self, example: &RequestExample) -> Result<(), String> {
+    pub fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
         match self {
             ClientProtocol::Adapter(adapter) => adapter.expresses(example),
             ClientProtocol::Command(_) => Ok(()),

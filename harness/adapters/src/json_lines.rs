@@ -126,7 +126,7 @@ fn parse(line: &[u8], msg_id: u64) -> Reply {
     match rpc::parse_reply(body) {
         Ok(Ok(body)) => Reply::Expected(Attempt::Reply(body)),
         Ok(Err(error)) => Reply::Expected(Attempt::Error(error)),
-        Err(reason) => Reply::Invalid(reason),
+        Err(error) => Reply::Invalid(error.to_string()),
     }
 }
 

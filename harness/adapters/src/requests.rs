@@ -24,7 +24,7 @@ pub(crate) struct RequestType {
 }
 
 impl RequestType {
-    pub(crate) fn of(example: &RequestExample) -> (String, RequestType) {
+    pub(crate) fn of(example: &RequestExample<'_>) -> (String, RequestType) {
         let body = |text: &str| -> Body { serde_json::from_str(text).expect("an example is a JSON object") };
         let (request, reply) = (body(example.request), body(example.reply));
         let kind = |body: &Body| body["type"].as_str().expect("an example has a type").to_owned();
@@ -80,7 +80,7 @@ impl RequestType {
 pub(crate) struct RequestTypes(BTreeMap<String, RequestType>);
 
 impl RequestTypes {
-    pub(crate) fn of<'a>(examples: impl IntoIterator<Item = &'a RequestExample>) -> RequestTypes {
+    pub(crate) fn of<'a>(examples: impl IntoIterator<Item = &'a RequestExample<'a>>) -> RequestTypes {
         let mut all: BTreeMap<String, RequestType> = BTreeMap::new();
         for (kind, example) in examples.into_iter().map(RequestType::of) {
             let known = all.entry(kind).or_default();

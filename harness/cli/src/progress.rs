@@ -18,7 +18,7 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
         if plan.bugs.is_empty() { String::new() } else { format!(", with bug {}", plan.bugs.join(", ")) };
     let fabric = match plan.fabric {
         FabricKind::Tun => ", fabric tun",
-        FabricKind::Loopback if plan.system.file.is_some() => ", fabric loopback (without network faults)",
+        FabricKind::Loopback if plan.system.kind.is_program() => ", fabric loopback (without network faults)",
         FabricKind::Loopback => "",
     };
     errln!(

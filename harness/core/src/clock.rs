@@ -36,6 +36,20 @@ pub enum Skew {
     Slow(u8),
 }
 
+/// Why a [`Skew`] is invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SkewError {
+    /// The jump is zero or too large.
+    #[error("a clock can jump by more than nothing and at most an hour")]
+    Jump,
+    /// The period of a strobe is too short.
+    #[error("a clock can strobe every 1ms at most")]
+    Strobe,
+    /// The drift is zero or too large.
+    #[error("{0} percent; a clock can gain or lose 1 to {max}", max = Skew::MAX_DRIFT)]
+    Drift(u8),
+}
+
 impl Skew {
     /// The furthest jump. With it, no clock can show a time before its beginning.
     pub const MAX_JUMP: Duration = Duration::from_hours(1);
@@ -43,20 +57,18 @@ impl Skew {
     pub const MAX_DRIFT: u8 = 90;
 
     /// Returns an error if no clock can be wrong like this.
-    pub fn validate(self) -> Result<(), String> {
+    pub fn validate(self) -> Result<(), SkewError> {
         let jump = |by: Duration| {
             if by.is_zero() || by > Skew::MAX_JUMP {
-                return Err("a clock can jump by more than nothing and at most an hour".to_owned());
+                return Err(SkewError::Jump);
             }
             Ok(())
         };
         match self {
-            Skew::Strobe { every, .. } if every < Duration::from_millis(1) => {
-                Err("a clock can strobe every 1ms at most".to_owned())
-            }
+            Skew::Strobe { every, .. } if every < Duration::from_millis(1) => Err(SkewError::Strobe),
             Skew::Ahead(by) | Skew::Behind(by) | Skew::Strobe { by, .. } => jump(by),
             Skew::Fast(percent) | Skew::Slow(percent) if !(1..=Skew::MAX_DRIFT).contains(&percent) => {
-                Err(format!("{percent} percent; a clock can gain or lose 1 to {}", Skew::MAX_DRIFT))
+                Err(SkewError::Drift(percent))
             }
             Skew::Fast(_) | Skew::Slow(_) => Ok(()),
         }

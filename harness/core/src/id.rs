@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use crate::ParseError;
+
 /// A node of the system under test, written `n1`, or [`NodeId::CLIENTS`]. Nodes are numbered from 1, except that programs for
 /// Maelstrom may expect to be numbered from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,9 +41,9 @@ impl fmt::Debug for NodeId {
 }
 
 impl FromStr for NodeId {
-    type Err = String;
+    type Err = ParseError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ParseError> {
         if text == "clients" {
             return Ok(NodeId::CLIENTS);
         }
@@ -49,7 +51,7 @@ impl FromStr for NodeId {
             .and_then(|number| number.parse().ok())
             .map(NodeId)
             .filter(|node| *node != NodeId::CLIENTS)
-            .ok_or_else(|| format!("`{text}` is not a node: nodes are n1, n2, ..."))
+            .ok_or_else(|| ParseError(format!("`{text}` is not a node: nodes are n1, n2, ...")))
     }
 }
 

@@ -45,6 +45,7 @@ mod world;
 
 mod errors;
 mod exit;
+mod parse_error;
 mod plain;
 mod suggestion;
 
@@ -56,13 +57,13 @@ pub use serde_json::{Map, Value};
 
 pub use assertion::{Assertion, AssertionKind, AssertionStatus};
 pub use client::{Fallback, Outcome};
-pub use clock::{MonotonicClock, Skew, TRUE_RATE, WallClock};
+pub use clock::{MonotonicClock, Skew, SkewError, TRUE_RATE, WallClock};
 pub use erased::AnySystem;
 pub use errors::{ErrorCount, ErrorTally};
 pub use exit::ProcessExit;
 pub use fault::{
     Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Excuse, ExcuseSpec, Family, Fault,
-    FaultKind, FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target,
+    FaultKind, FaultName, FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target,
 };
 pub use fault_record::{FaultActions, FaultRecord, Killed};
 pub use gate::Gate;
@@ -72,16 +73,18 @@ pub use id::{FaultId, Link, NodeId, Process, RunId};
 pub use invariant::{Invariant, Violation};
 pub use membership::MembershipChange;
 pub use op::{Kind, Op};
+pub use parse_error::ParseError;
 pub use plain::plain;
 pub use probe::{AnyProbe, Probe, ProbeKind, ProbeRecord};
 pub use protocol::{Context, Effect, Node, Protocol, Ticket};
-pub use role::{RoleInfo, Roles, Serves, Wipes};
+pub use role::{Role, RoleInfo, Roles, Serves, Wipes};
 pub use scenario::{CustomScenario, Recovery, Scenario, ScenarioStep};
 pub use seed::{Rng, Seed};
 pub use state_view::{Lane, LaneState, Lanes, RecordedView, StateView};
 pub use suggestion::unknown;
 pub use system::{
-    BootError, BugInfo, Control, FoundIn, KnownFlaw, OptionInfo, Setup, System, SystemInfo, Tolerance, Unit,
+    BootError, BugInfo, Control, FoundIn, KnownFlaw, OptionInfo, Setup, System, SystemInfo, Tolerance,
+    Tolerates, Unit,
 };
 pub use time::{DurationRange, Time};
 pub use timers::Timers;

@@ -1,7 +1,7 @@
 //! Changes of the membership of a cluster.
 
-use crate::NodeId;
 use crate::rpc::Body;
+use crate::{NodeId, ParseError};
 
 /// A request to a system to add or remove one node.
 ///
@@ -48,18 +48,18 @@ impl MembershipChange {
     }
 
     /// Parses a request; `None` if it is of another type, an error if it is invalid.
-    pub fn parse(body: &Body) -> Option<Result<MembershipChange, String>> {
+    pub fn parse(body: &Body) -> Option<Result<MembershipChange, ParseError>> {
         if body.get("type")?.as_str()? != MembershipChange::TYPE {
             return None;
         }
         let node = |verb: &str| {
-            body.get(verb).map(|node| serde_json::from_value(node.clone()).map_err(|error| error.to_string()))
+            body.get(verb).map(|node| serde_json::from_value(node.clone()).map_err(ParseError::from))
         };
         Some(match (node("add"), node("remove")) {
             (Some(node), None) => node.map(MembershipChange::Add),
             (None, Some(node)) => node.map(MembershipChange::Remove),
             (None, None) | (Some(_), Some(_)) => {
-                Err("a membership request takes `add` or `remove`".to_owned())
+                Err(ParseError("a membership request takes `add` or `remove`".to_owned()))
             }
         })
     }

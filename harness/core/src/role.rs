@@ -1,5 +1,7 @@
 //! Roles: which part of a system each node plays.
 
+use std::sync::Arc;
+
 use serde::Serialize;
 
 use crate::{BootError, FaultKind, NodeId};
@@ -24,9 +26,42 @@ pub struct RoleInfo {
     pub faults: bool,
     /// How many of its nodes may lose their disks in one run, without harm to the system.
     pub survives_wipes: Wipes,
-    /// The operational faults that its nodes support, and `membership` if commands change that. Only programs have them.
+}
+
+/// A [`RoleInfo`] that owns its data, so that a system file can define it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Role {
+    /// See [`RoleInfo::name`].
+    #[serde(rename = "role")]
+    pub name: String,
+    /// See [`RoleInfo::summary`].
+    pub summary: &'static str,
+    /// See [`RoleInfo::at_least`].
+    pub at_least: u16,
+    /// See [`RoleInfo::at_most`].
+    pub at_most: u16,
+    /// See [`RoleInfo::serves`].
+    pub serves: Serves<Vec<String>>,
+    /// See [`RoleInfo::faults`].
+    pub faults: bool,
+    /// See [`RoleInfo::survives_wipes`].
+    pub survives_wipes: Wipes,
+    /// The operational faults that its nodes support, including `membership`. Only programs have them.
     #[serde(skip)]
-    pub operations: &'static [FaultKind],
+    pub operations: Vec<FaultKind>,
+}
+
+impl From<RoleInfo> for Role {
+    fn from(info: RoleInfo) -> Role {
+        let RoleInfo { name, summary, at_least, at_most, serves, faults, survives_wipes } = info;
+        let serves = match serves {
+            Serves::Everything => Serves::Everything,
+            Serves::Nothing => Serves::Nothing,
+            Serves::Only(types) => Serves::Only(types.iter().copied().map(str::to_owned).collect()),
+        };
+        let (name, operations) = (name.to_owned(), Vec::new());
+        Role { name, summary, at_least, at_most, serves, faults, survives_wipes, operations }
+    }
 }
 
 /// How many nodes of a role may lose their disks.
@@ -56,21 +91,21 @@ impl Wipes {
 /// The requests that the nodes of a role serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Serves {
+pub enum Serves<Types = &'static [&'static str]> {
     /// Every request.
     Everything,
     /// No request: clients do not talk to these nodes.
     Nothing,
     /// Requests of these types.
-    Only(&'static [&'static str]),
+    Only(Types),
 }
 
-impl Serves {
-    fn includes(self, request: &str) -> bool {
+impl Serves<Vec<String>> {
+    fn includes(&self, request: &str) -> bool {
         match self {
             Serves::Everything => true,
             Serves::Nothing => false,
-            Serves::Only(types) => types.contains(&request),
+            Serves::Only(types) => types.iter().any(|name| name == request),
         }
     }
 }
@@ -86,7 +121,6 @@ impl RoleInfo {
             serves: Serves::Everything,
             faults: true,
             survives_wipes: Wipes::UpTo(0),
-            operations: &[],
         }
     }
 
@@ -96,11 +130,12 @@ impl RoleInfo {
 
 /// The roles of a cluster, with the nodes that play them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Roles(Vec<(RoleInfo, Vec<NodeId>)>);
+pub struct Roles(Arc<[(Role, Vec<NodeId>)]>);
 
 impl Roles {
     /// Assigns every node a role. An error says how many nodes are needed.
-    pub fn assign(roles: &[RoleInfo], nodes: &[NodeId]) -> Result<Roles, BootError> {
+    pub fn assign(roles: &[impl Clone + Into<Role>], nodes: &[NodeId]) -> Result<Roles, BootError> {
+        let roles: Vec<Role> = roles.iter().cloned().map(Into::into).collect();
         let needed: usize = roles.iter().map(|role| usize::from(role.at_least)).sum();
         let possible: usize = roles.iter().map(|role| usize::from(role.at_most)).sum();
         if !(needed..=possible).contains(&nodes.len()) {
@@ -116,11 +151,11 @@ impl Roles {
             )));
         }
         let (mut left, mut reserved) = (nodes, needed);
-        let assigned = roles.iter().map(|role| {
+        let assigned = roles.into_iter().map(|role| {
             reserved -= usize::from(role.at_least);
             let (mine, rest) = left.split_at(usize::from(role.at_most).min(left.len() - reserved));
             left = rest;
-            (*role, mine.to_vec())
+            (role, mine.to_vec())
         });
         Ok(Roles(assigned.collect()))
     }
@@ -131,7 +166,7 @@ impl Roles {
     }
 
     /// The role of a node; `None` for a node outside the cluster.
-    pub fn of(&self, node: NodeId) -> Option<&RoleInfo> {
+    pub fn of(&self, node: NodeId) -> Option<&Role> {
         self.0.iter().find(|(_, nodes)| nodes.contains(&node)).map(|(info, _)| info)
     }
 
@@ -146,7 +181,7 @@ impl Roles {
         self.0.iter().filter(|(info, _)| info.faults).flat_map(|(_, nodes)| nodes.iter().copied()).collect()
     }
 
-    /// The nodes that have this kind among their [operations](RoleInfo::operations).
+    /// The nodes that have this kind among their [operations](Role::operations).
     pub fn supporting(&self, kind: FaultKind) -> Vec<NodeId> {
         self.iter()
             .filter(|(role, _)| role.operations.contains(&kind))
@@ -164,7 +199,7 @@ impl Roles {
     }
 
     /// Every role with its nodes.
-    pub fn iter(&self) -> impl Iterator<Item = (&RoleInfo, &[NodeId])> {
+    pub fn iter(&self) -> impl Iterator<Item = (&Role, &[NodeId])> {
         self.0.iter().map(|(info, nodes)| (info, nodes.as_slice()))
     }
 }
@@ -207,7 +242,7 @@ mod tests {
         assert_eq!(roles.serving("work"), [NodeId(5)]);
         assert_eq!(roles.serving("read"), [NodeId(4), NodeId(5)]);
         assert_eq!(roles.fault_targets(), [NodeId(1), NodeId(2), NodeId(3), NodeId(5)]);
-        assert_eq!(roles.of(NodeId(4)).map(|role| role.name), Some("store"));
+        assert_eq!(roles.of(NodeId(4)).map(|role| role.name.as_str()), Some("store"));
         assert_eq!(roles.nodes("server"), NodeId::first(3));
     }
 }

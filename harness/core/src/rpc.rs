@@ -11,16 +11,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use thiserror::Error;
 
+use crate::ParseError;
+
 /// A request or reply: a JSON object.
 pub type Body = Map<String, Value>;
 
 /// An example of a request and of the reply when it succeeds, both as JSON.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct RequestExample {
+pub struct RequestExample<'a> {
     /// The request, without `msg_id`, `session` and `sequence`.
-    pub request: &'static str,
+    pub request: &'a str,
     /// The reply, without `in_reply_to`.
-    pub reply: &'static str,
+    pub reply: &'a str,
 }
 
 /// Maelstrom's error codes.
@@ -163,8 +165,8 @@ impl RpcError {
 
 /// Parses a reply: the body of a success, or the error that it contains.
 ///
-/// Returns an error text if it is neither. The outcome of the request is then unknown.
-pub fn parse_reply(body: Body) -> Result<Result<Body, RpcError>, String> {
+/// Returns an error if it is neither. The outcome of the request is then unknown.
+pub fn parse_reply(body: Body) -> Result<Result<Body, RpcError>, ParseError> {
     #[derive(Deserialize)]
     struct Error {
         code: u32,
@@ -174,10 +176,9 @@ pub fn parse_reply(body: Body) -> Result<Result<Body, RpcError>, String> {
         hint: Option<crate::NodeId>,
     }
     match body.get("type").and_then(Value::as_str) {
-        None => Err("a reply without a `type`".to_owned()),
+        None => Err(ParseError("a reply without a `type`".to_owned())),
         Some("error") => {
-            let error: Error =
-                serde_json::from_value(Value::Object(body)).map_err(|error| error.to_string())?;
+            let error: Error = serde_json::from_value(Value::Object(body))?;
             Ok(Err(RpcError { code: error.code.into(), text: error.text, hint: error.hint }))
         }
         Some(_) => Ok(Ok(body)),
@@ -212,19 +213,19 @@ pub struct RequestId {
 
 impl RequestId {
     /// Reads both fields of a body; `None` if it has neither.
-    pub fn of(body: &Body) -> Result<Option<RequestId>, String> {
+    pub fn of(body: &Body) -> Result<Option<RequestId>, ParseError> {
         let field = |name: &str| match body.get(name) {
             None | Some(Value::Null) => Ok(None),
             Some(value) => match value.as_u64() {
                 Some(number) => Ok(Some(number)),
-                None => Err(format!("`{name}` is {value}; it must be a non-negative integer")),
+                None => Err(ParseError(format!("`{name}` is {value}; it must be a non-negative integer"))),
             },
         };
         match (field("session")?, field("sequence")?) {
             (None, None) => Ok(None),
             (Some(session), Some(sequence)) => Ok(Some(RequestId { session, sequence })),
-            (Some(_), None) => Err("`session` without `sequence`".to_owned()),
-            (None, Some(_)) => Err("`sequence` without `session`".to_owned()),
+            (Some(_), None) => Err(ParseError("`session` without `sequence`".to_owned())),
+            (None, Some(_)) => Err(ParseError("`sequence` without `session`".to_owned())),
         }
     }
 }

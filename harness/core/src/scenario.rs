@@ -19,18 +19,15 @@ pub struct Recovery {
     /// How often each key is read through each node. If nodes differ, one pass can be explained by a write of unknown outcome
     /// that takes effect between two reads.
     pub passes: usize,
-    /// Whether the system is known only by what it does. Before the first fault, a run then waits until requests succeed, and
-    /// learns which nodes serve them. A fault that finds nothing to affect is a note.
-    pub black_box: bool,
 }
 
 impl Recovery {
     /// For a system in Rust, whose invariants compare its nodes.
     pub const DEFAULT: Recovery =
-        Recovery { timeout: Duration::from_secs(10), is_adaptive: false, passes: 1, black_box: false };
+        Recovery { timeout: Duration::from_secs(10), is_adaptive: false, passes: 1 };
     /// For an external program.
     pub const PROGRAM: Recovery =
-        Recovery { timeout: Duration::from_secs(30), is_adaptive: false, passes: 2, black_box: true };
+        Recovery { timeout: Duration::from_secs(30), is_adaptive: false, passes: 2 };
 }
 
 /// Faults with an expectation. A scenario follows the faults of the plan, and has its own row in the verdict.

@@ -150,7 +150,7 @@ impl Tolerance {
 }
 
 /// The failures that a cluster tolerates, in all its groups at once.
-type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
+pub type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
 
 /// What the harness needs to know about a system before it runs.
 ///
@@ -160,9 +160,6 @@ type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
 pub struct SystemInfo {
     /// Its name on the command line.
     pub name: &'static str,
-    /// What names it if it is an external program: the file that describes it, or the name of one that Rashomon knows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub file: Option<&'static str>,
     /// The group in which it is listed, such as `consensus`.
     pub family: &'static str,
     /// What it is, in one line.
@@ -215,7 +212,6 @@ impl SystemInfo {
     /// A system of one kind of durable node, without leaders, options or bugs.
     pub const DEFAULT: SystemInfo = SystemInfo {
         name: "",
-        file: None,
         family: "other",
         summary: "",
         paper: "",
@@ -238,41 +234,6 @@ impl SystemInfo {
         controls: &[],
         flaw: None,
     };
-}
-
-impl SystemInfo {
-    /// What names it on the command line and in plans: its name, or the file that describes it.
-    pub fn argument(&self) -> &'static str {
-        self.file.unwrap_or(self.name)
-    }
-
-    /// The longest interval or timeout, with these options. `None` for a system without options that are times.
-    pub fn longest_timeout(&self, options: &Map<String, Value>) -> Option<Duration> {
-        self.times(options).map(|(value, _)| value).max().map(Duration::from_millis)
-    }
-
-    /// What is left of a tolerated `delay` with these options. A shorter timeout leaves less time for messages, and so may a
-    /// longer interval. So the delay shrinks by the factor by which each time differs from its default.
-    ///
-    /// A count above its range can make a request pass more nodes, as more copies do in a pipeline. The delay shrinks by that
-    /// factor too, but no request passes more than all `nodes`.
-    pub fn delay_with(&self, delay: Duration, options: &Map<String, Value>, nodes: u16) -> Duration {
-        let factor =
-            |(value, default): (u64, u64)| value.min(default) as f64 / value.max(default).max(1) as f64;
-        let counts = self.options.iter().filter(|option| option.unit == Unit::Count);
-        let larger = counts.filter_map(|option| {
-            let value = options.get(option.name)?.as_u64()?.min(nodes.into());
-            (value > option.range.1).then_some((value, option.range.1))
-        });
-        self.times(options).chain(larger).map(factor).fold(delay, Duration::mul_f64)
-    }
-
-    /// The value and the default of each option that is a time.
-    fn times(&self, options: &Map<String, Value>) -> impl Iterator<Item = (u64, u64)> {
-        let times = self.options.iter().filter(|option| option.unit == Unit::Milliseconds);
-        let value = |name| options.get(name).and_then(Value::as_u64);
-        times.map(move |option| (value(option.name).unwrap_or(option.default), option.default))
-    }
 }
 
 /// What a node knows when its process starts.
@@ -322,8 +283,8 @@ impl Setup {
     }
 
     /// The name of the role that this node plays.
-    pub fn role(&self) -> &'static str {
-        self.roles.of(self.me).map_or("", |role| role.name)
+    pub fn role(&self) -> &str {
+        self.roles.of(self.me).map_or("", |role| &role.name)
     }
 
     /// Whether this mutant is active.
@@ -408,7 +369,6 @@ mod tests {
     const PING: OptionInfo =
         OptionInfo { name: "ping", summary: "", unit: Unit::Milliseconds, default: 50, range: (10, 60) };
     const DEAD: OptionInfo = OptionInfo { name: "dead", default: 300, range: (100, 900), ..PING };
-    const DELAY: Duration = Duration::from_millis(40);
     const AMNESIA: BugInfo =
         BugInfo { name: "amnesia", summary: "", anomaly: "", found_in: FoundIn::Live, plan: None };
     const TOWN: SystemInfo =
@@ -427,27 +387,6 @@ mod tests {
         assert_eq!(error(&[], &[("pong", 5.into())]), "town has no option `pong`; it has ping, dead");
         assert!(setup(&["amnesia"], &[]).unwrap().has(AMNESIA));
         assert!(!setup(&[], &[]).unwrap().has(AMNESIA));
-    }
-
-    #[test]
-    fn the_tolerated_delay_shrinks_with_other_times() {
-        let delay =
-            |options: &[(&str, Value)]| TOWN.delay_with(DELAY, &setup(&[], options).unwrap().options, 5);
-        assert_eq!(delay(&[]), DELAY);
-        assert_eq!(delay(&[("dead", 150.into())]), DELAY / 2);
-        assert_eq!(delay(&[("dead", 150.into()), ("ping", 100.into())]), DELAY / 4);
-    }
-
-    #[test]
-    fn the_tolerated_delay_shrinks_with_counts_above_their_range() {
-        const COPIES: OptionInfo =
-            OptionInfo { name: "copies", summary: "", unit: Unit::Count, default: 2, range: (2, 3) };
-        let town = SystemInfo { options: &[COPIES], ..TOWN };
-        let delay = |copies: u64| {
-            let options = [("copies".to_owned(), copies.into())].into_iter().collect();
-            town.delay_with(DELAY, &options, 12).as_millis()
-        };
-        assert_eq!([3, 6, 12, 1000].map(delay), [40, 20, 10, 10]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::durability::Durability;
 use rashomon_checkers::formats::{Format, HistorySource};
 use rashomon_checkers::isolation::Level;
+use rashomon_checkers::registry::find;
 use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream};
 use rashomon_core::{Anomaly, Class, History, HistoryError, Map, Validity, Value, Verdict};
 use rashomon_results::counted;
@@ -56,11 +57,10 @@ pub fn ask(names: &[&str], isolation: Option<Level>, history: &History, limits: 
 
 /// The check of durability, if the system promises it and one of the named checkers accepts stale final reads.
 pub(crate) fn durability(names: &[&str], plan: &Plan, record: &Record) -> Option<Durability> {
-    let is_needed =
-        ["list-append", "rw-register", "session-guarantees"].iter().any(|name| names.contains(name));
-    let lagging_replica = match (plan.system.file, plan.system.settle.is_zero()) {
-        (Some(_), false) => Validity::Invalid,
-        (Some(_), true) if plan.isolation.is_some() => Validity::Unknown,
+    let is_needed = names.iter().any(|name| find(name).is_some_and(|entry| entry.accepts_stale_reads));
+    let lagging_replica = match (plan.system.kind.is_program(), plan.system.settle.is_zero()) {
+        (true, false) => Validity::Invalid,
+        (true, true) if plan.isolation.is_some() => Validity::Unknown,
         // Session guarantees allow any lag, and reference systems have invariants about their replicas.
         _ => Validity::Valid,
     };
@@ -88,9 +88,7 @@ pub(crate) fn ask_run(
 
 /// Whether a checker checks each key as an object of its own.
 pub(crate) fn is_by_key(checker: &str) -> bool {
-    const OTHERS: [&str; 6] =
-        ["atomic-commitment", "bank", "consensus", "critical-sections", "or-set", "set"];
-    checker.starts_with("linearizable-") || OTHERS.contains(&checker)
+    find(checker).is_some_and(|entry| entry.is_by_key)
 }
 
 /// The verdicts on a history that is too long for memory.
@@ -258,9 +256,7 @@ pub fn invariants(names: &[&str], record: &Record) -> Verdict {
 
 /// Whether a checker of histories reports that the system made no progress.
 pub(crate) fn is_stuck(verdict: &Verdict) -> bool {
-    verdict.valid == Validity::Invalid
-        && verdict.class == Class::Liveness
-        && rashomon_checkers::registry::find(&verdict.checker).is_some()
+    verdict.valid == Validity::Invalid && verdict.class == Class::Liveness && find(&verdict.checker).is_some()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::isolation::Level;
+use rashomon_checkers::registry::find;
 use rashomon_core::{History, Op, Process, Validity};
 
 use crate::check::{self, Limits};
@@ -19,24 +20,6 @@ const MAX_EVENTS: usize = 40_000;
 const MAX_FORGOTTEN: usize = 1_000;
 /// A history that takes longer to check is checked at the end of the run only.
 const LONGEST: Duration = Duration::from_secs(1);
-
-/// Whether a history that violates this checker does so whatever follows. Other checkers need the final reads: an element
-/// that is missing now may come back.
-fn is_conclusive(checker: &str) -> bool {
-    const OTHERS: [&str; 10] = [
-        "list-append",
-        "rw-register",
-        "bank",
-        "consensus",
-        "unique-ids",
-        "session-guarantees",
-        "read-your-writes",
-        "monotonic-reads",
-        "monotonic-writes",
-        "writes-follow-reads",
-    ];
-    checker.starts_with("linearizable-") || OTHERS.contains(&checker)
-}
 
 /// An observer that reports violations as soon as the history shows them, and then ends the run.
 pub(crate) struct Follower<'a> {
@@ -55,7 +38,11 @@ impl<'a> Follower<'a> {
     ) -> Follower<'a> {
         let (history, received) = channel();
         let (report, violations) = channel();
-        let checkers: Vec<&str> = checkers.iter().copied().filter(|name| is_conclusive(name)).collect();
+        let checkers: Vec<&str> = checkers
+            .iter()
+            .copied()
+            .filter(|name| find(name).is_some_and(|entry| entry.is_conclusive))
+            .collect();
         // It ends soon after the run, when no more events can come.
         thread::spawn(move || {
             if let Some(violation) = first_violation(&received, &checkers, isolation) {

@@ -23,6 +23,7 @@ pub mod schedule;
 pub mod shrink;
 mod starvation;
 pub mod sweep;
+mod system;
 mod threads;
 mod verdict;
 mod world;
@@ -36,5 +37,6 @@ pub use run::{
     scheduled_in, simulated,
 };
 pub use schedule::Schedule;
+pub use system::{System, SystemKind};
 pub use threads::{Threads, side_by_side};
 pub use world::{Finished, RunWorld};

@@ -98,9 +98,23 @@ impl Default for Timing {
     }
 }
 
+/// Why a [`Timing`] is invalid. The first field names the activity, such as "a sync".
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TimingError {
+    /// The minimum is above the maximum.
+    #[error("{0} takes at least {1:?} and at most {2:?}")]
+    Reversed(&'static str, Duration, Duration),
+    /// The minimum is zero.
+    #[error("{0} takes no time")]
+    Zero(&'static str),
+    /// The maximum is too large.
+    #[error("{0} takes longer than an hour")]
+    TooLong(&'static str),
+}
+
 impl Timing {
     /// Returns an error that says which time cannot be used, and why.
-    pub fn validate(&self) -> Result<(), String> {
+    pub fn validate(&self) -> Result<(), TimingError> {
         let times = [
             ("a message", self.message),
             ("a request", self.client),
@@ -109,12 +123,12 @@ impl Timing {
         ];
         times.into_iter().try_for_each(|(what, DurationRange { at_least, at_most })| {
             if at_least > at_most {
-                Err(format!("{what} takes at least {at_least:?} and at most {at_most:?}"))
+                Err(TimingError::Reversed(what, at_least, at_most))
             } else if at_least.is_zero() {
                 // A loop of things that take no time would never let time pass.
-                Err(format!("{what} takes no time"))
+                Err(TimingError::Zero(what))
             } else if at_most > Duration::from_hours(1) {
-                Err(format!("{what} takes longer than an hour"))
+                Err(TimingError::TooLong(what))
             } else {
                 Ok(())
             }
@@ -130,8 +144,11 @@ mod tests {
     fn times_that_cannot_be_simulated_are_refused() {
         assert_eq!(Timing::default().validate(), Ok(()));
         let instant = Timing { message: DurationRange::micros(0, 5), ..Timing::default() };
-        assert_eq!(instant.validate().unwrap_err(), "a message takes no time");
+        assert_eq!(instant.validate().unwrap_err().to_string(), "a message takes no time");
         let backwards = Timing { sync: DurationRange::micros(7, 5), ..Timing::default() };
-        assert_eq!(backwards.validate().unwrap_err(), "a sync takes at least 7µs and at most 5µs");
+        assert_eq!(
+            backwards.validate().unwrap_err().to_string(),
+            "a sync takes at least 7µs and at most 5µs"
+        );
     }
 }

@@ -23,6 +23,6 @@ mod host;
 mod trace;
 mod world;
 
-pub use config::{Config, Override, Timing};
+pub use config::{Config, Override, Timing, TimingError};
 pub use host::NodeCounters;
 pub use world::{Network, SimWorld};

@@ -39,7 +39,7 @@ pub use cobra::{CobraLog, is_cobra};
 pub use events::EventCounts;
 pub use format::Format;
 pub use jepsen::TestOptions;
-pub use recording::{Preview, Recording, preview, read, read_cobra, read_from};
+pub use recording::{Preview, Recording, TimeOrderError, preview, read, read_cobra, read_from};
 pub use source::HistorySource;
 pub use unsupported::Unsupported;
 pub use write::{EventFormat, EventWriter, convert, write_edn};

@@ -30,6 +30,20 @@ pub struct Recording {
     pub left_out: Vec<String>,
 }
 
+/// Why the events of a history cannot be ordered by their times.
+#[derive(Debug, thiserror::Error)]
+pub enum TimeOrderError {
+    /// Some events have no time.
+    #[error("the history does not have the times of all its events")]
+    MissingTimes,
+    /// The time of this process decreases at the event with this index.
+    #[error("the time of process {0} goes back at op {1}")]
+    Backwards(Process, u64),
+    /// The sorted events are not a valid history.
+    #[error(transparent)]
+    History(#[from] HistoryError),
+}
+
 impl Recording {
     pub(super) fn new(
         history: History,
@@ -50,21 +64,21 @@ impl Recording {
 
     /// The history in the order of its times; `None` if that is the order of its lines. The error says why the times are no
     /// order.
-    pub fn in_time_order(&self) -> Result<Option<History>, String> {
+    pub fn in_time_order(&self) -> Result<Option<History>, TimeOrderError> {
         let clients = || self.history.ops().iter().filter(|op| op.process != Process::Nemesis);
         if !self.has_times {
-            return Err("the history does not have the times of all its events".to_owned());
+            return Err(TimeOrderError::MissingTimes);
         }
         if clients().is_sorted_by_key(|op| op.time) {
             return Ok(None);
         }
         let mut last = BTreeMap::new();
         if let Some(op) = clients().find(|op| last.insert(op.process, op.time) > Some(op.time)) {
-            return Err(format!("the time of process {} goes back at op {}", op.process, op.index));
+            return Err(TimeOrderError::Backwards(op.process, op.index));
         }
         let mut ops: Vec<Op> = self.history.ops().to_vec();
         ops.sort_by_key(|op| op.time);
-        History::new(ops).map(Some).map_err(|error| error.to_string())
+        Ok(Some(History::new(ops)?))
     }
 }
 

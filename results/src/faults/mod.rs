@@ -36,7 +36,7 @@ pub(crate) struct FaultSpan {
 impl FaultSpan {
     /// Its kind, or `fault` if even that is not on record.
     pub(crate) fn name(&self) -> &str {
-        self.kind.map(FaultKind::name).or(self.named.as_deref()).unwrap_or("fault")
+        self.kind.as_ref().map(FaultKind::name).or(self.named.as_deref()).unwrap_or("fault")
     }
 
     /// Its kind and what it affected: `pause n2`.

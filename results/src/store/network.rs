@@ -73,7 +73,7 @@ impl Network {
     pub fn with_roles(mut self, roles: &Roles) -> Network {
         if roles.iter().count() > 1 {
             for report in &mut self.nodes {
-                report.role = roles.of(report.node).map(|role| role.name.to_owned());
+                report.role = roles.of(report.node).map(|role| role.name.clone());
             }
         }
         self

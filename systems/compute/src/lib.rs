@@ -15,7 +15,14 @@ mod simulation;
 
 use rashomon_core::AnySystem;
 
-/// The systems of the public modules above, which `build.rs` lists.
+/// The systems of this family.
 pub fn systems() -> Vec<AnySystem> {
-    include!(concat!(env!("OUT_DIR"), "/systems.rs"))
+    vec![
+        AnySystem::of::<mapreduce::MapReduce>(),
+        AnySystem::of::<spark::Spark>(),
+        AnySystem::of::<flink::Flink>(),
+        AnySystem::of::<kubernetes::Kubernetes>(),
+        AnySystem::of::<mesos::Mesos>(),
+        AnySystem::of::<yarn::Yarn>(),
+    ]
 }

@@ -9,7 +9,14 @@ pub mod two_phase_commit;
 
 use rashomon_core::AnySystem;
 
-/// The systems of the public modules above, which `build.rs` lists.
+/// The systems of this family.
 pub fn systems() -> Vec<AnySystem> {
-    include!(concat!(env!("OUT_DIR"), "/systems.rs"))
+    vec![
+        AnySystem::of::<raft::Raft>(),
+        AnySystem::of::<paxos::Paxos>(),
+        AnySystem::of::<synod::Synod>(),
+        AnySystem::of::<zab::Zab>(),
+        AnySystem::of::<primary_backup::PrimaryBackup>(),
+        AnySystem::of::<two_phase_commit::TwoPhaseCommit>(),
+    ]
 }

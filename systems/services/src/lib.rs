@@ -8,7 +8,14 @@ pub mod echo;
 
 use rashomon_core::AnySystem;
 
-/// The systems of the public modules above, which `build.rs` lists.
+/// The systems of this family.
 pub fn systems() -> Vec<AnySystem> {
-    include!(concat!(env!("OUT_DIR"), "/systems.rs"))
+    vec![
+        AnySystem::of::<lock::Lock>(),
+        AnySystem::of::<lock::Redlock>(),
+        AnySystem::of::<queue::Queue>(),
+        AnySystem::of::<load_balancer::LoadBalancer>(),
+        AnySystem::of::<saga::Saga>(),
+        AnySystem::of::<echo::Echo>(),
+    ]
 }

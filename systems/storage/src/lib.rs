@@ -11,7 +11,15 @@ pub mod sharding;
 
 use rashomon_core::AnySystem;
 
-/// The systems of the public modules above, which `build.rs` lists.
+/// The systems of this family.
 pub fn systems() -> Vec<AnySystem> {
-    include!(concat!(env!("OUT_DIR"), "/systems.rs"))
+    vec![
+        AnySystem::of::<gfs::Gfs>(),
+        AnySystem::of::<hdfs::Hdfs>(),
+        AnySystem::of::<ceph::Ceph>(),
+        AnySystem::of::<consistent_hashing::ConsistentHashing>(),
+        AnySystem::of::<consistent_hashing::Dynamo>(),
+        AnySystem::of::<chord::Chord>(),
+        AnySystem::of::<sharding::Sharding>(),
+    ]
 }

@@ -3,7 +3,7 @@
 use super::{Batch, jobs};
 use crate::workload::{RequestExample, WorkloadInfo};
 
-const STATUS: RequestExample = RequestExample {
+const STATUS: RequestExample<'_> = RequestExample {
     request: r#"{"type":"status","job":1}"#,
     reply: r#"{"type":"status_ok","state":"succeeded","counter":3}"#,
 };
@@ -32,6 +32,7 @@ impl Batch {
         ],
         checkers: &["batch", "stats", "availability"],
         make: || Box::<Batch>::default(),
+        ..WorkloadInfo::DEFAULT
     };
 
     /// Jobs with several stages, which build on each other.

@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Rng, Time, Value};
+use rashomon_core::{Kind, Op, ParseError, Rng, Time, Value};
 use serde_json::json;
 
 use crate::workload::{Request, Workload, expect_type, is_integers, list};
@@ -185,7 +185,7 @@ impl Workload for Batch {
         let field = |name: &'static str| (name, invocation.value[name].clone());
         let job = ("job", job_of(invocation.key.as_ref()).into());
         let input = if self.text.is_empty() { "rows" } else { "file" };
-        match invocation.f {
+        match &*invocation.f {
             "upload" => Request::new("upload", ["file", "part", "text"].map(field)),
             "submit" => Request::new("submit", [job, field(input), field("splits"), field("steps")]),
             read => Request::new(read, [job]).read_only(),
@@ -194,7 +194,7 @@ impl Workload for Batch {
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
         expect_type(reply, &format!("{}_ok", invocation.f))?;
-        match invocation.f {
+        match &*invocation.f {
             "output" => list(reply, "rows", "[key, ids]", |row| {
                 row[0].is_u64() && is_integers(&row[1]) && row.get(2).is_none()
             }),
@@ -217,8 +217,8 @@ impl Workload for Batch {
         }
     }
 
-    fn set_input(&mut self, text: &str) -> Option<Result<(), String>> {
-        (!self.text.is_empty()).then(|| jobs::split(text).map(|parts| self.text = parts))
+    fn set_input(&mut self, text: &str) -> Option<Result<(), ParseError>> {
+        (!self.text.is_empty()).then(|| jobs::split(text).map(|parts| self.text = parts).map_err(ParseError))
     }
 
     fn result_file(&self) -> Option<(&'static str, String)> {

@@ -92,7 +92,7 @@ impl Knowledge {
                 ("inspect", json!({"from": self.workers[worker].1}), Some(self.workers[worker].0))
             }
         };
-        Invocation { f, key: None, value, node }
+        Invocation { f: f.into(), key: None, value, node }
     }
 
     fn learn(&mut self, subject: Subject, op: &Op) {
@@ -144,6 +144,7 @@ impl Cluster {
         ],
         checkers: &["cluster", "stats", "availability"],
         make: || Box::new(Cluster::new(&[NodeId(1)])),
+        ..WorkloadInfo::DEFAULT
     };
 
     fn new(workers: &[NodeId]) -> Cluster {
@@ -201,7 +202,7 @@ impl Workload for Cluster {
     fn request(&self, invocation: &Invocation) -> Request {
         let mut body = invocation.value.as_object().cloned().unwrap_or_default();
         body.remove("closing");
-        body.insert("type".to_owned(), invocation.f.into());
+        body.insert("type".to_owned(), invocation.f.clone().into());
         Request { body, read_only: invocation.f != "apply" }
     }
 

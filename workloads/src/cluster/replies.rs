@@ -23,7 +23,7 @@ const STATES: &[&str] = &[
 pub(super) fn parse(invocation: &Invocation, reply: &Body) -> Result<Value, String> {
     expect_type(reply, &format!("{}_ok", invocation.f))?;
     let field = |name: &str| reply.get(name).cloned().unwrap_or_default();
-    let fields = match invocation.f {
+    let fields = match &*invocation.f {
         "list" => {
             let share = field("share");
             if !share.is_null() && share.as_u64().is_none_or(|share| share > 100) {

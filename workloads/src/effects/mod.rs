@@ -18,7 +18,7 @@ use sagas::Sagas;
 /// A read with fewer entries has reached the end of the ledger.
 const PAGE: usize = 500;
 
-const LEDGER: RequestExample = RequestExample {
+const LEDGER: RequestExample<'_> = RequestExample {
     request: r#"{"type":"ledger","from":0}"#,
     reply: r#"{"type":"ledger_ok","entries":[[7,0,"do",3]]}"#,
 };
@@ -55,7 +55,7 @@ impl Cluster {
 }
 
 fn invocation(f: &'static str, value: Value, node: Option<NodeId>) -> Invocation {
-    Invocation { f, key: None, value, node }
+    Invocation { f: f.into(), key: None, value, node }
 }
 
 /// Marks an operation as one that no fault disturbs.
@@ -104,6 +104,7 @@ impl Effects {
         ],
         checkers: &["effects", "stats", "availability"],
         make: || Effects::of(Calls::Balanced(Balanced::default())),
+        ..WorkloadInfo::DEFAULT
     };
 
     /// Calls that begin sagas.
@@ -168,7 +169,7 @@ impl Generator<Invocation> for Effects {
 impl Workload for Effects {
     fn request(&self, invocation: &Invocation) -> Request {
         let field = |name| (name, invocation.value[name].clone());
-        match invocation.f {
+        match &*invocation.f {
             "call" => Request::new("call", ["id", "idempotent", "steps"].map(field)),
             "configure" => Request::new("configure", ["backend", "weight"].map(field)),
             "outcome" => Request::new("outcome", [field("id")]).read_only(),
@@ -183,7 +184,7 @@ impl Workload for Effects {
             let word = field(name).as_str().filter(|word| words.contains(word));
             word.ok_or_else(|| format!("`{name}` is not one of {}", words.join(", ")))
         };
-        Ok(match (invocation.f, &self.calls) {
+        Ok(match (&*invocation.f, &self.calls) {
             ("call", _) if !field("id").is_u64() => {
                 return Err("`id` is not a non-negative integer".to_owned());
             }
@@ -225,7 +226,7 @@ impl Workload for Effects {
     }
 
     fn is_pinned(&self, invocation: &Invocation) -> bool {
-        matches!(invocation.f, "ledger" | "configure")
+        matches!(&*invocation.f, "ledger" | "configure")
             || matches!(self.calls, Calls::Balanced(_)) && invocation.value["closing"] == true
     }
 

@@ -64,7 +64,7 @@ impl EtcdClient {
 }
 
 impl Adapter for EtcdClient {
-    fn expresses(&self, example: &RequestExample) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
         let (kind, needed) = RequestType::of(example);
         needed.is_among(&kind, &super::REQUESTS)
     }

@@ -180,7 +180,7 @@ fn pointer(field: &Field, text: &str) -> Result<String, ProgramError> {
 }
 
 impl Adapter for HttpClient {
-    fn expresses(&self, example: &RequestExample) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
         let (kind, needed) = RequestType::of(example);
         let request = defined(&self.requests, &kind)?;
         let body = match &request.body {

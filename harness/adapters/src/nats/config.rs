@@ -32,7 +32,7 @@ impl NatsClient {
 }
 
 impl Adapter for NatsClient {
-    fn expresses(&self, example: &RequestExample) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
         let (kind, needed) = RequestType::of(example);
         let has = |field| needed.fields.contains(field);
         match kind.as_str() {

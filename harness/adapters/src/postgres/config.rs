@@ -100,7 +100,7 @@ impl PostgresRequest {
 }
 
 impl Adapter for PostgresClient {
-    fn expresses(&self, example: &RequestExample) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
         let (kind, needed) = RequestType::of(example);
         match defined(&self.requests, &kind)? {
             PostgresRequest::Statement(statement) => needed.fits(&kind, [&statement.sql], &statement.field),
@@ -118,7 +118,7 @@ impl Adapter for PostgresClient {
 }
 
 /// The names of the micro-ops in an example of a transaction.
-fn micro_ops(example: &RequestExample) -> Vec<String> {
+fn micro_ops(example: &RequestExample<'_>) -> Vec<String> {
     let request: Body = serde_json::from_str(example.request).expect("an example is a JSON object");
     let micro_ops = request["txn"].as_array().into_iter().flatten();
     micro_ops.filter_map(|micro_op| micro_op[0].as_str().map(str::to_owned)).collect()

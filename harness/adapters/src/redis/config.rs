@@ -80,7 +80,7 @@ impl RedisRequest {
 }
 
 impl Adapter for RedisClient {
-    fn expresses(&self, example: &RequestExample) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
         let (kind, needed) = RequestType::of(example);
         let request = defined(&self.requests, &kind)?;
         needed.fits(&kind, &request.command, &request.field)

@@ -44,7 +44,7 @@ impl ZooKeeperClient {
 }
 
 impl Adapter for ZooKeeperClient {
-    fn expresses(&self, example: &RequestExample) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
         let (kind, needed) = RequestType::of(example);
         needed.is_among(&kind, &super::REQUESTS)
     }

@@ -29,7 +29,7 @@ pub(crate) fn run(arguments: &BisectArguments) -> Exit {
         Ok(plan) => plan,
         Err(error) => return fail(Exit::Usage, &error),
     };
-    let files = registry::program_of(&plan.system).map(Program::test_files).unwrap_or_default();
+    let files = plan.system.kind.program().map(Program::test_files).unwrap_or_default();
     let tree = match WorkTree::add(arguments, &files) {
         Ok(tree) => tree,
         Err(error) => return fail(Exit::Usage, &format!("{error:#}")),

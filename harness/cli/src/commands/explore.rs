@@ -12,7 +12,7 @@ use rashomon_run::check::Limits;
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::sweep::{describe, not_run, sweep};
-use rashomon_run::{Afterwards, FabricKind, Outcome, Plan, RunError, Settings, acquire_tun, registry};
+use rashomon_run::{Afterwards, FabricKind, Outcome, Plan, RunError, Settings, acquire_tun};
 
 use super::plan::{self, Request};
 use super::results::{conclude_suite, interruption, print, print_paragraph, swept_case};
@@ -63,7 +63,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Exit {
         Err(error) => return fail(Exit::Harness, &error),
     };
     let budget = humantime::format_duration(arguments.budget).to_string().replace(' ', "");
-    let is_limited = first.fabric == FabricKind::Loopback && first.system.file.is_some();
+    let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
     let limits = if is_limited { " (without network faults)" } else { "" };
     errln!("exploring {} for {budget}, fabric {}{limits}", first.system.name, first.fabric);
     let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
@@ -118,7 +118,7 @@ impl Search<'_> {
             out: self.arguments.output.out.clone(),
             executable: PathBuf::from("/proc/self/exe"),
             command: self.command(&plan, &flags, "--seeds 1"),
-            system_version: self.arguments.output.version(registry::version(&plan.system)),
+            system_version: self.arguments.output.version(plan.system.version()),
             keep_packets: false,
             afterwards: Afterwards::default(),
             keep_going: false,
@@ -165,7 +165,7 @@ impl Search<'_> {
         let info = RunInfo {
             run: Some(output.out.display().to_string()),
             command: Some(self.command(first, flags, &format!("--budget {budget}{seeds}"))),
-            system_version: Some(output.version(registry::version(&first.system))),
+            system_version: Some(output.version(first.system.version())),
             workload: flags.workload.clone(),
             ..rashomon_run::info(first)
         };
@@ -176,7 +176,7 @@ impl Search<'_> {
         };
         let exit = conclude_suite(&suite, output);
         if !output.json {
-            let kinds: Vec<&str> = kinds.into_iter().map(FaultKind::name).collect();
+            let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();
             print_paragraph(
                 "faults  ",
                 &if kinds.is_empty() { "none took effect".to_owned() } else { kinds.join(", ") },

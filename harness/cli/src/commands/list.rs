@@ -3,9 +3,9 @@
 use rashomon_checkers::formats::Format;
 use rashomon_checkers::generate::HistoryKind;
 use rashomon_checkers::registry::{self, CheckerEntry};
-use rashomon_core::{FaultKind, FaultSpec, FoundIn, RoleInfo, Serves};
+use rashomon_core::{AnySystem, FaultKind, FaultSpec, FoundIn, RoleInfo, Serves};
 use rashomon_results::terminal::{Align, Table};
-use rashomon_run::registry::{SystemEntry, systems as all_systems};
+use rashomon_run::registry::systems as all_systems;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -62,7 +62,7 @@ fn list<T>(
 /// What each system has of some kind, below the name of the system. The JSON of each item also names its system.
 fn by_system<T: Serialize>(
     columns: &[&'static str],
-    items: impl Fn(&SystemEntry) -> Vec<T>,
+    items: impl Fn(&AnySystem) -> Vec<T>,
     show: impl Fn(&T) -> Vec<String>,
 ) -> Listing {
     let mut listing = list(columns, [], |()| unreachable!("there is no item yet"));
@@ -126,7 +126,7 @@ fn controls() -> Listing {
         /// What one would expect to hold, and does not.
         violates: &'static str,
     }
-    let rows = |system: &SystemEntry| {
+    let rows = |system: &AnySystem| {
         let controls = system.info.controls.iter();
         let row = |control: &rashomon_core::Control| Row {
             control: control.name,
@@ -146,7 +146,7 @@ fn invariants() -> Listing {
         invariant: &'static str,
         promise: &'static str,
     }
-    let rows = |system: &SystemEntry| {
+    let rows = |system: &AnySystem| {
         let invariants = (system.invariants)();
         invariants.iter().map(|held| Row { invariant: held.name, promise: held.promise }).collect()
     };
@@ -161,8 +161,8 @@ fn scenarios() -> Listing {
         scenario: &'static str,
         summary: &'static str,
     }
-    let rows = |system: &SystemEntry| {
-        let scenarios = rashomon_run::scenarios::supported(&system.info).into_iter();
+    let rows = |system: &AnySystem| {
+        let scenarios = rashomon_run::scenarios::supported(&(*system).into()).into_iter();
         scenarios.map(|scenario| Row { scenario: scenario.name(), summary: scenario.summary() }).collect()
     };
     by_system(&["scenario", "the system"], rows, |row: &Row| vec![row.scenario.into(), row.summary.into()])

@@ -1,6 +1,7 @@
 //! `rashomon maelstrom test`: runs a program that speaks Maelstrom's protocol.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{Family, FaultKind, Map, Need, NodeId, Recovery, RunId, Seed, SystemInfo};
@@ -9,7 +10,7 @@ use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Sh
 use rashomon_run::check::Limits;
 use rashomon_run::plan::{self, Random, Simulation};
 use rashomon_run::registry::{self, unknown};
-use rashomon_run::{MaelstromTest, Nemesis, Plan, Settings};
+use rashomon_run::{MaelstromTest, Nemesis, Plan, Settings, System, SystemKind};
 use rashomon_workloads::{Contention, Register, Transactions, Workload};
 
 use super::plan::{fresh_seed, program, quoted};
@@ -100,18 +101,18 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         None => NodeId::first(5),
     };
     let plan = Plan {
-        system: SystemInfo {
+        system: Arc::new(System {
             name: name(&arguments.bin),
-            summary: "a program that speaks Maelstrom's protocol",
+            summary: "a program that speaks Maelstrom's protocol".to_owned(),
             durable: false,
             recovery: Recovery { passes: 1, ..Recovery::PROGRAM },
             settle: if known.settles { arguments.settle } else { Duration::ZERO },
-            ..SystemInfo::DEFAULT
-        },
+            ..System::new(SystemKind::Maelstrom, &SystemInfo::DEFAULT)
+        }),
         nodes: nodes.len() as u16,
         fabric: FabricKind::default(),
         impossible_faults: Vec::new(),
-        workload: known.name,
+        workload: known.name.to_owned(),
         time_limit: arguments.time_limit,
         rate: arguments.rate,
         concurrency: arguments.concurrency.clients(nodes.len()),
@@ -120,7 +121,6 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         bugs: Vec::new(),
         control: None,
         both_sides: false,
-        black_box: false,
         keys: None,
         measure: None,
         input: None,
@@ -163,9 +163,9 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
     Ok(MaelstromTest { plan, clients, checkers, availability, config })
 }
 
-/// The name of a program in results. There is one for each run of this process.
-fn name(bin: &Path) -> &'static str {
-    bin.file_name().map_or_else(|| "program".into(), |name| name.to_string_lossy().into_owned()).leak()
+/// The name of a program in results.
+fn name(bin: &Path) -> String {
+    bin.file_name().map_or_else(|| "program".into(), |name| name.to_string_lossy().into_owned())
 }
 
 /// The path of the program, which runs in another folder.

@@ -55,17 +55,21 @@ mod tests {
     use super::*;
 
     /// Reads a system file with this text, in which the command exists.
-    fn read(text: &str) -> Result<Vec<&'static str>, String> {
+    fn read(text: &str) -> Result<Vec<String>, String> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("new.toml");
         std::fs::write(&path, text.replace("./my-program", "sh")).unwrap();
-        let entry = registry::program(path.to_str().unwrap());
-        entry.map(|entry| entry.info.workloads.to_vec()).map_err(|error| error.to_string())
+        let system = registry::read_program(path.to_str().unwrap(), &[].into());
+        let installed = |system: rashomon_run::System| {
+            system.kind.program().unwrap().installed()?;
+            Ok(system.workloads)
+        };
+        system.and_then(installed).map_err(|error| error.to_string())
     }
 
     #[test]
     fn the_file_works_once_the_command_does() {
-        assert_eq!(read(&text(Path::new("first.toml"))), Ok(vec!["read-write"]));
+        assert_eq!(read(&text(Path::new("first.toml"))), Ok(["read-write"].map(String::from).into()));
         assert!(
             text(Path::new("first.toml")).starts_with(
                 "# Describes a program that Rashomon tests as it is: rashomon test first.toml\n"
@@ -83,7 +87,7 @@ mod tests {
             let text = format!("{}{}\n{}", &text[..fail], added.join("\n"), &text[fail..]);
             let text =
                 text.replace("[\"read-write\"]", &format!("[\"{workload}\"]")).replace("second", workload);
-            assert_eq!(read(&text), Ok(vec![workload]));
+            assert_eq!(read(&text), Ok([workload].map(String::from).into()));
         }
     }
 
@@ -99,7 +103,7 @@ mod tests {
                 .map(|line| line.trim_start_matches("#   "))
                 .collect();
             let text = start.replace("third", client) + &table.join("\n").replace("python3", "sh");
-            assert_eq!(read(&text), Ok(vec!["read-write"]));
+            assert_eq!(read(&text), Ok(["read-write"].map(String::from).into()));
         }
     }
 }

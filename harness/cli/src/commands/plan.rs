@@ -1,10 +1,11 @@
 //! From flags and a plan file to a valid plan, and back to the command that repeats it.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_run::plan::{self, Environment, PlanError, PlanFile};
-use rashomon_run::{FabricKind, Plan, Schedule, registry};
+use rashomon_run::{FabricKind, Plan, Schedule, System, registry};
 
 use crate::args::PlanArguments;
 
@@ -13,6 +14,8 @@ pub(super) struct Request {
     flags: PlanFile,
     file: Option<(PlanFile, String, String)>,
     faults: plan::Faults,
+    /// The system, if it is a program. Its file is read once for all seeds.
+    program: Option<Arc<System>>,
     /// The seed in the `[defaults]` of a system file.
     default_seed: Option<u64>,
 }
@@ -68,14 +71,15 @@ impl Request {
             command: None,
         };
         let file = read.or(replayed).map(|(file, text)| (file, origin, text));
-        let program = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
+        let system = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
+        let program = system.as_ref().and_then(|system| system.kind.program());
         let custom = program.map(registry::Program::custom_faults).unwrap_or_default();
         let kinds = arguments.nemesis.as_ref().map(|text| plan::parse_kinds(text, &custom));
         let kinds = kinds.transpose().map_err(|reason| wrong("--nemesis", reason))?;
         let default_seed = program
             .and_then(|program| program.defaults.iter().find(|field| field.name == "seed")?.value.as_u64());
         let faults = plan::Faults { kinds, interval: arguments.nemesis_interval, environment };
-        Ok(Request { flags, file, faults, default_seed })
+        Ok(Request { flags, file, faults, program: system, default_seed })
     }
 
     /// The same request for this fabric, if the flags name one.
@@ -105,7 +109,7 @@ impl Request {
         let file =
             self.file.as_ref().map(|(file, origin, text)| (file.clone(), origin.as_str(), text.as_str()));
         let flags = PlanFile { seed: Some(seed), ..self.flags.clone() };
-        Plan::assemble(flags, file, base, self.faults.clone(), seed)
+        Plan::assemble_with(self.program.clone(), flags, file, base, self.faults.clone(), seed)
     }
 
     /// The plan of a seed in a sweep: its profile fills in what flags and file leave open.
@@ -130,14 +134,11 @@ impl Request {
 }
 
 /// The program that the flags or the plan file name, if the system is one.
-fn named_program(
-    flags: &PlanFile,
-    file: Option<&PlanFile>,
-) -> Result<Option<&'static registry::Program>, PlanError> {
+fn named_program(flags: &PlanFile, file: Option<&PlanFile>) -> Result<Option<Arc<System>>, PlanError> {
     let name = flags.system.as_ref().or_else(|| file?.system.as_ref());
     let Some(name) = name.filter(|name| registry::is_program(name)) else { return Ok(None) };
     let settings = file.into_iter().chain([flags]).flat_map(|plan| plan.settings.clone()).collect();
-    Ok(registry::read_program(name, &settings)?.program)
+    Ok(Some(Arc::new(registry::read_program(name, &settings)?)))
 }
 
 /// Checks that the flags contradict no schedule: they may name its system, and nothing else that it contains.
@@ -147,7 +148,7 @@ pub(super) fn check_schedule(
     schedule: &Schedule,
 ) -> Result<(), PlanError> {
     let wrong = |reason: String| PlanError { origin: "command line".to_owned(), line: None, reason };
-    let system = schedule.plan.system.name;
+    let system = &schedule.plan.system.name;
     if arguments.system.as_ref().is_some_and(|named| named != system) {
         return Err(wrong(format!("{} is a schedule for {system}", file.display())));
     }

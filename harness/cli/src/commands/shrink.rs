@@ -64,7 +64,7 @@ pub(super) fn shrink_and_keep(
             return Ok(Kept { outcome: original, shrunk: None, text });
         }
     };
-    let folder = rashomon_results::RunFolder::create_fresh(&settings.out, plan.system.name)?;
+    let folder = rashomon_results::RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let original = folder.adopt(&original.folder)?;
     let settings = Settings { command: command(&folder.shrunk_file()), ..settings.clone() };
     // Ctrl-C ends the shrinking; what is left is kept all the same.

@@ -61,7 +61,7 @@ fn settings(arguments: &SimArguments, command: String) -> Settings {
 
 /// The command that repeats a seed.
 fn command(arguments: &SimArguments, plan: &Plan, seed: u64) -> String {
-    plan::command("sim", plan.system.name, &arguments.plan, None, &format!("--seed {seed}"))
+    plan::command("sim", &plan.system.name, &arguments.plan, None, &format!("--seed {seed}"))
 }
 
 /// Repeats a run from its schedule.
@@ -154,7 +154,7 @@ fn many(
         run: Some(arguments.output.out.display().to_string()),
         command: Some(plan::command(
             "sim",
-            plan.system.name,
+            &plan.system.name,
             &arguments.plan,
             None,
             &format!("--seed {first} --seeds {count}"),

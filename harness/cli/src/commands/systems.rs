@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{OptionInfo, Unit};
 use rashomon_results::terminal::{Align, Table};
-use rashomon_run::registry::{self, Program, SystemEntry};
+use rashomon_run::System;
+use rashomon_run::registry::{self, Program};
 use serde_json::{Value, json};
 
 use crate::args::ListArguments;
@@ -12,9 +13,10 @@ use crate::exit::{Exit, fail};
 use crate::terminal;
 
 pub(super) fn list(arguments: &ListArguments) -> Exit {
-    let mut systems = [registry::systems(), registry::programs()].concat();
+    let mut systems: Vec<System> =
+        registry::systems().into_iter().map(System::from).chain(registry::programs()).collect();
     if let Some(name) = &arguments.name {
-        systems.retain(|system| system.info.name == name);
+        systems.retain(|system| system.name == *name);
         if registry::is_program(name) {
             match registry::read_program(name, &BTreeMap::new()) {
                 Ok(program) => systems = vec![program],
@@ -34,47 +36,47 @@ pub(super) fn list(arguments: &ListArguments) -> Exit {
     Exit::Valid
 }
 
-fn overview(systems: &[SystemEntry]) {
-    for family in systems.chunk_by(|one, next| one.info.family == next.info.family) {
-        outln!("{}", family[0].info.family);
-        let width = family.iter().map(|system| system.info.name.len()).max().unwrap_or(0);
-        for SystemEntry { info, .. } in family {
-            outln!("  {:width$}  {}", info.name, info.summary);
+fn overview(systems: &[System]) {
+    for family in systems.chunk_by(|one, next| one.family == next.family) {
+        outln!("{}", family[0].family);
+        let width = family.iter().map(|system| system.name.len()).max().unwrap_or(0);
+        for system in family {
+            outln!("  {:width$}  {}", system.name, system.summary);
         }
         outln!();
     }
     outln!("`rashomon list systems NAME` has the details, and the variants of a program.");
 }
 
-fn details(system: &SystemEntry) {
-    let info = &system.info;
+fn details(system: &System) {
     let (version, missing) = installation(system);
     let facts = [
-        ("family", info.family.to_owned()),
-        ("paper", info.paper.to_owned()),
+        ("family", system.family.to_owned()),
+        ("paper", system.paper.to_owned()),
         ("version", version.unwrap_or_default().to_owned()),
         ("missing", missing.unwrap_or_default()),
-        ("nodes", info.nodes.to_string()),
-        ("workloads", info.workloads.join(", ")),
-        ("known flaw", info.flaw.map_or("", |flaw| flaw.summary).to_owned()),
+        ("nodes", system.nodes.to_string()),
+        ("workloads", system.workloads.join(", ")),
+        ("known flaw", system.flaw.map_or("", |flaw| flaw.summary).to_owned()),
     ];
-    table([info.name, info.summary], facts);
-    let variant =
-        |name: String| registry::read_program(&format!("{}:{name}", info.argument()), &BTreeMap::new()).ok();
-    let variants = registry::variants(info.argument()).into_iter().filter_map(variant);
+    table([&system.name, &system.summary], facts);
+    let variant = |name: String| {
+        registry::read_program(&format!("{}:{name}", system.argument()), &BTreeMap::new()).ok()
+    };
+    let variants: Vec<_> = registry::variants(system.argument()).into_iter().filter_map(variant).collect();
     table(
         ["variant", "what it is"],
-        variants.map(|variant| (variant.info.argument(), variant.info.summary.into())),
+        variants.iter().map(|variant| (variant.argument(), variant.summary.clone())),
     );
-    table(["role", "what its nodes do"], info.roles.iter().map(|role| (role.name, role.summary.into())));
+    table(["role", "what its nodes do"], system.roles.iter().map(|role| (&*role.name, role.summary.into())));
     table(
         ["option", "what it sets [default]"],
-        info.options.iter().map(|option| (option.name, describe(option))),
+        system.options.iter().map(|option| (option.name, describe(option))),
     );
-    table(["bug", "the mistake"], info.bugs.iter().map(|bug| (bug.name, bug.summary.into())));
+    table(["bug", "the mistake"], system.bugs.iter().map(|bug| (bug.name, bug.summary.into())));
     table(
         ["control", "allowed behaviour"],
-        info.controls.iter().map(|control| (control.name, control.summary.into())),
+        system.controls.iter().map(|control| (control.name, control.summary.into())),
     );
 }
 
@@ -87,7 +89,7 @@ fn describe(option: &OptionInfo) -> String {
 }
 
 /// Prints the rows that have a value, if there are any.
-fn table(head: [&'static str; 2], rows: impl IntoIterator<Item = (&'static str, String)>) {
+fn table<'a>(head: [&str; 2], rows: impl IntoIterator<Item = (&'a str, String)>) {
     let mut rows = rows.into_iter().filter(|(_, value)| !value.is_empty()).peekable();
     if rows.peek().is_some() {
         let mut table = Table::new(&head.map(|name| (name, Align::Left)));
@@ -96,18 +98,18 @@ fn table(head: [&'static str; 2], rows: impl IntoIterator<Item = (&'static str, 
     }
 }
 
-fn to_json(system: &SystemEntry) -> Value {
+fn to_json(system: &System) -> Value {
     let (version, missing) = installation(system);
-    let mut json = json!(system.info);
-    json["file"] = system.info.file.into();
+    let mut json = json!(system);
+    json["file"] = system.kind.is_program().then(|| system.argument()).into();
     json["version"] = version.into();
     json["missing"] = missing.into();
     json
 }
 
 /// The version of an external program, and the reason if it cannot run.
-fn installation(system: &SystemEntry) -> (Option<&'static str>, Option<String>) {
-    match system.program.map_or(Ok(None), Program::installed) {
+fn installation(system: &System) -> (Option<&str>, Option<String>) {
+    match system.kind.program().map_or(Ok(None), Program::installed) {
         Ok(version) => (version, None),
         Err(error) => (None, Some(error.reason)),
     }

@@ -13,7 +13,7 @@ use rashomon_run::check::Limits;
 use rashomon_run::plan::{Environment, PlanError};
 use rashomon_run::progress::{NoObserver, Observer};
 use rashomon_run::regression::FailureRate;
-use rashomon_run::{FabricKind, Plan, Settings, acquire_tun, registry, schedule, side_by_side};
+use rashomon_run::{FabricKind, Plan, Settings, acquire_tun, schedule, side_by_side};
 
 use super::plan::{self, Request};
 use super::results::{conclude, conclude_suite, interruption, print, print_paragraph, seed_name};
@@ -66,7 +66,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Exit {
         out: arguments.output.out.clone(),
         executable: PathBuf::from("/proc/self/exe"),
         command: run.command.clone(),
-        system_version: arguments.output.version(registry::version(&run.plan.system)),
+        system_version: arguments.output.version(run.plan.system.version()),
         keep_packets: arguments.pcap,
         afterwards: arguments.after.choice(),
         keep_going: arguments.keep_going,
@@ -178,7 +178,7 @@ fn suite(
     let info = RunInfo {
         run: Some(arguments.output.out.display().to_string()),
         command: Some(work.command.clone()),
-        system_version: Some(arguments.output.version(registry::version(&work.plan.system))),
+        system_version: Some(arguments.output.version(work.plan.system.version())),
         ..rashomon_run::info(&work.plan)
     };
     let name = format!("test {}", work.plan.system.name);

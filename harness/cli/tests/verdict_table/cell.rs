@@ -32,7 +32,7 @@ pub(crate) struct Cell {
 
 impl Cell {
     pub(crate) fn name(&self) -> String {
-        let column = match self.column {
+        let column = match &self.column {
             Column::None => "none",
             Column::Default => "default",
             Column::Fault(kind) => kind.name(),

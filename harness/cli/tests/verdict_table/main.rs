@@ -63,7 +63,7 @@ fn main() -> ExitCode {
 
 /// The first row and the first two columns have all modes. Elsewhere the modes rotate.
 fn cells(is_whole: bool) -> Vec<Cell> {
-    let kinds = FaultKind::builtin().chain([FaultKind::custom("drain")]);
+    let kinds = FaultKind::builtin().chain([FaultKind::custom("drain").unwrap()]);
     let columns: Vec<Column> =
         [Column::None, Column::Default].into_iter().chain(kinds.map(Column::Fault)).collect();
     let mut cells = Vec::new();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{AnyTimer, AnyValue};
 use crate::rpc::{Body, RpcError};
-use crate::{AnyProbe, Context, Effect, Node, NodeId, Protocol, Rng, Ticket, Time, Value};
+use crate::{AnyProbe, Context, Effect, Node, NodeId, ParseError, Protocol, Rng, Ticket, Time, Value};
 
 /// A [`Node`] of some system.
 pub trait AnyNode: Send {
@@ -14,7 +14,7 @@ pub trait AnyNode: Send {
         input: NodeInput,
         environment: Environment<'_>,
         effects: &mut Vec<AnyEffect>,
-    ) -> Result<(), String>;
+    ) -> Result<(), ParseError>;
 
     /// See [`Node::status`].
     fn status(&self) -> Option<AnyProbe>;
@@ -87,7 +87,7 @@ impl<P: Protocol> AnyNode for TypedNode<P> {
         input: NodeInput,
         environment: Environment<'_>,
         effects: &mut Vec<AnyEffect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ParseError> {
         use AnyEffect::Visible;
         let Environment { me, now, bugs, small_limits, slowdown, rng } = environment;
         let cx = &mut Context::new(me, now, bugs, rng, &mut self.effects)
@@ -123,9 +123,9 @@ impl<P: Protocol> AnyNode for TypedNode<P> {
     }
 }
 
-fn body(reply: serde_json::Result<Value>) -> Result<Body, String> {
-    match reply.map_err(|error| format!("a reply cannot be written as JSON: {error}"))? {
+fn body(reply: serde_json::Result<Value>) -> Result<Body, ParseError> {
+    match reply.map_err(|error| ParseError(format!("a reply cannot be written as JSON: {error}")))? {
         Value::Object(body) if body.get("type").is_some_and(Value::is_string) => Ok(body),
-        body => Err(format!("a reply must be an object with a `type`, but is {body}")),
+        body => Err(ParseError(format!("a reply must be an object with a `type`, but is {body}"))),
     }
 }

@@ -23,7 +23,7 @@ impl Cluster<'_> {
     /// Another running node of the role of the leader.
     pub(super) fn follower(&self, rng: &mut Rng) -> Option<NodeId> {
         let leader = self.leader?;
-        let role = |node| self.roles.of(node).map(|role| role.name);
+        let role = |node| self.roles.of(node).map(|role| &role.name);
         let mut followers = self.running.to_vec();
         followers.retain(|node| *node != leader && role(*node) == role(leader));
         followers.choose(rng).copied()

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -14,7 +13,7 @@ macro_rules! fault_kinds {
         pub enum FaultKind {
             $($(#[$doc])* $kind,)*
             /// A fault that a system file defines by commands.
-            Custom(&'static str),
+            Custom(FaultName),
         }
 
         const BUILTIN: &[FaultKind] = &[$(FaultKind::$kind),*];
@@ -80,20 +79,66 @@ impl FaultKind {
         BUILTIN.iter().copied()
     }
 
+    /// The names of the built-in kinds.
+    pub fn builtin_names<'a>() -> impl Iterator<Item = &'a str> {
+        BUILTIN.iter().map(FaultKind::name)
+    }
+
     /// The built-in kinds that `all` stands for: those that are not operational.
     pub fn general() -> impl Iterator<Item = FaultKind> {
         FaultKind::builtin().filter(|kind| !kind.is_operational())
     }
 
-    /// The custom kind of this name. Each name is stored once, and stays in memory.
-    pub fn custom(name: &str) -> FaultKind {
-        static NAMES: Mutex<Vec<&'static str>> = Mutex::new(Vec::new());
-        let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-        let position = names.iter().position(|known| *known == name).unwrap_or_else(|| {
-            names.push(name.to_owned().leak());
-            names.len() - 1
-        });
-        FaultKind::Custom(names[position])
+    /// The custom kind of this name. Fails if the name is too long.
+    pub fn custom(name: &str) -> Result<FaultKind, ParseError> {
+        name.parse().map(FaultKind::Custom)
+    }
+}
+
+/// The name of a custom fault. It is stored inline, so that [`FaultKind`] is `Copy`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct FaultName {
+    bytes: [u8; FaultName::MAX_BYTES],
+    length: u8,
+}
+
+impl FaultName {
+    const MAX_BYTES: usize = 40;
+
+    /// The name as a string.
+    pub fn as_str(&self) -> &str {
+        str::from_utf8(&self.bytes[..self.length.into()]).expect("the bytes were copied from a string")
+    }
+}
+
+impl FromStr for FaultName {
+    type Err = ParseError;
+
+    fn from_str(name: &str) -> Result<FaultName, ParseError> {
+        let mut bytes = [0; FaultName::MAX_BYTES];
+        if name.len() > bytes.len() {
+            return Err(ParseError(format!("the fault name `{name}` is longer than {} bytes", bytes.len())));
+        }
+        bytes[..name.len()].copy_from_slice(name.as_bytes());
+        Ok(FaultName { bytes, length: name.len() as u8 })
+    }
+}
+
+impl fmt::Debug for FaultName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self.as_str(), f)
+    }
+}
+
+impl Serialize for FaultName {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.as_str())
+    }
+}
+
+impl<'de> Deserialize<'de> for FaultName {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FaultName, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
 
@@ -104,10 +149,12 @@ impl fmt::Display for FaultKind {
 }
 
 impl FromStr for FaultKind {
-    type Err = String;
+    type Err = ParseError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        FaultKind::builtin().find(|kind| kind.name() == text).ok_or_else(|| format!("unknown fault `{text}`"))
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        FaultKind::builtin()
+            .find(|kind| kind.name() == text)
+            .ok_or_else(|| ParseError(format!("unknown fault `{text}`")))
     }
 }
 
@@ -120,7 +167,22 @@ impl Serialize for FaultKind {
 /// Any other name is custom. Whether the system has such a fault is checked with the plan.
 impl<'de> Deserialize<'de> for FaultKind {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FaultKind, D::Error> {
-        let name = String::deserialize(deserializer)?;
-        Ok(name.parse().unwrap_or_else(|_| FaultKind::custom(&name)))
+        let name = FaultName::deserialize(deserializer)?;
+        Ok(name.as_str().parse().unwrap_or(FaultKind::Custom(name)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ParseError;
+
+    #[test]
+    fn custom_names_are_kept_whole_or_refused() {
+        let read = |name: &str| serde_json::from_value::<FaultKind>(name.into());
+        let longest = "é".repeat(FaultName::MAX_BYTES / 2);
+        assert_eq!(read(&longest).unwrap().name(), longest);
+        assert!(read(&format!("{longest}x")).is_err());
+        assert!(["a", "ab", "b"].map(|name| read(name).unwrap()).is_sorted());
     }
 }

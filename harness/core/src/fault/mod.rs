@@ -21,7 +21,7 @@ pub use cluster::Cluster;
 pub use disruption::Disruption;
 pub use excuse::{Excuse, ExcuseSpec};
 pub use impact::{Counter, Counts, Impact};
-pub use kind::FaultKind;
+pub use kind::{FaultKind, FaultName};
 pub use spec::{DataLoss, Downtime, Family, FaultSpec, Need, SearchGroup};
 
 /// Which nodes a fault targets.
@@ -321,7 +321,7 @@ pub enum Fault {
     /// See [`FaultKind::Custom`].
     Custom {
         /// Its name in the system file.
-        name: String,
+        name: FaultName,
         /// The nodes, among those of its role.
         #[serde(default)]
         target: Target,
@@ -378,7 +378,7 @@ impl Fault {
             FaultKind::BitFlip => Fault::BitFlip { target },
             FaultKind::Truncate => Fault::Truncate { target },
             FaultKind::FsyncError => Fault::FsyncError { target },
-            other => Fault::Custom { name: other.name().to_owned(), target },
+            other => Fault::Custom { name: other.name().parse().expect("the name of a kind fits"), target },
         }
     }
 
@@ -410,7 +410,7 @@ impl Fault {
             Fault::BitFlip { .. } => FaultKind::BitFlip,
             Fault::Truncate { .. } => FaultKind::Truncate,
             Fault::FsyncError { .. } => FaultKind::FsyncError,
-            Fault::Custom { name, .. } => FaultKind::custom(name),
+            Fault::Custom { name, .. } => FaultKind::Custom(*name),
         }
     }
 }

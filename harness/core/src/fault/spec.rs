@@ -7,8 +7,8 @@ use super::{Counter, Excuse, FaultKind};
 /// The properties of a kind of fault.
 #[derive(Clone, Copy, Debug)]
 pub struct FaultSpec {
-    /// Its name in flags, plans and results.
-    pub name: &'static str,
+    /// The name of a built-in kind. See [`FaultKind::name`].
+    name: &'static str,
     /// What it does, in one line.
     pub summary: &'static str,
     /// The part of a machine that it acts on.
@@ -329,8 +329,8 @@ impl FaultKind {
                 excuses: &[Excuse::FailedSync],
                 ..SYNCS
             },
-            FaultKind::Custom(name) => FaultSpec {
-                name,
+            FaultKind::Custom(_) => FaultSpec {
+                name: "custom",
                 summary: "run commands of the system file",
                 downtime: Downtime::Unreachable,
                 group: None,
@@ -342,8 +342,8 @@ impl FaultKind {
     }
 
     /// Its name in flags, plans and results.
-    pub fn name(self) -> &'static str {
-        self.spec().name
+    pub fn name(&self) -> &str {
+        if let FaultKind::Custom(name) = self { name.as_str() } else { self.spec().name }
     }
 
     /// See [`FaultSpec::is_operational`].

@@ -8,6 +8,7 @@ mod keys;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -52,7 +53,7 @@ impl GeneratorContext<'_> {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Invocation {
     /// Its name.
-    pub f: &'static str,
+    pub f: Cow<'static, str>,
     /// The part of the data that it concerns.
     pub key: Option<String>,
     /// Its argument.
@@ -64,7 +65,7 @@ pub struct Invocation {
 impl Invocation {
     /// An op on a key.
     pub fn new(f: &'static str, key: impl Into<String>, value: impl Into<Value>) -> Invocation {
-        Invocation { f, key: Some(key.into()), value: value.into(), node: None }
+        Invocation { f: f.into(), key: Some(key.into()), value: value.into(), node: None }
     }
 }
 

@@ -86,8 +86,10 @@ impl Clients {
         };
         // A late reply is ignored.
         let Some(open) = self.open.get(&process).filter(|open| open.msg_id == id) else { return Ok(None) };
-        let attempt =
-            parse_reply(body)?.map_or_else(Attempt::Error, Attempt::Reply).or_missing_key(&open.body);
+        let attempt = parse_reply(body)
+            .map_err(|error| error.to_string())?
+            .map_or_else(Attempt::Error, Attempt::Reply)
+            .or_missing_key(&open.body);
         Ok(Some((process, attempt)))
     }
 

@@ -205,7 +205,9 @@ impl Driver {
             slowdown: self.slowdown,
             rng: &mut self.rng,
         };
-        self.node.step(input, environment, &mut effects).map_err(NodeError::Reply)?;
+        self.node
+            .step(input, environment, &mut effects)
+            .map_err(|error| NodeError::Reply(error.to_string()))?;
         for effect in effects.drain(..) {
             self.carry_out(effect)?;
         }

@@ -1,13 +1,13 @@
 //! What plans need to know about a program.
 
-use rashomon_core::{FaultKind, ProbeKind, RoleInfo, Serves, Wipes};
+use rashomon_core::{FaultKind, Serves, Wipes};
 
 use super::{Program, Role};
 
 impl Program {
     /// Its roles. Only a single one that the harness starts can have any number of nodes.
-    pub fn role_infos(&'static self) -> Vec<RoleInfo> {
-        let info = |(position, role): (usize, &'static Role)| {
+    pub fn role_infos(&self) -> Vec<rashomon_core::Role> {
+        let info = |(position, role): (usize, &Role)| {
             let is_started = role.hosts.is_empty();
             let (at_least, at_most) =
                 if is_started && self.roles.len() == 1 { (1, u16::MAX) } else { (role.count, role.count) };
@@ -20,21 +20,19 @@ impl Program {
                 .filter(|fault| fault.role.map_or(role.faults, |role| role == position))
                 .map(|fault| fault.kind);
             let membership = (role.faults && role.join.is_some()).then_some(FaultKind::Membership);
-            RoleInfo {
+            rashomon_core::Role {
+                name: role.name.clone(),
+                summary: if role.clients { "serves clients" } else { "gets no requests of clients" },
                 at_least,
                 at_most,
                 serves: match &role.serves {
-                    Some(types) => Serves::Only(Vec::leak(types.iter().map(String::as_str).collect())),
+                    Some(types) => Serves::Only(types.iter().cloned().collect()),
                     None if role.clients => Serves::Everything,
                     None => Serves::Nothing,
                 },
                 faults: is_started && role.faults,
                 survives_wipes: if is_started && role.faults { role.survives_wipes } else { Wipes::UpTo(0) },
-                operations: Vec::leak(builtin.chain(custom).chain(membership).collect()),
-                ..RoleInfo::new(
-                    &role.name,
-                    if role.clients { "serves clients" } else { "gets no requests of clients" },
-                )
+                operations: builtin.chain(custom).chain(membership).collect(),
             }
         };
         self.roles.iter().enumerate().map(info).collect()
@@ -61,13 +59,10 @@ impl Program {
         self.roles.iter().any(|role| role.leader.is_some())
     }
 
-    /// The `events` of its file.
-    pub fn probes(&'static self) -> Vec<ProbeKind> {
-        let events = self.roles.iter().flat_map(|role| &role.events);
-        let events = events.map(|(name, pattern)| ProbeKind {
-            name,
-            fields: Vec::leak(pattern.example.capture_names().flatten().collect()),
-        });
-        events.collect()
+    /// The fields of an event, if the system file defines that event.
+    pub fn event_fields(&self, event: &str) -> Option<Vec<&str>> {
+        let (_, pattern) =
+            self.roles.iter().flat_map(|role| &role.events).find(|(name, _)| *name == event)?;
+        Some(pattern.example.capture_names().flatten().collect())
     }
 }

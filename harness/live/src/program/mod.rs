@@ -85,7 +85,9 @@ pub struct WorkloadRequests<'a> {
     /// Its name.
     pub name: &'a str,
     /// An example of each of its requests.
-    pub requests: &'a [RequestExample],
+    pub requests: &'a [RequestExample<'a>],
+    /// The meaning of `settle` for this workload, if the file must set it.
+    pub needs_settle: Option<&'a str>,
 }
 
 /// A field of `[defaults]`. Whether plans have such a field is checked with a plan.

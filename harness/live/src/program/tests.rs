@@ -6,28 +6,28 @@ use super::ready::Ready;
 use super::site::Site;
 use super::*;
 
-const REGISTER: &[RequestExample] = &[
+const REGISTER: &[RequestExample<'_>] = &[
     RequestExample { request: r#"{"type":"read","key":"0"}"#, reply: r#"{"type":"read_ok","value":3}"# },
     RequestExample { request: r#"{"type":"write","key":"0","value":3}"#, reply: r#"{"type":"write_ok"}"# },
 ];
-const CAS: RequestExample =
+const CAS: RequestExample<'_> =
     RequestExample { request: r#"{"type":"cas","key":"0","from":3,"to":4}"#, reply: r#"{"type":"cas_ok"}"# };
-const COUNTER: &[RequestExample] = &[
+const COUNTER: &[RequestExample<'_>] = &[
     RequestExample { request: r#"{"type":"add","key":"0","delta":3}"#, reply: r#"{"type":"add_ok"}"# },
     REGISTER[0],
 ];
-const SET: &[RequestExample] =
+const SET: &[RequestExample<'_>] =
     &[RequestExample { request: r#"{"type":"add","key":"0","element":7}"#, reply: r#"{"type":"add_ok"}"# }];
-const APPEND: &[RequestExample] = &[RequestExample {
+const APPEND: &[RequestExample<'_>] = &[RequestExample {
     request: r#"{"type":"txn","txn":[["r",3,null],["append",3,2]]}"#,
     reply: r#"{"type":"txn_ok","txn":[["r",3,[1]],["append",3,2]]}"#,
 }];
 const KNOWN: &[WorkloadRequests<'_>] = &[
-    WorkloadRequests { name: "read-write", requests: REGISTER },
-    WorkloadRequests { name: "register", requests: &[REGISTER[0], REGISTER[1], CAS] },
-    WorkloadRequests { name: "counter", requests: COUNTER },
-    WorkloadRequests { name: "set", requests: SET },
-    WorkloadRequests { name: "append", requests: APPEND },
+    WorkloadRequests { name: "read-write", needs_settle: None, requests: REGISTER },
+    WorkloadRequests { name: "register", needs_settle: None, requests: &[REGISTER[0], REGISTER[1], CAS] },
+    WorkloadRequests { name: "counter", needs_settle: None, requests: COUNTER },
+    WorkloadRequests { name: "set", needs_settle: None, requests: SET },
+    WorkloadRequests { name: "append", needs_settle: None, requests: APPEND },
 ];
 
 const KV: &str = r#"name = "my-kv"
@@ -253,9 +253,12 @@ fn roles_have_their_own_commands_and_files() {
 #[test]
 fn a_role_can_serve_some_requests_and_be_spared_by_faults() {
     let shop = parse(&SHOP.replace("clients = false", "serves = ['buy']\nfaults = false")).unwrap();
-    let roles = Box::leak(Box::new(shop)).role_infos();
-    assert_eq!((roles[0].serves, roles[0].faults), (rashomon_core::Serves::Only(&["buy"]), false));
-    assert_eq!((roles[1].serves, roles[1].faults), (rashomon_core::Serves::Everything, true));
+    let roles = shop.role_infos();
+    assert_eq!(
+        (roles[0].serves.clone(), roles[0].faults),
+        (rashomon_core::Serves::Only(vec!["buy".to_owned()]), false)
+    );
+    assert_eq!((roles[1].serves.clone(), roles[1].faults), (rashomon_core::Serves::Everything, true));
 }
 
 #[test]

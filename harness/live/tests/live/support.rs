@@ -46,9 +46,9 @@ pub(crate) fn config(nodes: u16, dir: &Path) -> Config {
 
 /// A configuration for one node with this command and this table of its client. Either may run `script.sh`.
 pub(crate) fn program(command: &str, client: &str, script: &str, dir: &Path) -> Config {
-    const READ: RequestExample =
+    const READ: RequestExample<'_> =
         RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok"}"# };
-    let known = [WorkloadRequests { name: "read-only", requests: &[READ] }];
+    let known = [WorkloadRequests { name: "read-only", needs_settle: None, requests: &[READ] }];
     std::fs::write(dir.join("script.sh"), script).unwrap();
     let text = format!(
         "name = \"test\"\nnodes = 1\nworkloads = [\"read-only\"]\n\

@@ -21,7 +21,7 @@ const MAX_READS: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(10);
 
 pub(super) struct Clients {
-    workload: &'static CustomWorkload,
+    workload: Arc<CustomWorkload>,
     last_unique: u64,
     /// The latest distinct values of each field in writes.
     written: BTreeMap<String, VecDeque<Value>>,
@@ -38,7 +38,7 @@ pub(super) struct Clients {
 
 impl Clients {
     pub(super) fn new(
-        workload: &'static CustomWorkload,
+        workload: Arc<CustomWorkload>,
         generator: Option<Task>,
         failure: Arc<OnceLock<String>>,
         redactions: Redactions,
@@ -63,12 +63,7 @@ impl Clients {
     }
 
     /// A request with the `given` fields. The others are drawn.
-    fn draw(
-        &mut self,
-        operation: &'static Operation,
-        mut given: Body,
-        rng: &mut Rng,
-    ) -> Result<Invocation, String> {
+    fn draw(&mut self, operation: &Operation, mut given: Body, rng: &mut Rng) -> Result<Invocation, String> {
         let (is_read, mut fields) = (self.is_read(&operation.name), Body::new());
         for (name, domain) in &operation.fields {
             let written = self.written.entry(name.clone()).or_default();
@@ -101,7 +96,8 @@ impl Clients {
 
     /// A new request for a thread, unless the generator has none now.
     fn generate(&mut self, thread: usize, rng: &mut Rng) -> Result<Option<Invocation>, String> {
-        let operations = &self.workload.operations;
+        let workload = Arc::clone(&self.workload);
+        let operations = &workload.operations;
         let Some(task) = &self.generator else {
             return operations
                 .choose(rng)
@@ -147,8 +143,13 @@ impl Clients {
     }
 }
 
-fn invocation(operation: &'static Operation, fields: Body) -> Invocation {
-    Invocation { f: &operation.name, key: fields.get("key").map(plain), value: fields.into(), node: None }
+fn invocation(operation: &Operation, fields: Body) -> Invocation {
+    Invocation {
+        f: operation.name.clone().into(),
+        key: fields.get("key").map(plain),
+        value: fields.into(),
+        node: None,
+    }
 }
 
 impl Generator<Invocation> for Clients {
@@ -193,8 +194,8 @@ impl Workload for Clients {
     fn request(&self, invocation: &Invocation) -> Request {
         let mut body =
             self.redactions.restore(invocation.value.clone()).as_object().cloned().unwrap_or_default();
-        body.insert("type".to_owned(), invocation.f.into());
-        Request { body, read_only: self.is_read(invocation.f) }
+        body.insert("type".to_owned(), invocation.f.clone().into());
+        Request { body, read_only: self.is_read(&invocation.f) }
     }
 
     fn response(&self, _: &Invocation, reply: &Body) -> Result<Value, String> {
@@ -204,7 +205,7 @@ impl Workload for Clients {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        let reads = |operation: &'static Operation| {
+        let reads = |operation: &Operation| {
             let mut requests = vec![Body::new()];
             for (name, domain) in &operation.fields {
                 let values = self.final_values(name, domain);
@@ -217,7 +218,7 @@ impl Workload for Clients {
                     .take(MAX_READS)
                     .collect();
             }
-            requests.into_iter().map(move |fields| invocation(operation, fields))
+            requests.into_iter().map(|fields| invocation(operation, fields)).collect::<Vec<_>>()
         };
         self.workload
             .operations

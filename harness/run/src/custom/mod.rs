@@ -14,22 +14,22 @@ use rashomon_core::{History, Value, Verdict};
 use rashomon_live::program::{CommandTemplate, CustomWorkload, Dialogue, Program, Task, secrets};
 use rashomon_workloads::Workload;
 
+use crate::Plan;
 use crate::check::Limits;
-use crate::{Plan, registry};
 use redactions::Redactions;
 
 /// How long a model or a generator may take for one answer, unless the file says otherwise.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The workload of a plan with its program, if a system file defines it.
-pub(crate) fn of(plan: &Plan) -> Option<(&'static Program, &'static CustomWorkload)> {
-    let program = registry::program_of(&plan.system)?;
+pub(crate) fn of(plan: &Plan) -> Option<(&Program, &CustomWorkload)> {
+    let program = plan.system.kind.program()?;
     Some((program, program.custom_workloads.iter().find(|workload| workload.name == plan.workload)?))
 }
 
 /// The rules of a custom workload, in one run.
 pub(crate) struct Rules {
-    workload: &'static CustomWorkload,
+    workload: Arc<CustomWorkload>,
     check: Option<Task>,
     model: Option<Task>,
     generator: Option<Task>,
@@ -49,7 +49,7 @@ impl Rules {
         let [check, model, generator] = [&workload.check, &workload.model, &workload.generator].map(task);
         let history_file = std::env::current_dir().unwrap_or_default().join(run).join("history.jsonl");
         Some(Rules {
-            workload,
+            workload: Arc::new(workload.clone()),
             check,
             model,
             generator,
@@ -61,7 +61,7 @@ impl Rules {
 
     pub(crate) fn clients(&self) -> Box<dyn Workload> {
         Box::new(clients::Clients::new(
-            self.workload,
+            Arc::clone(&self.workload),
             self.generator.clone(),
             Arc::clone(&self.failure),
             self.redactions.clone(),
@@ -137,7 +137,7 @@ fn check_redacted(
                 }
                 Ok(answer.to_string())
             };
-            custom::check_model(Box::new(ask), reads, history, budget)
+            custom::check_model(Box::new(ask), reads, history, budget).map_err(|error| error.to_string())
         })
         .unwrap_or_else(|reason| failed(MODEL, &format!("{} {reason}", task.place)))
 }

@@ -16,7 +16,7 @@ impl Interpreter<'_> {
         let mut request = self.clients.inner().request(&invocation);
         let (process, sequence) = self.pool.prepare(thread, &invocation, &mut request.body);
         if !self.plan.scenarios.is_empty() {
-            self.scenario.last_requests.insert(invocation.f, request.body.clone());
+            self.scenario.last_requests.insert(invocation.f.to_string(), request.body.clone());
         }
         let is_pinned = self.clients.inner().is_pinned(&invocation);
         let mut nodes = self.router.route(self.pool.home(thread), invocation.node, is_pinned, &request.body);
@@ -58,7 +58,7 @@ impl Interpreter<'_> {
             time: self.world.now(),
             kind,
             process: Process::Client(process),
-            f: invocation.f.to_owned(),
+            f: invocation.f.to_string(),
             value,
             key: invocation.key.clone(),
             error,
@@ -85,7 +85,7 @@ impl Interpreter<'_> {
         if let Some(reason) = &malformed {
             self.report_reply(&open, &op, reason);
         }
-        if self.plan.system.recovery.black_box
+        if self.plan.system.kind.is_black_box()
             && is_success
             && op.kind == Kind::Ok
             && self.clients.inner().is_write(&open.invocation)
@@ -94,13 +94,13 @@ impl Interpreter<'_> {
             self.observe_event(
                 op.time,
                 node,
-                &AnyProbe::event(ProbeKind::ACK.record().with("f", open.invocation.f)),
+                &AnyProbe::event(ProbeKind::ACK.record().with("f", &*open.invocation.f)),
             );
         }
         self.observe_write(&open, &op, is_success);
         let is_write = self.clients.inner().is_write(&open.invocation);
         // A compare-and-set that finds another value does not show that writes work.
-        if self.plan.system.recovery.black_box && (is_success || op.kind != Kind::Ok) {
+        if self.plan.system.kind.is_black_box() && (is_success || op.kind != Kind::Ok) {
             self.watch_recovery(&open, &op, is_write, answered.is_some());
         }
         if self.last_ok.is_some() {

@@ -151,15 +151,15 @@ impl Interpreter<'_> {
 
     /// Changes the membership until it is as the active faults want it. Without any, every node is a member.
     pub(crate) fn await_membership(&mut self, goal: &str, clients: Clients) -> Step {
-        let recovery = self.plan.system.recovery;
-        let timeout = if recovery.black_box { self.recovery.timeout() } else { RECOVERY };
+        let is_black_box = self.plan.system.kind.is_black_box();
+        let timeout = if is_black_box { self.recovery.timeout() } else { RECOVERY };
         let end = self.calm_from() + timeout;
         while !self.faults.membership_is_settled() {
             self.check_interruption()?;
             let now = self.world.now();
             if now >= end {
                 let text = format!("the membership was not {goal} within {timeout:?}");
-                if recovery.black_box {
+                if is_black_box {
                     // The mistake may be in the commands of the system file.
                     let text = format!(
                         "{text}: {}",

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use rashomon_core::{
     AnyProbe, Cluster, Counter, Disruption, Downtime, FaultId, Impact, Kind, Link, NodeId, Op, Outcome,
-    Process, Roles, Skew, SyncBegins, SystemInfo, Time, Value, World,
+    Process, Roles, Skew, SyncBegins, Time, Value, World,
 };
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, disruption};
 
 use super::membership::Membership;
 use super::{InterpreterError, Record, Sink};
+use crate::System;
 use crate::nemesis::{FaultCommand, FaultScheduler};
 use crate::progress::{Event, Observer};
 use crate::verdict::InjectedFault;
@@ -52,7 +53,7 @@ impl Faults {
     pub(super) fn new(
         scheduler: FaultScheduler,
         nodes: Vec<NodeId>,
-        system: &SystemInfo,
+        system: &System,
         roles: Roles,
     ) -> Faults {
         Faults {

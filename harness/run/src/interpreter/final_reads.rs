@@ -111,7 +111,7 @@ impl Interpreter<'_> {
     ) -> bool {
         let (now, is_ok) = (self.world.now(), op.kind == Kind::Ok);
         // A program may answer with an error for a key that it has never stored.
-        let is_unwritten = self.plan.system.recovery.black_box && self.writes.is_unwritten(op.key.as_ref());
+        let is_unwritten = self.plan.system.kind.is_black_box() && self.writes.is_unwritten(op.key.as_ref());
         let next = self
             .clients
             .inner()

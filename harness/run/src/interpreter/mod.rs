@@ -135,7 +135,8 @@ impl<'a> Interpreter<'a> {
         interrupted: &'a AtomicBool,
     ) -> Interpreter<'a> {
         let nodes = world.nodes().to_vec();
-        let roles = Roles::assign(plan.system.roles, &nodes).expect("a plan has enough nodes for every role");
+        let roles =
+            Roles::assign(&plan.system.roles, &nodes).expect("a plan has enough nodes for every role");
         workload.set_nodes(&|request| roles.serving(request));
         let timeouts = Timeouts {
             run: plan.time_limit,
@@ -206,7 +207,7 @@ impl<'a> Interpreter<'a> {
     }
 
     fn phases(&mut self) -> Result<(), InterpreterError> {
-        if self.plan.black_box {
+        if self.plan.system.kind.is_reference_as_black_box() {
             self.world.report_events();
         }
         if let Err(halt) = self.warm_up().and_then(|()| self.run_workload()) {
@@ -412,10 +413,10 @@ impl<'a> Interpreter<'a> {
                     return self.complete(process, outcome).map(Some);
                 }
             }
-            WorldEvent::Probe { at, node, probe } if self.plan.system.recovery.black_box => {
+            WorldEvent::Probe { at, node, probe } if self.plan.system.kind.is_black_box() => {
                 self.observe_event(at, node, &probe);
             }
-            WorldEvent::Sync { node, .. } if self.plan.black_box => {
+            WorldEvent::Sync { node, .. } if self.plan.system.kind.is_reference_as_black_box() => {
                 self.observe_event(self.world.now(), node, &AnyProbe::event(ProbeKind::SYNC.record()));
             }
             WorldEvent::Assertion { node, report } => {

@@ -35,7 +35,7 @@ pub(super) struct ExternalView {
 
 impl ExternalView {
     pub(super) fn new(plan: &Plan) -> ExternalView {
-        let infers = plan.system.recovery.black_box && plan.system.leads.is_none() && plan.nodes > 1;
+        let infers = plan.system.kind.is_black_box() && plan.system.leads.is_none() && plan.nodes > 1;
         ExternalView { inference: infers.then(Inference::default), ..ExternalView::default() }
     }
 
@@ -64,7 +64,7 @@ impl Interpreter<'_> {
     ) -> Result<(), InterpreterError> {
         let is_closed_loop = self.plan.nemesis.closed_loop().is_some();
         if self.last_ok.is_none()
-            || !(is_closed_loop || self.plan.both_sides || self.plan.system.recovery.black_box)
+            || !(is_closed_loop || self.plan.both_sides || self.plan.system.kind.is_black_box())
         {
             return Ok(());
         }
@@ -74,7 +74,7 @@ impl Interpreter<'_> {
             state.last_write = op.time;
         }
         let Some(node) = answered else {
-            if (is_closed_loop || self.plan.system.recovery.black_box)
+            if (is_closed_loop || self.plan.system.kind.is_black_box())
                 && is_write
                 && op.kind == Kind::Fail
                 && op.time.since(state.last_ack.max(self.faults.changed)) > STALL

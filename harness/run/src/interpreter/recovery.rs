@@ -93,7 +93,7 @@ impl Interpreter<'_> {
 
     /// Names the setting for the recovery timeout, for the end of a message.
     pub(super) fn timeout_key(&self) -> &'static str {
-        if self.plan.system.file.is_some() { " (`recovery-timeout`)" } else { "" }
+        if self.plan.system.kind.is_program() { " (`recovery-timeout`)" } else { "" }
     }
 
     /// Reports a slow recovery if this operation is the first to show one.

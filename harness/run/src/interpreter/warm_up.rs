@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 impl Interpreter<'_> {
     pub(super) fn warm_up(&mut self) -> Step {
-        if self.plan.system.recovery.black_box {
+        if self.plan.system.kind.is_black_box() {
             self.observer.event(&Event::Phase(Phase::WarmingUp));
             self.await_first_write()?;
             self.adapt_recovery_timeout();

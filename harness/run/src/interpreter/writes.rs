@@ -60,14 +60,14 @@ impl Interpreter<'_> {
             .router
             .roles()
             .iter()
-            .filter(|(role, _)| self.plan.system.file.is_none() || role.serves != Serves::Nothing);
+            .filter(|(role, _)| !self.plan.system.kind.is_program() || role.serves != Serves::Nothing);
         serving.flat_map(|(_, nodes)| nodes).copied().collect()
     }
 
     /// Counts an operation if it is a write. One that found another value than it expected is `ok`, but no success.
     pub(super) fn observe_write(&mut self, open: &Open, op: &Op, is_success: bool) {
         // Only of a black box is there more to learn than that one write succeeds.
-        let is_known = !self.plan.system.recovery.black_box && !self.writes.nodes.is_empty();
+        let is_known = !self.plan.system.kind.is_black_box() && !self.writes.nodes.is_empty();
         if is_known || op.kind == Kind::Ok && !is_success || !self.clients.inner().is_write(&open.invocation)
         {
             return;

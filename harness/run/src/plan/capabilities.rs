@@ -1,10 +1,12 @@
 //! Which kinds of fault a world can inject.
 
+use std::borrow::Cow;
+
 use rashomon_core::{Disruption, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
 use rashomon_live::{FabricKind, program};
 
 /// Why a world cannot inject some faults, and what can.
-type Unsupported = &'static str;
+type Unsupported = Cow<'static, str>;
 
 /// Where a run happens.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -17,7 +19,7 @@ pub enum Environment {
 }
 
 /// What a world can break. Each field has the reason if it cannot.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Capabilities {
     /// Messages between nodes pass the harness, which can drop and change them.
     node_links: Result<(), Unsupported>,
@@ -39,66 +41,52 @@ impl Capabilities {
         node_links: Ok(()),
         client_links: Ok(()),
         power: Ok(()),
-        space: Err("only the disk of a program can be full; a reference system has none of limited size"),
+        space: Err(Cow::Borrowed(
+            "only the disk of a program can be full; a reference system has none of limited size",
+        )),
         disks: Ok(()),
         clocks: Ok(()),
     };
 
-    /// Reference nodes as processes, whose messages to each other pass the relay.
-    const LOOPBACK: Capabilities = Capabilities {
-        client_links: Err(
-            "on the loopback network, requests of clients do not pass the harness; they do with `--fabric tun`, and in a simulation",
-        ),
-        ..Capabilities::SIMULATION
-    };
-
-    /// Programs on the loopback network, which talk to each other directly.
-    const PROGRAMS: Capabilities = Capabilities {
-        node_links: Err(
-            "on the loopback network, messages between programs do not pass the harness; they do with `--fabric tun`",
-        ),
-        ..Capabilities::LOOPBACK
-    };
-
     /// What can be broken there. `program` says whether the nodes run a program that a system file describes.
     pub(crate) fn of(environment: Environment, fabric: FabricKind, program: bool) -> Capabilities {
-        let on_loopback =
-            if program { Capabilities::PROGRAMS.on_this_machine() } else { Capabilities::LOOPBACK };
-        match (environment, fabric) {
-            (Environment::Simulation, _) => Capabilities::SIMULATION,
-            (Environment::Processes, FabricKind::Loopback) => on_loopback,
-            (Environment::Processes, FabricKind::Tun) => {
-                Capabilities { node_links: Ok(()), client_links: Ok(()), ..on_loopback }
+        let mut world = Capabilities::SIMULATION;
+        if environment == Environment::Simulation {
+            return world;
+        }
+        if program {
+            // Programs have real disks and clocks, so their faults depend on the machine.
+            world.power = program::check_own_disks().map_err(Cow::Owned);
+            world.space.clone_from(&world.power);
+            world.disks = program::check_slow_disks().map_err(Cow::Owned);
+            world.clocks = program::check_clocks().map_err(Cow::Owned);
+        }
+        if fabric == FabricKind::Loopback {
+            world.client_links = Err(Cow::Borrowed(
+                "on the loopback network, requests of clients do not pass the harness; they do with `--fabric tun`, and in a simulation",
+            ));
+            if program {
+                world.node_links = Err(Cow::Borrowed(
+                    "on the loopback network, messages between programs do not pass the harness; they do with `--fabric tun`",
+                ));
             }
         }
-    }
-
-    /// Programs have real disks and clocks. What can be done to those depends on the machine.
-    fn on_this_machine(self) -> Capabilities {
-        // A plan is checked once or twice in a process.
-        let checked = |result: Result<(), String>| result.map_err(|reason| &*reason.leak());
-        let own_disks = checked(program::check_own_disks());
-        Capabilities {
-            power: own_disks,
-            space: own_disks,
-            disks: checked(program::check_slow_disks()),
-            clocks: checked(program::check_clocks()),
-            ..self
-        }
+        world
     }
 
     /// Whether the world can inject faults of this kind. `of_clients` says whether they affect the links of clients.
-    pub(crate) fn supports(&self, kind: FaultKind, of_clients: bool) -> Result<(), Unsupported> {
-        match kind.spec().needs {
-            Need::Processes => Ok(()),
-            Need::Links if of_clients => self.client_links,
-            Need::Links => self.node_links,
-            Need::AllLinks => self.node_links.and(self.client_links),
-            Need::Power => self.power,
-            Need::Space => self.space,
-            Need::Syncs => self.disks,
-            Need::Clocks => self.clocks,
-        }
+    pub(crate) fn supports(&self, kind: FaultKind, of_clients: bool) -> Result<(), String> {
+        let support = match kind.spec().needs {
+            Need::Processes => &Ok(()),
+            Need::Links if !of_clients => &self.node_links,
+            Need::AllLinks if self.node_links.is_err() => &self.node_links,
+            Need::Links | Need::AllLinks => &self.client_links,
+            Need::Power => &self.power,
+            Need::Space => &self.space,
+            Need::Syncs => &self.disks,
+            Need::Clocks => &self.clocks,
+        };
+        support.clone().map_err(Cow::into_owned)
     }
 }
 

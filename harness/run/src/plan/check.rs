@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{
-    DataLoss, Disruption, Family, Fault, FaultKind, NodeId, Reconfiguration, Roles, Shape, SystemInfo, Target,
+    DataLoss, Disruption, Family, Fault, FaultKind, NodeId, ProbeKind, Reconfiguration, Roles, Shape, Target,
 };
 
 use super::capabilities::{Capabilities, affects_clients, names_clients};
 use super::{Nemesis, ProbeMatch, RecordedFault, programs};
-use crate::registry;
+use crate::{System, SystemKind, registry};
 
 /// A message that is late by less is only slow.
 pub(crate) const LEAST_LATE: Duration = Duration::from_millis(100);
@@ -25,7 +25,7 @@ pub(super) fn time_limit(limit: Duration) -> Result<(), String> {
 /// Validates a nemesis. An error has the wrong token and the reason.
 pub(super) fn nemesis(
     nemesis: &Nemesis,
-    system: &SystemInfo,
+    system: &System,
     nodes: u16,
     world: &Capabilities,
 ) -> Result<(), (String, String)> {
@@ -97,7 +97,7 @@ pub(super) fn nemesis(
                 }
                 if let Some(name) = step.leader_as {
                     exists(name, nodes).map_err(wrong)?;
-                    if system.leads.is_none() && !system.recovery.black_box {
+                    if system.leads.is_none() && !system.kind.is_black_box() {
                         return Err(wrong(format!(
                             "`leader-as` needs a leader, and {} reports none",
                             system.name
@@ -126,13 +126,13 @@ pub(super) fn nemesis(
 }
 
 /// The target of a step that can never mean a node, and why.
-fn unresolvable(fault: &Fault, system: &SystemInfo, has_probe: bool) -> Option<(&'static str, String)> {
+fn unresolvable(fault: &Fault, system: &System, has_probe: bool) -> Option<(&'static str, String)> {
     match fault.target()? {
-        Target::Leader if system.leads.is_none() && !system.recovery.black_box => Some((
+        Target::Leader if system.leads.is_none() && !system.kind.is_black_box() => Some((
             "leader",
             format!("{} does not report its leader. Use `one`, or name each node in turn", system.name),
         )),
-        Target::Follower if system.leads.is_none() && !system.recovery.black_box => {
+        Target::Follower if system.leads.is_none() && !system.kind.is_black_box() => {
             Some(("follower", format!("{} does not report its leader", system.name)))
         }
         Target::Source if !has_probe => Some(("source", "the step waits for no probe (`on`)".to_owned())),
@@ -143,7 +143,7 @@ fn unresolvable(fault: &Fault, system: &SystemInfo, has_probe: bool) -> Option<(
 /// Validates a recorded fault.
 pub(crate) fn recorded(
     recorded: &RecordedFault,
-    system: &SystemInfo,
+    system: &System,
     nodes: u16,
     world: &Capabilities,
 ) -> Result<(), String> {
@@ -178,7 +178,7 @@ pub(crate) fn recorded(
             ([Duration::ZERO; 4], [0; 4])
         }
         Disruption::Clock { skew, .. } => {
-            skew.validate()?;
+            skew.validate().map_err(|error| error.to_string())?;
             ([Duration::ZERO; 4], [0; 4])
         }
         Disruption::Kill { .. }
@@ -201,7 +201,7 @@ pub(crate) fn recorded(
 fn kind_fits(
     kind: FaultKind,
     of_clients: bool,
-    system: &SystemInfo,
+    system: &System,
     nodes: u16,
     world: &Capabilities,
 ) -> Result<(), (String, String)> {
@@ -216,7 +216,7 @@ fn kind_fits(
     }
     if kind.spec().destroys == DataLoss::Everything && !super::is_applicable(kind, system, nodes) {
         let hint =
-            if system.file.is_some() { " with this number of nodes; see `survives-wipes`" } else { "" };
+            if system.kind.is_program() { " with this number of nodes; see `survives-wipes`" } else { "" };
         return Err((token, format!("no role of {} promises to survive a wipe{hint}", system.name)));
     }
     if kind == FaultKind::Membership {
@@ -244,8 +244,8 @@ fn kind_fits(
 }
 
 /// Refuses to end every process of a program that keeps its state only in memory.
-fn survives_on_every_node(kind: FaultKind, system: &SystemInfo) -> Result<(), (String, String)> {
-    if system.durable || system.file.is_none() || !kind.ends_process() {
+fn survives_on_every_node(kind: FaultKind, system: &System) -> Result<(), (String, String)> {
+    if system.durable || !system.kind.is_program() || !kind.ends_process() {
         return Ok(());
     }
     let reason = format!(
@@ -300,8 +300,8 @@ fn slowdown(factor: u8) -> Result<(), String> {
 }
 
 /// Checks that the system promises to survive a wipe of these nodes.
-fn wipeable(wiped: &[NodeId], system: &SystemInfo, nodes: u16) -> Result<(), String> {
-    let wipeable = Roles::assign(system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?.wipeable();
+fn wipeable(wiped: &[NodeId], system: &System, nodes: u16) -> Result<(), String> {
+    let wipeable = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?.wipeable();
     let Some(node) = wiped.iter().find(|node| !wipeable.contains(node)) else { return Ok(()) };
     let names: Vec<String> = wipeable.iter().map(NodeId::to_string).collect();
     Err(format!("{} promises to survive a wipe of {}, but not of {node}", system.name, names.join(" ")))
@@ -316,35 +316,36 @@ fn never_empty(steps: &[Vec<NodeId>]) -> Result<(), String> {
 }
 
 /// Checks that a step waits for a probe that the system's nodes emit, with fields that it has.
-fn probe_exists(on: &ProbeMatch, system: &SystemInfo) -> Result<(), String> {
-    let entry = registry::system(system.name)?;
-    let probes = match registry::program_of(system).map(registry::Program::probes) {
-        // Only the run shows which events an SDK sends, so the interpreter checks the others.
-        Some(events) if events.iter().all(|event| event.name != on.probe) => return Ok(()),
-        Some(events) => events,
-        None if system.recovery.black_box => rashomon_core::ProbeKind::OBSERVED.to_vec(),
-        None => (entry.probes)(),
+fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
+    let fields_among = |probes: &[ProbeKind]| {
+        let probe = probes.iter().find(|probe| probe.name == on.probe);
+        probe.map(|probe| probe.fields.to_vec()).ok_or_else(|| {
+            let names = probes.iter().map(|probe| probe.name);
+            registry::unknown(&format!("probe of {}", system.name), &on.probe, names)
+        })
     };
-    let probe = probes.iter().find(|probe| probe.name == on.probe).ok_or_else(|| {
-        let names = probes.iter().map(|probe| probe.name);
-        registry::unknown(&format!("probe of {}", system.name), &on.probe, names)
-    })?;
-    match on.fields.keys().find(|field| !probe.fields.contains(&field.as_str())) {
-        Some(field) => {
-            let what = format!("field of the probe `{}`", probe.name);
-            Err(registry::unknown(&what, field, probe.fields.iter().copied()))
-        }
+    let fields = match &system.kind {
+        SystemKind::Reference(system) => fields_among(&(system.probes)())?,
+        SystemKind::ReferenceAsBlackBox(_) | SystemKind::Maelstrom => fields_among(&ProbeKind::OBSERVED)?,
+        SystemKind::Program { program, .. } => match program.event_fields(&on.probe) {
+            Some(fields) => fields,
+            // Only the run shows which events an SDK sends, so the interpreter checks those.
+            None => return Ok(()),
+        },
+    };
+    match on.fields.keys().find(|field| !fields.contains(&field.as_str())) {
+        Some(field) => Err(registry::unknown(&format!("field of the probe `{}`", on.probe), field, fields)),
         None => Ok(()),
     }
 }
 
 /// Checks that every node and role that a fault names exists, and that percentages are in their range.
-fn names_exist(fault: &Fault, system: &SystemInfo, nodes: u16) -> Result<(), String> {
+fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String> {
     let role_exists = |name: &String| {
-        if system.roles.iter().any(|role| role.name == name) {
+        if system.roles.iter().any(|role| role.name == *name) {
             return Ok(());
         }
-        let roles = system.roles.iter().map(|role| role.name);
+        let roles = system.roles.iter().map(|role| role.name.as_str());
         Err(registry::unknown(&format!("role of {}", system.name), name, roles))
     };
     if names_clients(fault) && !fault.kind().is_link() {
@@ -407,7 +408,9 @@ fn names_exist(fault: &Fault, system: &SystemInfo, nodes: u16) -> Result<(), Str
         | Fault::FsyncError { target: nodes }
         | Fault::Custom { target: nodes, .. }
         | Fault::FullDisk { target: nodes } => target(nodes),
-        Fault::Clock { target: nodes, skew } => target(nodes).and_then(|()| skew.validate()),
+        Fault::Clock { target: nodes, skew } => {
+            target(nodes).and_then(|()| skew.validate().map_err(|error| error.to_string()))
+        }
         Fault::Loss { target: nodes, percent }
         | Fault::Duplicate { target: nodes, percent, .. }
         | Fault::Reorder { target: nodes, percent, .. }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::registry;
 
 /// The workload of a plan that has an input and names none.
-pub(super) const DEFAULT_WORKLOAD: &str = "word-count";
+pub(super) const DEFAULT_WORKLOAD: &str = rashomon_workloads::Batch::WORD_COUNT.name;
 /// More than any workload takes.
 const MAX_BYTES: u64 = 16 << 20;
 

@@ -2,29 +2,30 @@
 
 use std::str::FromStr;
 
-use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles, SystemInfo};
+use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles};
 
 use super::{Capabilities, DEFAULT_KINDS, programs};
-use crate::registry;
+use crate::{System, registry};
 
 /// The default faults that this cluster and its world support.
-pub(super) fn default_kinds(system: &SystemInfo, nodes: u16, world: &Capabilities) -> Vec<FaultKind> {
-    let kinds = DEFAULT_KINDS.iter().chain(system.extra_faults).copied();
+pub(super) fn default_kinds(system: &System, nodes: u16, world: &Capabilities) -> Vec<FaultKind> {
+    let kinds = DEFAULT_KINDS.iter().chain(&system.extra_faults).copied();
     kinds.filter(|kind| is_possible(*kind, system, nodes, world)).collect()
 }
 
 /// Whether this cluster and its world support a kind of fault, and it is applicable.
-pub(crate) fn is_possible(kind: FaultKind, system: &SystemInfo, nodes: u16, world: &Capabilities) -> bool {
+pub(crate) fn is_possible(kind: FaultKind, system: &System, nodes: u16, world: &Capabilities) -> bool {
     is_applicable(kind, system, nodes)
         && world.supports(kind, false).is_ok()
         && programs::supports(kind, system).is_ok()
 }
 
 /// Whether a system with this many nodes promises to survive a kind of fault, and the fault can reveal a bug.
-pub(crate) fn is_applicable(kind: FaultKind, system: &SystemInfo, nodes: u16) -> bool {
+pub(crate) fn is_applicable(kind: FaultKind, system: &System, nodes: u16) -> bool {
     let spec = kind.spec();
-    let has_wipeable_node =
-        || Roles::assign(system.roles, &NodeId::first(nodes)).is_ok_and(|roles| !roles.wipeable().is_empty());
+    let has_wipeable_node = || {
+        Roles::assign(&system.roles, &NodeId::first(nodes)).is_ok_and(|roles| !roles.wipeable().is_empty())
+    };
     nodes >= spec.min_nodes
         && (system.durable || !kind.ends_process() && spec.family != Family::Disk)
         && (spec.destroys != DataLoss::Everything || has_wipeable_node())
@@ -43,10 +44,10 @@ pub struct KindList {
 
 impl KindList {
     /// Removes the implied kinds that this cluster or its world does not support.
-    pub(super) fn restrict(&mut self, system: &SystemInfo, nodes: u16, world: &Capabilities) {
+    pub(super) fn restrict(&mut self, system: &System, nodes: u16, world: &Capabilities) {
         self.kinds.retain(|kind| {
             // Few programs survive a wipe without an operator.
-            let needs_operator = kind.spec().destroys == DataLoss::Everything && system.file.is_some();
+            let needs_operator = kind.spec().destroys == DataLoss::Everything && system.kind.is_program();
             !self.implied.contains(kind) || is_possible(*kind, system, nodes, world) && !needs_operator
         });
     }
@@ -73,10 +74,7 @@ pub fn parse_kinds(text: &str, custom: &[FaultKind]) -> Result<KindList, String>
             ]),
             name => kinds.push(FaultKind::from_str(name).map_err(|_| {
                 let words = ["none", "default", "packet", "all"];
-                let known = FaultKind::builtin()
-                    .map(FaultKind::name)
-                    .chain(custom.iter().map(|kind| kind.name()))
-                    .chain(words);
+                let known = FaultKind::builtin_names().chain(custom.iter().map(FaultKind::name)).chain(words);
                 registry::unknown("fault", name, known)
             })?),
         }

@@ -1,11 +1,12 @@
 //! What this machine and this user allow: the best fabric, and the faults that a plan must leave out.
 
-use rashomon_core::{FaultKind, SystemInfo};
+use rashomon_core::FaultKind;
 use rashomon_live::FabricKind;
 use rashomon_results::UntestedFault;
 
 use super::{Capabilities, DEFAULT_KINDS, Environment, Faults, Plan, PlanFile, is_applicable, programs};
-use crate::registry::{self, Program};
+use crate::System;
+use crate::registry::Program;
 
 /// The fabric of a plan, and the faults that the plan would have without the limits of this machine.
 pub(super) struct Choice {
@@ -17,10 +18,10 @@ pub(super) struct Choice {
 
 impl Choice {
     /// `asked` has nothing drawn yet. `is_drawn` says whether a seed draws what it leaves open.
-    pub(super) fn new(asked: &PlanFile, system: &SystemInfo, faults: &Faults, is_drawn: bool) -> Choice {
+    pub(super) fn new(asked: &PlanFile, system: &System, faults: &Faults, is_drawn: bool) -> Choice {
         let is_real = faults.environment == Environment::Processes;
-        let prefers_tun = system.recovery.black_box && is_real || system.file.is_some();
-        let has_user = registry::program_of(system).is_some_and(Program::has_user);
+        let prefers_tun = system.kind.is_black_box() && is_real || system.kind.is_program();
+        let has_user = system.kind.program().is_some_and(Program::has_user);
         let (fabric, tun_error) = match asked.fabric {
             None if prefers_tun => match rashomon_live::check_tun(has_user) {
                 Ok(()) => (FabricKind::Tun, None),
@@ -35,26 +36,21 @@ impl Choice {
             (None, None) if is_drawn => {
                 FaultKind::builtin().filter(|kind| kind.spec().group.is_some()).collect()
             }
-            (None, None) => [&DEFAULT_KINDS, system.extra_faults].concat(),
+            (None, None) => [&DEFAULT_KINDS[..], &system.extra_faults].concat(),
         };
         Choice { fabric, tun_error, wanted }
     }
 
     /// The wanted faults that fit the system, but need another machine, user or fabric.
-    pub(super) fn impossible(
-        &self,
-        system: &SystemInfo,
-        nodes: u16,
-        world: &Capabilities,
-    ) -> Vec<UntestedFault> {
+    pub(super) fn impossible(&self, system: &System, nodes: u16, world: &Capabilities) -> Vec<UntestedFault> {
         let impossible = |&kind: &FaultKind| {
             let reason = match (world.supports(kind, false).err()?, &self.tun_error) {
                 (_, Some(error)) if kind.is_link() => format!("the tun fabric does not work here: {error}"),
-                (reason, _) => reason.to_owned(),
+                (reason, _) => reason,
             };
             let fits = is_applicable(kind, system, nodes)
                 && programs::supports(kind, system).is_ok()
-                && (system.file.is_some() || Capabilities::SIMULATION.supports(kind, false).is_ok());
+                && (system.kind.is_program() || Capabilities::SIMULATION.supports(kind, false).is_ok());
             fits.then_some(UntestedFault { kind, possible: false, reason })
         };
         self.wanted.iter().filter_map(impossible).collect()
@@ -64,6 +60,6 @@ impl Choice {
 impl Plan {
     /// Whether all its runs use the same cluster, so that only one can run at a time.
     pub fn is_exclusive(&self) -> bool {
-        registry::program_of(&self.system).is_some_and(Program::has_hosts)
+        self.system.kind.program().is_some_and(Program::has_hosts)
     }
 }

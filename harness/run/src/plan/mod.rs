@@ -15,21 +15,19 @@ mod programs;
 mod timetable;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{
-    Fault, FaultKind, FoundIn, Map, NodeId, Recovery, Roles, Scenario, Seed, Setup, SystemInfo, Tolerance,
-    Unit, Value,
-};
+use rashomon_core::{Fault, FaultKind, FoundIn, Map, NodeId, Roles, Scenario, Seed, Tolerance, Unit, Value};
 
 use rashomon_live::FabricKind;
 use rashomon_results::UntestedFault;
 use rashomon_sim::Timing;
 
-use crate::registry;
 use crate::sweep::{Feature, Profile};
+use crate::{System, registry};
 pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
 pub(crate) use check::{LEAST_LATE, exists, recorded as check_recorded};
@@ -71,7 +69,7 @@ impl Faults {
         self,
         base: Option<Nemesis>,
         nodes: u16,
-        system: &SystemInfo,
+        system: &System,
         options: &Map<String, Value>,
         time_limit: Option<Duration>,
         world: &Capabilities,
@@ -100,7 +98,7 @@ impl Faults {
             Some(other) => return Ok(other),
             None => Random {
                 kinds: timetable.fitting(default_kinds(system, nodes, world)),
-                retries: !system.recovery.black_box,
+                retries: !system.kind.is_black_box(),
                 ..Random::default()
             },
         };
@@ -118,7 +116,7 @@ impl Faults {
             return Err("`at-least` is for a `closed-loop`");
         }
         let has_options = random != Random { kinds: random.kinds.clone(), ..Random::default() };
-        if system.recovery.black_box
+        if system.kind.is_black_box()
             && !has_options
             && time_limit.is_none_or(|limit| limit > TOO_SHORT_TO_WAIT)
         {
@@ -140,7 +138,7 @@ impl Faults {
 }
 
 /// The time limit of a plan that has none. A closed loop gets time to wait for a slow system, and usually ends much earlier.
-fn default_time_limit(nemesis: &Nemesis, system: &SystemInfo) -> Duration {
+fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
     nemesis.closed_loop().map_or(DEFAULT_TIME_LIMIT, |random| {
         let waits = system.recovery.timeout.min(Duration::from_hours(1)) * 2;
         random
@@ -150,22 +148,15 @@ fn default_time_limit(nemesis: &Nemesis, system: &SystemInfo) -> Duration {
     })
 }
 
-/// A reference system with only what a system file could say about it.
-fn as_black_box(system: &SystemInfo) -> SystemInfo {
-    let recovery =
-        Recovery { timeout: system.recovery.timeout.max(Recovery::PROGRAM.timeout), ..Recovery::PROGRAM };
-    SystemInfo { recovery, leads: None, always_answers: false, controls: &[], flaw: None, ..*system }
-}
-
 /// A valid plan: every name in it exists, and every number is in its range.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The system under test.
-    pub system: SystemInfo,
+    pub system: Arc<System>,
     /// How many nodes.
     pub nodes: u16,
     /// What clients ask.
-    pub workload: &'static str,
+    pub workload: String,
     /// The user's text for the workload.
     pub input: Option<Input>,
     /// The isolation level that the system promises. `None` is the strongest, or that the workload has no transactions.
@@ -178,8 +169,6 @@ pub struct Plan {
     pub concurrency: usize,
     /// See [`PlanFile::both_sides`].
     pub both_sides: bool,
-    /// See [`PlanFile::black_box`].
-    pub black_box: bool,
     /// The sizes of the workload's keys, if they are not the usual ones.
     pub keys: Option<KeySizes>,
     /// What is measured, and its limits.
@@ -241,7 +230,7 @@ fn overlay(base: PlanFile, over: PlanFile) -> PlanFile {
 }
 
 /// Fills in what a plan leaves open from what a seed has drawn.
-fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &SystemInfo, faults: &Faults) -> PlanFile {
+fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Faults) -> PlanFile {
     if drawn.nemesis.as_ref().and_then(Nemesis::closed_loop).is_some() {
         // These were drawn for the plan that is asked for.
         return overlay(drawn, asked);
@@ -293,7 +282,7 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &SystemInfo, faults:
 }
 
 /// Adds a liveness check to a drawn plan. A system is live only if it keeps up with its clients and its timeouts are long enough.
-fn with_liveness(mut drawn: PlanFile, system: &SystemInfo) -> PlanFile {
+fn with_liveness(mut drawn: PlanFile, system: &System) -> PlanFile {
     for option in system.options.iter().filter(|option| option.unit == Unit::Milliseconds) {
         drawn.options.remove(option.name);
     }
@@ -302,13 +291,12 @@ fn with_liveness(mut drawn: PlanFile, system: &SystemInfo) -> PlanFile {
 }
 
 /// Some seeds have one node or two, if the system can run with so few. Then a quorum is one node alone, or all of them.
-fn small_cluster(drawn: &PlanFile, system: &SystemInfo) -> Option<u16> {
+fn small_cluster(drawn: &PlanFile, system: &System) -> Option<u16> {
     let profile = Profile::of(drawn.seed?);
     let (_, nodes) =
         [(Feature::OneNode, 1), (Feature::TwoNodes, 2)].into_iter().find(|(size, _)| profile.has(*size))?;
-    Roles::assign(system.roles, &NodeId::first(nodes)).ok()?;
     // The drawn options may need more nodes, as observers do.
-    let setup = Setup::new(system, NodeId::first(nodes), Vec::new(), drawn.options.clone()).ok()?;
+    let setup = system.setup(nodes, &drawn.options)?;
     (nodes < system.nodes && system.tolerates.is_none_or(|tolerates| tolerates(&setup).is_ok()))
         .then_some(nodes)
 }
@@ -317,7 +305,7 @@ fn small_cluster(drawn: &PlanFile, system: &SystemInfo) -> Option<u16> {
 /// profile follows.
 fn onto_own_plans(
     mut asked: PlanFile,
-    system: &SystemInfo,
+    system: &System,
     mixed: bool,
     wrong: impl Fn(&str, String) -> PlanError,
 ) -> Result<PlanFile, PlanError> {
@@ -326,7 +314,7 @@ fn onto_own_plans(
             let known = system.bugs.iter().map(|bug| bug.name);
             wrong(&name, registry::unknown(&format!("bug of {}", system.name), &name, known))
         })?;
-        if let Some(own) = bug.plan.filter(|_| !asked.black_box) {
+        if let Some(own) = bug.plan.filter(|_| !system.kind.is_black_box()) {
             let own = parse(&format!("the plan of bug {name}"), own)?;
             // A drawn plan replaces the plan of a bug, unless the bug can be found only in simulation, by exact timing. The
             // workload stays: others may not use what is broken.
@@ -360,6 +348,18 @@ impl Plan {
         flags: PlanFile,
         file: Option<(PlanFile, &str, &str)>,
         base: Option<PlanFile>,
+        faults: Faults,
+        fresh_seed: u64,
+    ) -> Result<Plan, PlanError> {
+        Plan::assemble_with(None, flags, file, base, faults, fresh_seed)
+    }
+
+    /// Like [`Plan::assemble`], but uses `program` instead of reading the system file again.
+    pub fn assemble_with(
+        program: Option<Arc<System>>,
+        flags: PlanFile,
+        file: Option<(PlanFile, &str, &str)>,
+        base: Option<PlanFile>,
         mut faults: Faults,
         fresh_seed: u64,
     ) -> Result<Plan, PlanError> {
@@ -379,9 +379,7 @@ impl Plan {
             let names = registry::names().join(", ");
             return Err(wrong("{", format!("no system is named; there are: {names}")));
         };
-        let system = programs::find_system(&name, &asked, wrong)?;
-        asked.black_box &= system.file.is_none();
-        let system = if asked.black_box { as_black_box(&system) } else { system };
+        let system = programs::find_system(&name, program, &asked, wrong)?;
         let given = asked.clone();
         let wrong = |token: &str, reason| programs::locate(wrong(token, reason), token, &system, &given);
         asked = programs::complete(asked, &system, &mut faults)?;
@@ -408,14 +406,14 @@ impl Plan {
         if !(1..=MAX_NODES).contains(&nodes) {
             return Err(wrong("\"nodes\"", format!("{nodes} nodes; from 1 to {MAX_NODES} can be run")));
         }
-        Roles::assign(system.roles, &NodeId::first(nodes))
+        Roles::assign(&system.roles, &NodeId::first(nodes))
             .map_err(|error| wrong("\"nodes\"", format!("{}: {error}", system.name)))?;
         let concurrency = asked.concurrency.unwrap_or_else(|| 2 * usize::from(nodes));
         if !(1..=MAX_CONCURRENCY).contains(&concurrency) {
             let reason = format!("a concurrency of {concurrency}; from 1 to {MAX_CONCURRENCY} can be run");
             return Err(wrong("\"concurrency\"", reason));
         }
-        let world = Capabilities::of(faults.environment, choice.fabric, system.file.is_some());
+        let world = Capabilities::of(faults.environment, choice.fabric, system.kind.is_program());
         let nemesis = faults
             .on_top_of(asked.nemesis.take(), nodes, &system, &asked.options, asked.time_limit, &world)
             .map_err(|reason| PlanError::of_flags(reason.to_owned()))?;
@@ -423,18 +421,17 @@ impl Plan {
         check::time_limit(time_limit).map_err(|reason| wrong("\"time-limit\"", reason))?;
         check::nemesis(&nemesis, &system, nodes, &world).map_err(|(token, reason)| wrong(&token, reason))?;
         let simulation = asked.simulation.unwrap_or_default();
-        simulation.timing.validate().map_err(|reason| wrong("\"timing\"", reason))?;
+        simulation.timing.validate().map_err(|error| wrong("\"timing\"", error.to_string()))?;
         let plan = Plan {
-            system,
+            system: Arc::clone(&system),
             nodes,
-            workload,
+            workload: workload.to_owned(),
             input: input.map_err(|reason| wrong("\"input\"", reason))?,
             isolation,
             time_limit,
             rate: asked.rate.unwrap_or(DEFAULT_RATE),
             concurrency,
             both_sides: asked.both_sides.unwrap_or(nemesis.closed_loop().is_some()),
-            black_box: asked.black_box,
             keys,
             measure: asked.measure,
             seed: Seed(asked.seed.unwrap_or(fresh_seed)),
@@ -452,9 +449,10 @@ impl Plan {
         Ok(Plan { scenarios, ..plan })
     }
 
-    /// Whether a node can fail for good. Final lookups must agree, and a failover changes the owners of keys.
+    /// Whether a node can fail permanently.
     pub(crate) fn can_fail_over(&self) -> bool {
-        self.workload != "lookup" && self.tolerances().iter().any(|group| group.failures > 0)
+        registry::workload(&self.workload).is_none_or(|info| info.allows_failover)
+            && self.tolerances().iter().any(|group| group.failures > 0)
     }
 
     /// The names of its scenarios.
@@ -464,8 +462,8 @@ impl Plan {
 
     /// The failures that the cluster tolerates; none if it cannot start.
     pub(crate) fn tolerances(&self) -> Vec<Tolerance> {
-        let setup = Setup::new(&self.system, NodeId::first(self.nodes), Vec::new(), self.options.clone());
-        self.system.tolerates.and_then(|tolerates| tolerates(&setup.ok()?).ok()).unwrap_or_default()
+        let setup = self.system.setup(self.nodes, &self.options);
+        self.system.tolerates.and_then(|tolerates| tolerates(&setup?).ok()).unwrap_or_default()
     }
 
     /// The kinds of fault in the plan.
@@ -488,24 +486,27 @@ impl Plan {
             version: 1,
             system: Some(self.system.argument().to_owned()),
             nodes: Some(self.nodes),
-            workload: Some(self.workload.to_owned()),
+            workload: Some(self.workload.clone()),
             input: self.input.as_ref().map(|input| input.file.clone()),
             isolation: self.isolation.map(|level| level.to_string()),
             time_limit: Some(self.time_limit),
             rate: Some(self.rate),
             concurrency: Some(self.concurrency),
             both_sides: Some(self.both_sides).filter(|both| *both || self.nemesis.closed_loop().is_some()),
-            black_box: self.black_box,
+            black_box: self.system.kind.is_reference_as_black_box(),
             keys: self.keys,
             measure: self.measure,
             seed: Some(self.seed.0),
             // What a run of a program does by default depends on the machine.
             fabric: Some(self.fabric)
-                .filter(|fabric| self.system.recovery.black_box || *fabric != FabricKind::default()),
+                .filter(|fabric| self.system.kind.is_black_box() || *fabric != FabricKind::default()),
             bugs: self.bugs.clone(),
             control: self.control.clone(),
             options: self.options.clone(),
-            settings: registry::program_of(&self.system)
+            settings: self
+                .system
+                .kind
+                .program()
                 .map(|program| program.selection.settings.clone())
                 .unwrap_or_default(),
             simulation: Some(self.simulation).filter(|simulation| *simulation != Simulation::default()),
@@ -519,14 +520,15 @@ impl Plan {
 }
 
 /// The workload of that name, or the first one that the system serves.
-fn workload(asked: Option<&str>, system: &SystemInfo) -> Result<&'static str, String> {
-    let Some(name) = asked else { return Ok(system.workloads[0]) };
-    // It is `register` without `cas`. Sweeps gain nothing from it, but a comparison with a program may need it.
-    let implied = system.workloads.contains(&"register").then_some("read-write");
-    let known = system.workloads.iter().copied().chain(implied).find(|known| *known == name);
-    known.ok_or_else(|| {
-        registry::unknown(&format!("workload of {}", system.name), name, system.workloads.to_vec())
-    })
+fn workload<'a>(asked: Option<&'a str>, system: &'a System) -> Result<&'a str, String> {
+    let Some(name) = asked else { return Ok(&system.workloads[0]) };
+    let served = system.workloads.iter().map(String::as_str);
+    let implies = |own| registry::workload(own).is_some_and(|info| info.implies.contains(&name));
+    if served.clone().any(|own| own == name || implies(own)) {
+        Ok(name)
+    } else {
+        Err(registry::unknown(&format!("workload of {}", system.name), name, served))
+    }
 }
 
 /// Whether a plan can change the sizes of a workload's keys.
@@ -535,12 +537,14 @@ fn has_keys(workload: &str) -> bool {
 }
 
 /// The isolation level to check a workload by: that of the plan, or else that of the system.
-fn isolation(asked: Option<&str>, system: &SystemInfo, workload: &str) -> Result<Option<Level>, String> {
+fn isolation(asked: Option<&str>, system: &System, workload: &str) -> Result<Option<Level>, String> {
     let checkers = registry::workload(workload).map_or(&[][..], |info| info.checkers);
     let has_levels =
         |name: &&str| rashomon_checkers::registry::find(name).is_some_and(|entry| entry.has_levels);
-    match asked.or(system.isolation) {
-        Some(level) if checkers.iter().any(has_levels) => level.parse().map(Some),
+    match asked.or(system.isolation.as_deref()) {
+        Some(level) if checkers.iter().any(has_levels) => {
+            level.parse::<Level>().map(Some).map_err(|error| error.to_string())
+        }
         Some(_) if asked.is_some() => {
             Err(format!("an isolation level is for transactions, and the workload {workload} has none"))
         }
@@ -549,7 +553,7 @@ fn isolation(asked: Option<&str>, system: &SystemInfo, workload: &str) -> Result
 }
 
 /// Returns the name of an option that is unknown or has an invalid value, and the reason.
-fn options(options: &Map<String, Value>, system: &SystemInfo) -> Result<(), (String, String)> {
+fn options(options: &Map<String, Value>, system: &System) -> Result<(), (String, String)> {
     for (name, value) in options {
         let Some(option) = system.options.iter().find(|option| option.name == name) else {
             let known = system.options.iter().map(|option| option.name);

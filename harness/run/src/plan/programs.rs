@@ -1,36 +1,41 @@
 //! What a system file adds to a plan: its `[defaults]`, its faults, and the limits of its roles.
 
-use rashomon_core::{Disruption, FaultKind, NodeId, Roles, SystemInfo, Target, Value};
+use std::sync::Arc;
+
+use rashomon_core::{Disruption, FaultKind, NodeId, Roles, Target, Value};
 use rashomon_live::FabricKind;
 use rashomon_live::program::{PlanDefault, Program};
 use serde_json::json;
 
 use super::{Environment, Faults, Nemesis, PlanError, PlanFile, overlay, parse_kinds, plain};
-use crate::registry;
+use crate::{System, registry};
 
 /// The system of that name, or the program that this file describes.
 pub(super) fn find_system(
     name: &str,
+    program: Option<Arc<System>>,
     asked: &PlanFile,
     wrong: impl Fn(&str, String) -> PlanError,
-) -> Result<SystemInfo, PlanError> {
+) -> Result<Arc<System>, PlanError> {
     if registry::is_program(name) {
-        return Ok(registry::program_with(name, &asked.settings)?.info);
+        let system =
+            program.map_or_else(|| registry::read_program(name, &asked.settings).map(Arc::new), Ok)?;
+        system.kind.program().map(Program::installed).transpose()?;
+        return Ok(system);
     }
-    let entry = registry::system(name);
-    entry
-        .map(|entry| entry.info)
-        .map_err(|_| wrong(name, registry::unknown("system", name, registry::names())))
+    let system = registry::system(name)
+        .map_err(|_| wrong(name, registry::unknown("system", name, registry::names())))?;
+    Ok(Arc::new(if asked.black_box { System::black_box(&system) } else { system.into() }))
 }
 
 /// Fills in what a plan leaves open from the system file, if there is one.
 pub(super) fn complete(
     mut asked: PlanFile,
-    system: &SystemInfo,
+    system: &System,
     faults: &mut Faults,
 ) -> Result<PlanFile, PlanError> {
     let refuse = |reason: &str| Err(PlanError::of_flags(format!("{} {reason}", system.name)));
-    let Some(program) = registry::program_of(system) else {
+    let Some(program) = system.kind.program() else {
         return if asked.settings.is_empty() {
             Ok(asked)
         } else {
@@ -103,20 +108,20 @@ fn error(default: &PlanDefault, reason: &str) -> PlanError {
 }
 
 /// Moves an error that has no line to the default that contains the wrong token, unless `asked` has that field itself.
-pub(super) fn locate(cause: PlanError, token: &str, system: &SystemInfo, asked: &PlanFile) -> PlanError {
+pub(super) fn locate(cause: PlanError, token: &str, system: &System, asked: &PlanFile) -> PlanError {
     let (token, asked) = (token.trim_matches('"'), json!(asked));
     let has_token = |default: &&PlanDefault| {
         cause.line.is_none()
             && asked[&default.name].is_null()
             && (default.name == token || default.value.to_string().contains(token))
     };
-    let default = registry::program_of(system).and_then(|program| program.defaults.iter().find(has_token));
+    let default = system.kind.program().and_then(|program| program.defaults.iter().find(has_token));
     default.map(|default| error(default, &cause.reason)).unwrap_or(cause)
 }
 
 /// Checks that some role of a system can have a kind of fault.
-pub(super) fn supports(kind: FaultKind, system: &SystemInfo) -> Result<(), String> {
-    let program = registry::program_of(system);
+pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
+    let program = system.kind.program();
     if system.roles.iter().any(|role| role.operations.contains(&kind)) {
         let upgrade = program
             .and_then(|program| program.upgrade.as_ref())
@@ -127,7 +132,8 @@ pub(super) fn supports(kind: FaultKind, system: &SystemInfo) -> Result<(), Strin
     match kind {
         FaultKind::Custom(name) => {
             let custom = program.map(Program::custom_faults).unwrap_or_default();
-            Err(registry::unknown("fault", name, FaultKind::builtin().chain(custom).map(FaultKind::name)))
+            let known = FaultKind::builtin_names().chain(custom.iter().map(FaultKind::name));
+            Err(registry::unknown("fault", name.as_str(), known))
         }
         _ if program.is_some() && system.roles.iter().all(|role| !role.faults) => Err(only_custom(kind)),
         FaultKind::RollingUpgrade if program.is_some() => {
@@ -151,11 +157,11 @@ fn only_custom(kind: FaultKind) -> String {
 pub(super) fn supports_at(
     kind: FaultKind,
     target: Option<Target>,
-    system: &SystemInfo,
+    system: &System,
     nodes: u16,
 ) -> Result<(), String> {
-    let roles = Roles::assign(system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
-    let named = match target.filter(|_| system.file.is_some()) {
+    let roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
+    let named = match target.filter(|_| system.kind.is_program()) {
         Some(Target::Nodes(nodes)) => nodes,
         Some(Target::Role(role)) => roles.nodes(&role).to_vec(),
         _ => Vec::new(),

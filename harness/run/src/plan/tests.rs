@@ -10,7 +10,7 @@ fn assemble(text: &str) -> Result<Plan, String> {
 fn missing_fields_have_defaults() {
     let flags = PlanFile { system: Some("raft".into()), ..PlanFile::default() };
     let plan = Plan::assemble(flags, None, None, Faults::default(), 77).unwrap();
-    assert_eq!((plan.nodes, plan.concurrency, plan.seed, plan.workload), (5, 10, Seed(77), "register"));
+    assert_eq!((plan.nodes, plan.concurrency, plan.seed, &*plan.workload), (5, 10, Seed(77), "register"));
     assert_eq!(plan.time_limit, Duration::from_secs(15));
     assert!(plan.kinds().contains(&FaultKind::SlowDisk), "slow-disk comes with power-off");
 }
@@ -231,7 +231,8 @@ fn every_bug_has_a_plan_that_can_be_run() {
 #[test]
 fn a_promised_isolation_level_is_for_transactions() {
     let workload = |name| registry::workload(name).unwrap().name;
-    let system = SystemInfo { isolation: Some("snapshot-isolation"), ..SystemInfo::DEFAULT };
+    let system =
+        System { isolation: Some("snapshot-isolation".into()), ..registry::system("raft").unwrap().into() };
     let level = |asked, name| {
         isolation(asked, &system, workload(name)).map(|level| level.map(|level| level.to_string()))
     };

@@ -9,65 +9,22 @@ use std::sync::OnceLock;
 
 use rashomon_checkers::Checker;
 use rashomon_checkers::isolation::Level;
-use rashomon_core::erased::ProbeParser;
-use rashomon_core::{AnyProbe, AnySystem, Invariant, ProbeKind, System, SystemInfo, WorldError};
+use rashomon_checkers::registry::RegisterError;
+use rashomon_core::{AnySystem, System};
 use rashomon_live::node::{self, NodeError};
 use rashomon_live::program::{host, redactor};
-use rashomon_sim::{Config, SimWorld};
 use rashomon_workloads::WorkloadInfo;
 
 pub use rashomon_checkers::registry::ExternalChecker;
-pub use rashomon_core::erased::StateViews;
 pub use rashomon_core::unknown;
 pub use rashomon_live::program::{Folder, Program, Selection};
 
-use crate::world::RunWorld;
-pub use programs::{
-    is_program, program, program_of, program_with, programs, read as read_program, split_variant, variants,
-    version,
-};
-
-/// A reference system or an external program.
-#[derive(Clone, Copy)]
-pub struct SystemEntry {
-    /// Its name, workloads, roles and other properties.
-    pub info: SystemInfo,
-    /// Its nodes, if they are state machines in Rust.
-    pub nodes: Option<AnySystem>,
-    /// Its invariants, with fresh state for one run.
-    pub invariants: fn() -> Vec<Invariant<AnyProbe>>,
-    /// The views of its state, for one run.
-    pub state_views: StateViews,
-    /// Every kind of probe that its nodes emit.
-    pub probes: fn() -> Vec<ProbeKind>,
-    /// Parses one of them.
-    pub parse_probe: ProbeParser,
-    /// The program that its nodes run, if a system file describes it.
-    pub program: Option<&'static Program>,
-}
-
-impl From<AnySystem> for SystemEntry {
-    fn from(system: AnySystem) -> SystemEntry {
-        let AnySystem { info, invariants, state_views, probes, parse_probe, .. } = system;
-        SystemEntry { info, nodes: Some(system), invariants, state_views, probes, parse_probe, program: None }
-    }
-}
-
-impl SystemEntry {
-    /// Starts it in virtual time.
-    pub fn simulate(&self, config: Config) -> Result<Box<dyn RunWorld>, WorldError> {
-        let Some(system) = &self.nodes else {
-            let source = std::io::Error::other("it is a program; only reference systems can be simulated");
-            return Err(WorldError::Io { context: "simulating the system".to_owned(), source });
-        };
-        Ok(Box::new(SimWorld::start(system, config)?))
-    }
-}
+pub use programs::{is_program, programs, read as read_program, split_variant, variants};
 
 /// The systems of a program, and the workloads and checkers that it has besides the built-in ones.
 #[derive(Default)]
 pub struct Extensions {
-    systems: Vec<SystemEntry>,
+    systems: Vec<AnySystem>,
     files: Vec<(&'static str, &'static str)>,
     workloads: Vec<WorkloadInfo>,
     checkers: Vec<ExternalChecker>,
@@ -83,7 +40,7 @@ impl Extensions {
     /// Adds several systems.
     #[must_use]
     pub fn systems(mut self, systems: Vec<AnySystem>) -> Extensions {
-        self.systems.extend(systems.into_iter().map(SystemEntry::from));
+        self.systems.extend(systems);
         self
     }
 
@@ -114,12 +71,12 @@ static EXTENSIONS: OnceLock<Extensions> = OnceLock::new();
 /// Adds extensions. Call it once, before any other function of the registry.
 ///
 /// An error says that a name is taken, or that extensions were added before.
-pub fn extend(extensions: Extensions) -> Result<(), String> {
-    let unique = |kind: &str, builtin: Vec<&'static str>, added: Vec<&'static str>| {
+pub fn extend(extensions: Extensions) -> Result<(), RegisterError> {
+    let unique = |kind: &'static str, builtin: Vec<&'static str>, added: Vec<&'static str>| {
         let mut names = builtin;
         for name in added {
             if names.contains(&name) {
-                return Err(format!("two {kind} are called `{name}`"));
+                return Err(RegisterError::Duplicate(kind, name));
             }
             names.push(name);
         }
@@ -131,14 +88,14 @@ pub fn extend(extensions: Extensions) -> Result<(), String> {
     let names = rashomon_workloads::all().iter().map(|info| info.name).collect();
     unique("workloads", names, workloads.iter().map(|info| info.name).collect())?;
     rashomon_checkers::registry::register(checkers)?;
-    EXTENSIONS.set(extensions).map_err(|_| "extensions were added before".to_owned())
+    EXTENSIONS.set(extensions).map_err(|_| RegisterError::Repeated)
 }
 
 /// Every system, in the order in which they were added.
-pub fn systems() -> Vec<SystemEntry> {
+pub fn systems() -> Vec<AnySystem> {
     let added = EXTENSIONS.get().into_iter().flat_map(|extensions| &extensions.systems).copied();
     #[cfg(test)]
-    let added = added.chain(rashomon_systems::systems().into_iter().map(SystemEntry::from));
+    let added = added.chain(rashomon_systems::systems());
     added.collect()
 }
 
@@ -166,13 +123,11 @@ pub fn checker(name: &str, isolation: Option<Level>) -> Option<Box<dyn Checker>>
     rashomon_checkers::registry::find(name).map(|entry| entry.checker(isolation))
 }
 
-/// The system of that name, or an error that suggests the nearest. A program is found once its file was read.
-pub fn system(name: &str) -> Result<SystemEntry, String> {
+/// The reference system of that name, or an error that suggests the nearest.
+pub fn system(name: &str) -> Result<AnySystem, String> {
     let all = systems();
     let named = all.iter().find(|entry| entry.info.name == name).copied();
-    named
-        .or_else(|| programs::known(name))
-        .ok_or_else(|| unknown("system", name, all.iter().map(|entry| entry.info.name)))
+    named.ok_or_else(|| unknown("system", name, all.iter().map(|entry| entry.info.name)))
 }
 
 /// The names of all systems: external programs that Rashomon knows come last.
@@ -186,7 +141,7 @@ pub fn run_node(system: &str, config: &Path) -> Result<Result<(), NodeError>, St
         host::HOST => host::run(config).map(|never| match never {}),
         host::PIPES => host::run_piped(config).map(|never| match never {}),
         redactor::REDACTOR => redactor::run(),
-        name => node::run(&self::system(name)?.nodes.ok_or("a program has no node process")?, config),
+        name => node::run(&self::system(name)?, config),
     })
 }
 
@@ -199,12 +154,12 @@ mod tests {
         let system = |name| {
             let entry = super::system("echo").unwrap();
             let info = SystemInfo { name, ..entry.info };
-            Extensions { systems: vec![SystemEntry { info, ..entry }], ..Extensions::default() }
+            Extensions { systems: vec![AnySystem { info, ..entry }], ..Extensions::default() }
         };
-        assert_eq!(extend(system("echo")), Err("two systems are called `echo`".to_owned()));
+        assert_eq!(extend(system("echo")), Err(RegisterError::Duplicate("systems", "echo")));
         let mine = WorkloadInfo { name: "mine", ..rashomon_workloads::Echo::INFO };
         let two = system("town").workload(mine).workload(mine);
-        assert_eq!(extend(two), Err("two workloads are called `mine`".to_owned()));
+        assert_eq!(extend(two), Err(RegisterError::Duplicate("workloads", "mine")));
         let check = ExternalChecker {
             name: "check",
             summary: "",
@@ -219,7 +174,7 @@ mod tests {
             rashomon_checkers::registry::checkers().next().unwrap().description().summary,
             check.summary
         );
-        assert_eq!(extend(Extensions::default()), Err("extensions were added before".to_owned()));
+        assert_eq!(extend(Extensions::default()), Err(RegisterError::Repeated));
     }
 
     #[test]

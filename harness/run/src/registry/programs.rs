@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Arc;
 
 use rashomon_core::{AnyProbe, FaultKind, Recovery, SystemInfo, Tolerance};
 use rashomon_live::program::{Folder, Program, ProgramError, Selection, WorkloadRequests};
 
-use super::{SystemEntry, files, systems, workloads};
-
-/// The programs whose files were read. They stay in memory as the built-in systems do.
-static PROGRAMS: Mutex<Vec<SystemEntry>> = Mutex::new(Vec::new());
+use super::{files, systems, workloads};
+use crate::{System, SystemKind};
 
 /// The names of the programs whose files Rashomon has.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
@@ -53,114 +51,68 @@ pub fn is_program(name: &str) -> bool {
 }
 
 /// The programs whose files Rashomon has, installed or not.
-pub fn programs() -> Vec<SystemEntry> {
+pub fn programs() -> Vec<System> {
     names().map(|name| read(name, &BTreeMap::new()).expect("a test reads all files")).collect()
 }
 
-/// The program that the nodes of a system run, if it is an external one.
-pub fn program_of(system: &SystemInfo) -> Option<&'static Program> {
-    // A file that was read with different settings has an entry for each, and a system borrows the name of its own.
-    let programs = system.file.map(|_| PROGRAMS.lock().unwrap_or_else(PoisonError::into_inner))?;
-    programs.iter().find(|entry| std::ptr::eq(entry.info.name, system.name))?.program
-}
-
-/// The program of that name or file among those that were read.
-pub(super) fn known(name: &str) -> Option<SystemEntry> {
-    let programs = PROGRAMS.lock().unwrap_or_else(PoisonError::into_inner);
-    programs.iter().find(|entry| entry.info.name == name || entry.info.file == Some(name)).copied()
-}
-
-/// The program that a system file describes, or that has this name. An error also says that it is not installed.
-pub fn program(name: &str) -> Result<SystemEntry, ProgramError> {
-    program_with(name, &BTreeMap::new())
-}
-
-/// The same with other values for its settings.
-pub fn program_with(name: &str, settings: &BTreeMap<String, String>) -> Result<SystemEntry, ProgramError> {
-    let entry = read(name, settings)?;
-    entry.program.map_or(Ok(None), Program::installed)?;
-    Ok(entry)
-}
-
-/// The version of an external program, as it says itself.
-pub fn version(system: &SystemInfo) -> Option<String> {
-    program_of(system)?.installed().ok()?.map(str::to_owned)
-}
-
-/// Reads a system file, unless it was read before. Later changes to the file have no effect on this process.
-pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<SystemEntry, ProgramError> {
+/// Reads a system file. Each call returns an independent system. The program need not be installed.
+pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<System, ProgramError> {
     let (path, variant) = split_variant(argument);
     let file = &*variant.map_or_else(|| path.to_owned(), |variant| format!("{path}:{variant}"));
     let selection = Selection { variant: variant.map(str::to_owned), settings: settings.clone() };
-    let before = PROGRAMS.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    if let Some(entry) = before.into_iter().find(|entry| {
-        entry.info.file == Some(file) && entry.program.is_some_and(|program| program.selection == selection)
-    }) {
-        return Ok(entry);
-    }
     let workloads = workloads();
-    let requests: Vec<_> =
-        workloads.iter().map(|info| WorkloadRequests { name: info.name, requests: info.requests }).collect();
+    let requests: Vec<_> = workloads
+        .iter()
+        .map(|info| WorkloadRequests {
+            name: info.name,
+            requests: info.requests,
+            needs_settle: info.needs_settle,
+        })
+        .collect();
     let program = if is_path(path) {
         let built_in = |name: &str| names().any(|known| known == name).then(|| folder_of(name));
         Program::read_selected(Path::new(path), &selection, &requests, built_in)
     } else {
         Program::parse(&folder_of(path), &format!("{path}.toml"), &selection, &requests)
-    };
-    let program: &'static Program = Box::leak(Box::new(program?));
+    }?;
+    let program = Arc::new(program);
     let wrong = |reason: String| ProgramError { origin: file.to_owned(), line: None, reason };
     let name = program.name.as_str();
     if systems().iter().any(|entry| entry.info.name == name) {
         return Err(wrong(format!("Rashomon has a system `{name}` already; choose another name")));
     }
-    if let Some(other) = known(name).filter(|other| other.info.file != Some(file)) {
-        let other = other.info.file.unwrap_or_default();
-        return Err(wrong(format!("{other} describes a system `{name}` as well; choose another name")));
-    }
-    let roles = &*Vec::leak(program.role_infos());
+    let roles = program.role_infos();
     let leads: fn(&AnyProbe) -> Option<u64> = AnyProbe::leader_term;
-    let entry = SystemEntry {
-        info: SystemInfo {
-            name,
-            file: Some(String::leak(file.to_owned())),
-            family: "programs",
-            summary: &program.summary,
-            nodes: program.nodes,
-            workloads: Vec::leak(program.workloads.iter().map(String::as_str).collect()),
-            roles,
-            leads: program.has_leader().then_some(leads),
-            membership: roles.iter().any(|role| role.operations.contains(&FaultKind::Membership)),
-            // Nodes that run already have no other faults.
-            extra_faults: if program.has_hosts() { Vec::leak(program.custom_faults()) } else { &[] },
-            durable: program.durable,
-            isolation: program.isolation.as_deref(),
-            settle: program.settle,
-            recovery: Recovery {
-                timeout: program
-                    .recovery_timeout
-                    .unwrap_or(program.start_timeout.max(Recovery::PROGRAM.timeout)),
-                is_adaptive: program.recovery_timeout.is_none(),
-                ..Recovery::PROGRAM
-            },
-            tolerates: Some(|setup| {
-                Ok(setup
-                    .roles
-                    .iter()
-                    .filter(|(role, _)| role.faults)
-                    .map(|(_, nodes)| Tolerance::minority(nodes))
-                    .collect())
-            }),
-            ..SystemInfo::DEFAULT
+    let kind = SystemKind::Program { file: file.to_owned(), program: Arc::clone(&program) };
+    Ok(System {
+        name: name.to_owned(),
+        family: "programs",
+        summary: program.summary.clone(),
+        nodes: program.nodes,
+        workloads: program.workloads.clone(),
+        leads: program.has_leader().then_some(leads),
+        membership: roles.iter().any(|role| role.operations.contains(&FaultKind::Membership)),
+        roles,
+        // Nodes that run already have no other faults.
+        extra_faults: if program.has_hosts() { program.custom_faults() } else { Vec::new() },
+        durable: program.durable,
+        isolation: program.isolation.clone(),
+        settle: program.settle,
+        recovery: Recovery {
+            timeout: program.recovery_timeout.unwrap_or(program.start_timeout.max(Recovery::PROGRAM.timeout)),
+            is_adaptive: program.recovery_timeout.is_none(),
+            ..Recovery::PROGRAM
         },
-        nodes: None,
-        invariants: Vec::new,
-        state_views: |_| Vec::new(),
-        probes: Vec::new,
-        parse_probe: AnyProbe::parse::<()>,
-        program: Some(program),
-    };
-    PROGRAMS.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
-    Ok(entry)
+        tolerates: Some(|setup| {
+            Ok(setup
+                .roles
+                .iter()
+                .filter(|(role, _)| role.faults)
+                .map(|(_, nodes)| Tolerance::minority(nodes))
+                .collect())
+        }),
+        ..System::new(kind, &SystemInfo::DEFAULT)
+    })
 }
 
 #[cfg(test)]
@@ -181,8 +133,19 @@ mod tests {
         };
         for name in names().flat_map(with_variants) {
             let entry = read(&name, &BTreeMap::new()).unwrap_or_else(|error| panic!("{error}"));
-            assert_eq!(entry.info.name, name);
+            assert_eq!(entry.name, name);
         }
+    }
+
+    #[test]
+    fn a_file_that_is_read_twice_gives_independent_systems() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("mine.toml");
+        let systems = ["old", "new"].map(|summary| {
+            std::fs::write(&path, format!("base = 'etcd'\nname = 'mine'\nsummary = '{summary}'")).unwrap();
+            read(path.to_str().unwrap(), &BTreeMap::new()).unwrap()
+        });
+        assert_eq!(systems.map(|system| system.summary), ["old", "new"]);
     }
 
     #[test]
@@ -197,7 +160,7 @@ mod tests {
                 let path = folder.path().join(format!("{own}.toml"));
                 std::fs::write(&path, format!("base = '{base}'\nname = 'my-{own}'")).unwrap();
                 let [derived, base] =
-                    [path.to_str().unwrap(), &base].map(|name| read(name, &BTreeMap::new()).unwrap().info);
+                    [path.to_str().unwrap(), &base].map(|name| read(name, &BTreeMap::new()).unwrap());
                 assert_eq!((derived.summary, derived.nodes), (base.summary, base.nodes));
             }
         }
@@ -227,9 +190,9 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             let path = folder.path().join("system.toml");
             std::fs::write(&path, &text).unwrap();
-            let entry = program(path.to_str().unwrap());
+            let entry = read(path.to_str().unwrap(), &BTreeMap::new());
             let entry = entry.unwrap_or_else(|error| panic!("{error}\n{text}"));
-            assert_eq!(entry.info.workloads, [workload.name]);
+            assert_eq!(entry.workloads, [workload.name]);
         }
     }
 }

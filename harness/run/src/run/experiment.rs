@@ -1,5 +1,6 @@
 //! The second run that settles an inconclusive one.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -46,7 +47,8 @@ pub(super) fn run(
 fn without(suspects: &[Excuse], original: &Plan, verdict: &RunVerdict, schedule: &[ScheduleEntry]) -> Plan {
     let mut plan = original.clone();
     if suspects.contains(&Excuse::Starvation) {
-        plan.system.recovery.timeout = plan.system.recovery.timeout.saturating_mul(MORE_TIME);
+        Arc::make_mut(&mut plan.system).recovery.timeout =
+            plan.system.recovery.timeout.saturating_mul(MORE_TIME);
     }
     let (start, tested) = (verdict.totals.start.since(Time::ZERO), verdict.totals.tested.since(Time::ZERO));
     let mut faults = crate::replay::recorded(schedule);

@@ -4,16 +4,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use rashomon_core::client::Policy;
-use rashomon_core::{DataLoss, FaultKind, Need, NodeId, RunId, Validity};
+use rashomon_core::erased::ProbeParser;
+use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, RunId, Validity};
 use rashomon_live::{Config, LiveWorld, program};
 use rashomon_results::RunFolder;
 
 use super::{Afterwards, Outcome, RunError, Settings, Source, Subject, execute};
+use crate::SystemKind;
 use crate::custom::Rules;
 use crate::follow::Follower;
 use crate::plan::Plan;
 use crate::progress::Observer;
-use crate::registry;
 
 /// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its failure.
 /// A run on `hosts` first waits for the end of any other.
@@ -36,7 +37,7 @@ pub(super) fn run(
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
 ) -> Result<Outcome, RunError> {
-    let folder = RunFolder::create_fresh(&settings.out, plan.system.name)?;
+    let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let rules = Rules::new(plan, folder.path(), &settings.executable);
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     let subject = Subject { repeats, ..subject };
@@ -48,11 +49,16 @@ pub(super) fn run(
         &mut follower
     };
     let outcome = execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |folder| {
-        let entry = registry::system(plan.system.name).expect("a plan names a system that exists");
-        let program = registry::program_of(&plan.system);
+        let (parse_probe, program): (ProbeParser, _) = match &plan.system.kind {
+            SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => {
+                (system.parse_probe, None)
+            }
+            SystemKind::Program { program, .. } => (AnyProbe::parse::<()>, Some(program)),
+            SystemKind::Maelstrom => unreachable!("programs for Maelstrom run in their own world"),
+        };
         let run = fresh_id(plan);
-        let (name, folder) = (plan.system.name, folder.to_owned());
-        let config = Config::named(name, entry.parse_probe, plan.nodes, plan.seed, run, folder);
+        let (name, folder) = (&plan.system.name, folder.to_owned());
+        let config = Config::named(name, parse_probe, plan.nodes, plan.seed, run, folder);
         let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
         let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {
             let attempt = program.timeout;
@@ -61,7 +67,7 @@ pub(super) fn run(
         let config = Config {
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
-            program,
+            program: program.cloned(),
             own_disks: program.is_some() && plan.kinds().into_iter().any(needs_own_disk),
             policy,
             ready_timeout,

@@ -10,7 +10,6 @@ use super::live::fresh_id;
 use super::{Outcome, RunError, Settings, Source, Subject, execute};
 use crate::plan::Plan;
 use crate::progress::Observer;
-use crate::registry::StateViews;
 
 /// A test of a program that speaks Maelstrom's protocol.
 pub struct MaelstromTest {
@@ -34,10 +33,9 @@ pub fn maelstrom(
     interrupted: &AtomicBool,
 ) -> Result<Outcome, RunError> {
     let MaelstromTest { plan, clients, checkers, availability, config } = test;
-    let folder = RunFolder::create_fresh(&settings.out, plan.system.name)?;
-    let (invariants, state_views): (_, StateViews) = (Vec::new(), |_| Vec::new());
+    let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let subject =
-        Subject { rules: None, repeats: 0, invariants, state_views, clients, checkers, availability };
+        Subject { rules: None, repeats: 0, invariants: Vec::new(), clients, checkers, availability };
     execute(Source::Plan(&plan), subject, folder, settings, observer, interrupted, |folder| {
         let (seed, run, dir) = (plan.seed, fresh_id(&plan), folder.to_owned());
         let executable = settings.executable.clone();

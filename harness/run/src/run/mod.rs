@@ -27,11 +27,11 @@ use crate::custom::Rules;
 use crate::interpreter::{Files, Interpreter, InterpreterError, Record, StateRecorder, event_view};
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
-use crate::registry::{self, StateViews};
 use crate::schedule::Schedule;
 use crate::starvation::Monitor;
 use crate::verdict::{Guarantees, decide};
 use crate::world::{Finished, RunWorld};
+use crate::{SystemKind, registry};
 pub use live::live;
 pub use maelstrom::{MaelstromTest, maelstrom};
 pub(crate) use simulated::{SimulatedRun, simulate};
@@ -167,8 +167,6 @@ impl Source<'_> {
 pub(crate) struct Subject {
     /// The invariants of the system.
     invariants: Vec<Invariant<AnyProbe>>,
-    /// The views of its state.
-    state_views: StateViews,
     /// What clients ask.
     clients: Box<dyn Workload>,
     /// The names of the checkers.
@@ -186,7 +184,6 @@ impl Subject {
     fn custom(rules: Rules) -> Subject {
         Subject {
             invariants: Vec::new(),
-            state_views: |_| Vec::new(),
             clients: rules.clients(),
             checkers: &["stats", "availability"],
             availability: None,
@@ -198,16 +195,17 @@ impl Subject {
     /// What the plan names. Only a simulation can check invariants about recovery, and those about time if there are no faults
     /// of time.
     fn of(plan: &Plan, is_simulated: bool) -> Subject {
-        let entry = registry::system(plan.system.name).expect("a plan names a system that exists");
         let kinds = plan.kinds();
         let timely = is_simulated && !kinds.contains(&FaultKind::Pause) && !kinds.contains(&FaultKind::Clock);
-        let mut invariants = (entry.invariants)();
+        let mut invariants = if let SystemKind::Reference(system) = &plan.system.kind {
+            (system.invariants)()
+        } else {
+            Vec::new()
+        };
         invariants.retain(|invariant| {
-            !plan.black_box
-                && (timely || !invariant.needs_timely_nodes)
-                && (is_simulated || !invariant.needs_recovery())
+            (timely || !invariant.needs_timely_nodes) && (is_simulated || !invariant.needs_recovery())
         });
-        let workload = registry::workload(plan.workload).expect("a plan names a workload that exists");
+        let workload = registry::workload(&plan.workload).expect("a plan names a workload that exists");
         let mut clients = (workload.make)();
         if let Some(input) = &plan.input {
             clients
@@ -220,7 +218,6 @@ impl Subject {
         }
         Subject {
             invariants,
-            state_views: entry.state_views,
             clients,
             checkers: workload.checkers,
             availability: None,
@@ -252,15 +249,14 @@ fn execute(
     let mut world = start(folder.path())
         .map_err(|source| RunError::Start { source, folder: folder.path().to_owned() })?;
     let roles =
-        Roles::assign(plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
-    let Subject { invariants, state_views, clients, checkers, availability, rules, repeats } = subject;
-    if plan.system.recovery.black_box {
-        sink.state = StateRecorder::new(vec![event_view()]);
-    } else if let Ok(setup) =
-        Setup::new(&plan.system, world.nodes().to_vec(), plan.bugs.clone(), plan.options.clone())
-    {
-        sink.state = StateRecorder::new(state_views(&setup));
-    }
+        Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
+    let Subject { invariants, clients, checkers, availability, rules, repeats } = subject;
+    sink.state = StateRecorder::new(if let SystemKind::Reference(system) = &plan.system.kind {
+        let setup = Setup::new(&system.info, world.nodes().to_vec(), plan.bugs.clone(), plan.options.clone());
+        setup.map(|setup| (system.state_views)(&setup)).unwrap_or_default()
+    } else {
+        vec![event_view()]
+    });
     let names: Vec<&str> = invariants.iter().map(|invariant| invariant.name).collect();
     let mut clients = source.workload(clients);
     let monitor = world.is_real().then(Monitor::start);
@@ -391,8 +387,8 @@ fn record_end(
 /// The parts of a run's description that follow from its plan.
 pub fn info(plan: &Plan) -> RunInfo {
     RunInfo {
-        system: Some(plan.system.name.to_owned()),
-        workload: Some(plan.workload.to_owned()),
+        system: Some(plan.system.name.clone()),
+        workload: Some(plan.workload.clone()),
         seed: Some(plan.seed.0),
         bugs: plan.bugs.clone(),
         ..RunInfo::default()

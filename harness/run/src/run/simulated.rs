@@ -15,7 +15,6 @@ use crate::check::{self, Limits};
 use crate::interpreter::{Interpreter, Sink};
 use crate::plan::Plan;
 use crate::progress::{NoObserver, Observer};
-use crate::registry::{self, SystemEntry};
 use crate::schedule::Schedule;
 use crate::verdict::{Guarantees, decide};
 
@@ -31,9 +30,9 @@ pub fn simulated(
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
 ) -> Result<Outcome, RunError> {
-    let folder = RunFolder::create_fresh(&settings.out, plan.system.name)?;
+    let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let source = Source::Plan(plan);
-    let start = |_: &Path| system(plan).simulate(config(source));
+    let start = |_: &Path| plan.system.simulate(config(source));
     execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
 }
 
@@ -44,7 +43,7 @@ pub fn scheduled(
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
 ) -> Result<Outcome, RunError> {
-    let folder = RunFolder::create_fresh(&settings.out, schedule.plan.system.name)?;
+    let folder = RunFolder::create_fresh(&settings.out, &schedule.plan.system.name)?;
     scheduled_in(folder, schedule, settings, observer, interrupted)
 }
 
@@ -60,12 +59,8 @@ pub fn scheduled_in(
     let source = Source::Schedule(schedule);
     let subject = Subject::of(&schedule.script(), true);
     execute(source, subject, folder, settings, observer, interrupted, |_| {
-        system(&schedule.plan).simulate(Config { trace: MAX_TRACE_EVENTS, ..config(source) })
+        schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, ..config(source) })
     })
-}
-
-fn system(plan: &Plan) -> SystemEntry {
-    registry::system(plan.system.name).expect("a plan names a system that exists")
 }
 
 /// Runs the plan in virtual time and checks it, without writing files.
@@ -100,7 +95,7 @@ pub(crate) fn simulate(
     let Subject { invariants, clients, checkers, .. } = Subject::of(&plan, true);
     let trace = trace_from.map_or(0, |_| MAX_TRACE_EVENTS);
     let config = Config { trace, trace_from: trace_from.unwrap_or_default(), ..config(source) };
-    let mut world = system(&plan).simulate(config)?;
+    let mut world = plan.system.simulate(config)?;
     let names: Vec<&str> = invariants.iter().map(|invariant| invariant.name).collect();
     let mut clients = source.workload(clients);
     let mut memory = Memory::for_plan(&plan);

@@ -43,7 +43,7 @@ pub(super) fn watch<T>(
     run: impl FnOnce(&mut dyn Observer) -> T,
 ) -> T {
     let stuck = |at| {
-        let (system, seed, seconds) = (plan.system.name, plan.seed.0, TIMEOUT.as_secs());
+        let (system, seed, seconds) = (&plan.system.name, plan.seed.0, TIMEOUT.as_secs());
         eprintln!(
             "INVALID  liveness: the simulation of {system} with seed {seed} has been stuck at {at} for {seconds} s; a node is probably in an \
              endless loop"

@@ -23,9 +23,10 @@ mod repeated_faults;
 mod shrink_and_grow;
 mod slow;
 
-use rashomon_core::{Cause, Rng, Scenario, SystemInfo, Validity, unknown};
+use rashomon_core::{Cause, Rng, Scenario, Validity, unknown};
 use rashomon_results::Ended;
 
+use crate::System;
 use crate::interpreter::{Halt, Interpreter, Step};
 use crate::plan::{Plan, PlanFile};
 use crate::progress::{Event, Phase};
@@ -61,7 +62,7 @@ fn needs_failover(scenario: Scenario) -> bool {
 }
 
 /// The scenarios that a system supports, in the order in which they run.
-pub fn supported(system: &SystemInfo) -> Vec<Scenario> {
+pub fn supported(system: &System) -> Vec<Scenario> {
     let mut all =
         vec![Scenario::RepeatedFaults, Scenario::FailoverUnderLoad, Scenario::Liveness, Scenario::Failover];
     all.extend(system.scenarios);
@@ -80,7 +81,7 @@ pub(crate) fn select(
     asked: &PlanFile,
     is_required: bool,
 ) -> Result<Vec<Scenario>, (String, String)> {
-    let (system, mut scenarios) = (plan.system.name, supported(&plan.system));
+    let (system, mut scenarios) = (&plan.system.name, supported(&plan.system));
     let impossible = |name: &str| {
         let reason = format!(
             "{system} promises no failover with {} nodes, this workload and these options",

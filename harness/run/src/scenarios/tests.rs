@@ -1,5 +1,6 @@
 //! Each scenario passes alone, and fails for a system that promises too much.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -47,10 +48,11 @@ fn finds(anomaly: &str, system: &str, scenario: Scenario, change: fn(&mut Plan))
 
 #[test]
 fn every_scenario_passes_alone_and_has_its_row() {
-    for system in crate::registry::systems().iter().map(|entry| entry.info).filter(|info| info.flaw.is_none())
+    for system in
+        crate::registry::systems().into_iter().map(crate::System::from).filter(|info| info.flaw.is_none())
     {
         for scenario in supported(&system) {
-            let verdict = verdict(&plan(system.name, scenario, 1));
+            let verdict = verdict(&plan(&system.name, scenario, 1));
             let has_row = verdict.checkers.iter().any(|row| row.checker == scenario.name());
             assert!(
                 has_row && verdict.class.is_none(),
@@ -93,14 +95,15 @@ fn a_custom_scenario_shows_a_request_that_is_not_refused() {
 fn liveness_shows_a_leader_that_changes() {
     // As if each commit began a term.
     finds("unstable-leader", "raft", Scenario::Liveness, |plan| {
-        plan.system.leads = Some(|probe| probe.record().fields.get("index")?.as_u64());
+        Arc::make_mut(&mut plan.system).leads = Some(|probe| probe.record().fields.get("index")?.as_u64());
     });
 }
 
 #[test]
 fn failovers_show_a_system_that_tolerates_less_than_it_promises() {
-    let boast: fn(&mut Plan) =
-        |plan| plan.system.tolerates = Some(|setup| Ok(vec![Tolerance::up_to(3, &setup.nodes)]));
+    let boast: fn(&mut Plan) = |plan| {
+        Arc::make_mut(&mut plan.system).tolerates = Some(|setup| Ok(vec![Tolerance::up_to(3, &setup.nodes)]))
+    };
     finds("unreadable", "raft", Scenario::Failover, boast);
     finds("not-served", "raft", Scenario::FailoverUnderLoad, boast);
 }
@@ -110,7 +113,7 @@ fn decommission_shows_data_that_stays_on_removed_nodes() {
     let loses_data = |seed| {
         let mut plan = plan("dynamo", Scenario::Decommission, seed);
         // Nodes get no time to hand over their keys.
-        plan.system.settle = Duration::ZERO;
+        Arc::make_mut(&mut plan.system).settle = Duration::ZERO;
         verdict(&plan).class == Some(Class::Safety)
     };
     assert!((0..20).any(loses_data));

@@ -129,7 +129,7 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
         faults.push(fault);
     }
     let mut ops: Vec<ScheduledOp> = Vec::new();
-    let workload = crate::registry::workload(plan.workload).expect("a plan names a workload that exists");
+    let workload = crate::registry::workload(&plan.workload).expect("a plan names a workload that exists");
     let asking = (workload.make)();
     for raw in file.ops {
         let op: OpLine = entry(raw).map_err(|(below, why)| wrong(line(raw) + below, why))?;
@@ -145,7 +145,7 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
         if op.process > MAX_PROCESS {
             return Err(wrong(line(raw), format!("process {}; at most {MAX_PROCESS}", op.process)));
         }
-        let invocation = Invocation { f, key: op.key, value: op.value, node: None };
+        let invocation = Invocation { f: (*f).into(), key: op.key, value: op.value, node: None };
         // Only the workload knows which operations are valid, and it may panic on others.
         if catch_unwind(AssertUnwindSafe(|| asking.request(&invocation))).is_err() {
             return Err(wrong(line(raw), format!("the workload {} cannot ask this", workload.name)));
@@ -209,7 +209,7 @@ impl Schedule {
                 at: op.at,
                 process: op.process,
                 node: op.node,
-                f: op.invocation.f.to_owned(),
+                f: op.invocation.f.to_string(),
                 key: op.invocation.key.clone(),
                 value: op.invocation.value.clone(),
             })

@@ -57,14 +57,15 @@ pub struct ScheduledOp {
 impl Schedule {
     /// The schedule of a finished run of `plan`. Final reads are operations like the others, and a failover is a fault.
     pub fn of(plan: &Plan, history: &History, entries: &[ScheduleEntry]) -> Schedule {
-        let names = crate::registry::workload(plan.workload).map_or(&[][..], |workload| workload.ops);
+        let names = crate::registry::workload(&plan.workload).map_or(&[][..], |workload| workload.ops);
         let invokes = history.ops().iter().filter(|op| op.kind == Kind::Invoke);
         let ops = invokes
             .filter_map(|op| {
                 let Process::Client(process) = op.process else { return None };
                 let f = names.iter().find(|name| **name == op.f)?;
                 let node = op.node.as_ref()?.parse().ok()?;
-                let invocation = Invocation { f, key: op.key.clone(), value: op.value.clone(), node: None };
+                let invocation =
+                    Invocation { f: (*f).into(), key: op.key.clone(), value: op.value.clone(), node: None };
                 Some(ScheduledOp { at: Duration::from_nanos(op.time.0), process, node, invocation })
             })
             .collect();

@@ -6,10 +6,11 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{DurationRange, FaultKind, Map, NodeId, OptionInfo, Rng, Roles, Seed, SystemInfo, Value};
+use rashomon_core::{DurationRange, FaultKind, Map, NodeId, OptionInfo, Rng, Roles, Seed, Value};
 use rashomon_sim::Timing;
 
 use super::{Feature, Profile};
+use crate::System;
 use crate::plan::{Nemesis, Plan, PlanFile, Random, Simulation, Timetable, is_applicable};
 
 /// The shortest mean time between the faults of a sweep.
@@ -20,7 +21,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(15);
 /// The drawn plan of a seed.
 ///
 /// In a run that is shorter than usual, faults follow each other faster, and those that would not fit are left out.
-pub fn draw(seed: u64, system: &SystemInfo, time_limit: Option<Duration>) -> PlanFile {
+pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFile {
     let mut rng = Seed(seed).split("swarm").rng();
     let profile = Profile::of(seed);
     let nodes = nodes(system, &mut rng);
@@ -109,18 +110,18 @@ fn kinds_with_delayed_messages(seed: u64, profile: &Profile) -> Vec<FaultKind> {
 
 /// The default workload in half of the seeds, and otherwise any. A stream of its own leaves the other draws of a seed as they
 /// are.
-fn workload(seed: u64, system: &SystemInfo) -> Option<String> {
+fn workload(seed: u64, system: &System) -> Option<String> {
     let mut rng = Seed(seed).split("workload").rng();
     let drawn =
         if rng.random_bool(0.5) { system.workloads.first() } else { system.workloads.choose(&mut rng) };
-    drawn.map(|name| (*name).to_owned())
+    drawn.cloned()
 }
 
 /// The number of nodes: half of the time as many as usual, otherwise fewer or one more, so that it is also even.
-fn nodes(system: &SystemInfo, rng: &mut Rng) -> u16 {
+fn nodes(system: &System, rng: &mut Rng) -> u16 {
     let usual = system.nodes;
     let others = [usual.saturating_sub(2), usual.saturating_sub(1), usual + 1];
-    let possible = |nodes: &u16| *nodes >= 3 && Roles::assign(system.roles, &NodeId::first(*nodes)).is_ok();
+    let possible = |nodes: &u16| *nodes >= 3 && Roles::assign(&system.roles, &NodeId::first(*nodes)).is_ok();
     let others: Vec<u16> = others.into_iter().filter(possible).collect();
     // What needs many nodes always has as many as it needs.
     if !(2..=5).contains(&usual) || rng.random_bool(0.5) {
@@ -184,7 +185,7 @@ pub fn describe(plan: &Plan) -> String {
             closed_loop,
             ..
         }) => {
-            let kinds: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
+            let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();
             let _ = write!(text, "; {}", kinds.join(" "));
             text.push_str(if *closed_loop { " in a closed loop" } else { "" });
             if let Some(interval) = interval {
@@ -205,7 +206,7 @@ pub fn describe(plan: &Plan) -> String {
         let _ = write!(text, ", then {}", plan.scenario_names().join(" "));
     }
     let Timing { message, sync, .. } = plan.simulation.timing;
-    if plan.nemesis.closed_loop().is_none() && !plan.system.recovery.black_box {
+    if plan.nemesis.closed_loop().is_none() && !plan.system.kind.is_black_box() {
         let _ = write!(text, "; messages up to {:?}, syncs up to {:?}", message.at_most, sync.at_most);
     }
     text.push_str(if plan.simulation.small_limits { "; small limits" } else { "" });
@@ -224,13 +225,13 @@ mod tests {
     use crate::registry;
     use crate::sweep::plan_of;
 
-    fn flags(system: &SystemInfo) -> PlanFile {
-        PlanFile { version: 1, system: Some(system.name.to_owned()), ..PlanFile::default() }
+    fn flags(system: &System) -> PlanFile {
+        PlanFile { version: 1, system: Some(system.name.clone()), ..PlanFile::default() }
     }
 
     #[test]
     fn seeds_draw_machines_and_networks_of_their_own() {
-        let system = registry::system("raft").expect("it is there").info;
+        let system = System::from(registry::system("raft").expect("it is there"));
         let drawn: Vec<PlanFile> = (0..200).map(|seed| draw(seed, &system, None)).collect();
         let simulations: Vec<Simulation> = drawn.iter().filter_map(|drawn| drawn.simulation).collect();
         let latencies: BTreeSet<Duration> =
@@ -247,7 +248,7 @@ mod tests {
 
     #[test]
     fn every_system_starts_with_the_extreme_values_of_its_options() {
-        for system in registry::systems().iter().map(|entry| entry.info) {
+        for system in registry::systems().into_iter().map(System::from) {
             // Every combination of the lowest and the highest values.
             for combination in 0..1_u32 << system.options.len() {
                 let value = |(position, option): (usize, &OptionInfo)| {
@@ -262,15 +263,14 @@ mod tests {
                     options: plan.unwrap().options,
                     ..rashomon_sim::Config::new(system.nodes, Seed(1))
                 };
-                let entry = registry::system(system.name).unwrap();
-                assert!(entry.simulate(config).is_ok(), "{}: {combination:b}", system.name);
+                assert!(system.simulate(config).is_ok(), "{}: {combination:b}", system.name);
             }
         }
     }
 
     #[test]
     fn a_profile_is_described_in_one_line() {
-        let system = registry::system("lock").expect("it is there").info;
+        let system = System::from(registry::system("lock").expect("it is there"));
         let plan = plan_of(3, &flags(&system)).unwrap();
         let text = describe(&plan);
         assert!(

@@ -9,18 +9,18 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{Rng, Seed, SystemInfo, Unit};
+use rashomon_core::{Rng, Seed, Unit};
 use rashomon_sim::Config;
 
 use super::{Feature, Profile};
+use crate::System;
 use crate::plan::{Nemesis, PlanFile, Timetable};
-use crate::registry;
 
 /// Long enough that a few dozen keys fill a message.
 const KEY_LENGTH: u16 = 200;
 
 /// Makes the drawn plan extreme, if the profile of its seed says so.
-pub(crate) fn with_extremes(mut drawn: PlanFile, system: &SystemInfo) -> PlanFile {
+pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
     let Some(seed) = drawn.seed else { return drawn };
     let extremes = [Feature::LongRun, Feature::LargeObjects, Feature::HighLoad, Feature::ManyNodes];
     let profile = Profile::of(seed);
@@ -66,7 +66,7 @@ fn set_times(drawn: &mut PlanFile, time_limit: Duration, interval: Option<Durati
 }
 
 /// Raises some options above their range. The system must refuse to start with such a value, or else work with it.
-fn with_large_counts(mut drawn: PlanFile, system: &SystemInfo, rng: &mut Rng) -> PlanFile {
+fn with_large_counts(mut drawn: PlanFile, system: &System, rng: &mut Rng) -> PlanFile {
     // An option with one value is part of what the system promises, as the size of a quorum is.
     let counts =
         system.options.iter().filter(|option| option.unit == Unit::Count && option.range.0 < option.range.1);
@@ -82,10 +82,10 @@ fn with_large_counts(mut drawn: PlanFile, system: &SystemInfo, rng: &mut Rng) ->
 }
 
 /// Whether the nodes accept their number and their options.
-fn starts(drawn: &PlanFile, system: &SystemInfo) -> bool {
+fn starts(drawn: &PlanFile, system: &System) -> bool {
     let nodes = drawn.nodes.unwrap_or(system.nodes);
     let config = Config { options: drawn.options.clone(), ..Config::new(nodes, Seed(0)) };
-    registry::system(system.name).is_ok_and(|entry| entry.simulate(config).is_ok())
+    system.simulate(config).is_ok()
 }
 
 #[cfg(test)]

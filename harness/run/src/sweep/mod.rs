@@ -120,7 +120,7 @@ pub(crate) fn plan_in(environment: Environment, seed: u64, flags: &PlanFile) -> 
 
 /// What a seed draws. `asked` is its plan if nothing is drawn, and `time_limit` the one that was given.
 pub fn draw_for(asked: &Plan, environment: Environment, time_limit: Option<Duration>) -> PlanFile {
-    if asked.black_box || environment == Environment::Processes {
+    if asked.system.kind.is_reference_as_black_box() || environment == Environment::Processes {
         observed::draw_observed(asked, environment)
     } else {
         draw(asked.seed.0, &asked.system, time_limit)

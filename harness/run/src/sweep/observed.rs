@@ -22,9 +22,9 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let (system, profile) = (&asked.system, Profile::of(asked.seed.0));
     let drawn = draw(asked.seed.0, system, None);
     let rng = &mut asked.seed.split("observed").rng();
-    let world = Capabilities::of(environment, asked.fabric, system.file.is_some());
-    let own = registry::program_of(system)
-        .map_or_else(|| system.extra_faults.to_vec(), registry::Program::custom_faults);
+    let world = Capabilities::of(environment, asked.fabric, system.kind.is_program());
+    let own =
+        system.kind.program().map_or_else(|| system.extra_faults.clone(), registry::Program::custom_faults);
     let is_late = profile.has(Feature::DelayedMessages);
     let (mut kinds, mut spare) = (Vec::new(), Vec::new());
     let mut builtin: Vec<FaultKind> =
@@ -65,7 +65,7 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
         // An isolation level that was asked for belongs to a workload.
         workload: drawn.workload.filter(|_| {
             asked.isolation.is_none()
-                || asked.isolation == system.isolation.and_then(|level| level.parse().ok())
+                || asked.isolation == system.isolation.as_ref().and_then(|level| level.parse().ok())
         }),
         rate: if is_busy { Some(1000) } else { drawn.rate.max(Some(50)) },
         // Every node has clients that stay on its side, and others that do not.
@@ -74,7 +74,9 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
         ),
         keys: profile.has(Feature::LargeObjects).then_some(keys),
         // Nothing says which other settings a program works with. Its quorums may also depend on its number of nodes.
-        options: if system.recovery.black_box || !asked.options.is_empty() || drawn.nodes != Some(asked.nodes)
+        options: if system.kind.is_black_box()
+            || !asked.options.is_empty()
+            || drawn.nodes != Some(asked.nodes)
         {
             rashomon_core::Map::new()
         } else {

@@ -15,6 +15,7 @@ mod gaps;
 #[cfg(test)]
 mod tests;
 
+use rashomon_checkers::registry::find;
 use rashomon_core::{Anomaly, Cause, Excuse, Problem, Validity, Verdict};
 use rashomon_results::{Note, NoteKind, RunVerdict, UsedExcuse, counted};
 
@@ -35,7 +36,7 @@ pub(crate) struct Guarantees {
 
 impl Guarantees {
     pub(crate) fn of(plan: &Plan) -> Guarantees {
-        Guarantees { is_black_box: plan.system.recovery.black_box, availability: None }
+        Guarantees { is_black_box: plan.system.kind.is_black_box(), availability: None }
     }
 }
 
@@ -101,8 +102,8 @@ pub(crate) fn decide(
 fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarantees: Guarantees) {
     let Some([timeout, operation]) = &record.closing else { return };
     checkers.retain(|verdict| {
-        let has_waited =
-            verdict.anomalies.iter().any(|anomaly| matches!(anomaly.name.as_str(), "stuck" | "leak"));
+        let timeouts = find(&verdict.checker).map(|entry| entry.timeout_anomalies).unwrap_or_default();
+        let has_waited = verdict.anomalies.iter().any(|anomaly| timeouts.contains(&anomaly.name.as_str()));
         let symptom = Symptom::Late(if has_waited { timeout } else { operation }.clone());
         let is_excused = check::is_stuck(verdict) && excuse(&symptom, guarantees, &record.faults).is_some();
         if is_excused {

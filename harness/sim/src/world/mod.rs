@@ -105,7 +105,7 @@ impl SimWorld {
         if config.nodes == 0 || config.nodes > MAX_NODES {
             return Err(invalid(format!("{} nodes; a simulated run has 1 to {MAX_NODES}", config.nodes)));
         }
-        config.timing.validate().map_err(invalid)?;
+        config.timing.validate().map_err(|error| invalid(error.to_string()))?;
         let nodes = NodeId::first(config.nodes);
         let setup = Setup::new(&system.info, nodes.clone(), config.bugs.clone(), config.options.clone())
             .map_err(|error| invalid(error.to_string()))?;

@@ -43,7 +43,10 @@ impl SimWorld {
         let has_sent =
             self.record_kinds.is_some() && effects.iter().take_while(|effect| !writes(effect)).any(sends);
         let outcome = match end {
-            Ok(end) => effects.drain(..).try_for_each(|effect| self.carry_out(node, effect)).and(end),
+            Ok(end) => effects
+                .drain(..)
+                .try_for_each(|effect| self.carry_out(node, effect))
+                .and(end.map_err(|error| error.to_string())),
             Err(panic) => Err(panic_message(panic.as_ref())),
         };
         effects.clear();

@@ -269,7 +269,7 @@ impl TryFrom<Map<String, Value>> for Request {
 
     fn try_from(body: Map<String, Value>) -> Result<Request, String> {
         match MembershipChange::parse(&body) {
-            Some(change) => change.map(Request::Membership),
+            Some(change) => change.map(Request::Membership).map_err(|error| error.to_string()),
             None => kv::Request::try_from(body).map(Request::Store),
         }
     }

@@ -264,7 +264,7 @@ impl TryFrom<Map<String, Value>> for Request {
     type Error = String;
 
     fn try_from(body: Map<String, Value>) -> Result<Request, String> {
-        let id = RequestId::of(&body)?;
+        let id = RequestId::of(&body).map_err(|error| error.to_string())?;
         let operation = Operation::deserialize(Value::Object(body)).map_err(|error| error.to_string())?;
         if let Operation::Transfer { transfer: Transfer { from, to, amount, .. }, .. } = &operation {
             if from.0 >= ACCOUNTS || to.0 >= ACCOUNTS || from == to {

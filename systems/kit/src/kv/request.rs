@@ -210,7 +210,7 @@ impl TryFrom<Map<String, Value>> for Request {
     type Error = String;
 
     fn try_from(body: Map<String, Value>) -> Result<Request, String> {
-        let id = RequestId::of(&body)?;
+        let id = RequestId::of(&body).map_err(|error| error.to_string())?;
         let operation = Operation::deserialize(Value::Object(body)).map_err(|error| error.to_string())?;
         let ask = match operation {
             Operation::Read { key } => Ask::Query(Query::Read { key }),

@@ -47,7 +47,7 @@ fn services(roles: Roles) -> StateView<Probe> {
         "Services",
         "The circuit breaker of each service, and its stock or money.",
         move |node, probe, lanes| {
-            let role = |node| roles.of(node).map_or("", |role| role.name);
+            let role = |node| roles.of(node).map_or("", |role| &role.name);
             match *probe {
                 Probe::Breaker { service, open } => {
                     lanes.set(format!("{} breaker", role(service)), if open { "open" } else { "closed" });

@@ -194,7 +194,7 @@ impl TryFrom<Map<String, Value>> for Request {
 
     fn try_from(body: Map<String, Value>) -> Result<Request, String> {
         match MembershipChange::parse(&body) {
-            Some(change) => change.map(Request::Membership),
+            Some(change) => change.map(Request::Membership).map_err(|error| error.to_string()),
             None => {
                 Ask::deserialize(Value::Object(body)).map(Request::Ask).map_err(|error| error.to_string())
             }

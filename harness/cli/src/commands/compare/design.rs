@@ -82,12 +82,12 @@ fn equalize(variant: &mut Variant, systems: &[&String], request: &Request) -> Re
     flags.workload = Some(first.workload.to_owned());
     (flags.rate, flags.concurrency) = (Some(first.rate), Some(first.concurrency));
     let usual = plans(variant, systems, false)?;
-    let nodes = usual.iter().find(|plan| plan.system.file.is_some()).unwrap_or(first).nodes;
+    let nodes = usual.iter().find(|plan| plan.system.kind.is_program()).unwrap_or(first).nodes;
     for (system, plan) in systems.iter().zip(usual) {
-        let adapts =
-            plan.system.file.is_none() && Roles::assign(plan.system.roles, &NodeId::first(nodes)).is_ok();
+        let adapts = !plan.system.kind.is_program()
+            && Roles::assign(&plan.system.roles, &NodeId::first(nodes)).is_ok();
         variant.nodes.insert((*system).clone(), if adapts { nodes } else { plan.nodes });
-        if variant.arguments.sim && plan.system.file.is_some() {
+        if variant.arguments.sim && plan.system.kind.is_program() {
             return Err(wrong(
                 "--sim",
                 format!("{} is a program; only reference systems can be simulated", plan.system.name),

@@ -126,7 +126,7 @@ fn kinds(are_named: bool, plans: &[Plan]) -> Vec<FaultKind> {
     if !are_named && common.iter().any(|kind| DEFAULT_KINDS.contains(kind)) {
         common.retain(|kind| DEFAULT_KINDS.contains(kind));
     }
-    common.sort_by_key(|kind| kind.name());
+    common.sort_by(|one, other| one.name().cmp(other.name()));
     common
 }
 

@@ -13,7 +13,7 @@ use rashomon_results::comparison::{Comparison, Trial};
 use rashomon_results::measurement::Metric;
 use rashomon_run::check::Limits;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::{FabricKind, Plan, PlanError, RunError, Settings, acquire_tun, registry};
+use rashomon_run::{FabricKind, Plan, PlanError, RunError, Settings, acquire_tun};
 
 use super::plan;
 use super::results::interruption;
@@ -94,8 +94,7 @@ fn run_trials(
             out: arguments.out.clone(),
             executable: PathBuf::from("/proc/self/exe"),
             command: format!("{} --seed {}", planned.command, plan.seed),
-            system_version: registry::version(&plan.system)
-                .unwrap_or_else(|| env!("CARGO_PKG_VERSION").to_owned()),
+            system_version: plan.system.version().unwrap_or_else(|| env!("CARGO_PKG_VERSION").to_owned()),
             keep_packets: false,
             afterwards: rashomon_run::Afterwards::default(),
             keep_going: true,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rashomon_results::counted;
 use rashomon_run::check::Limits;
 use rashomon_run::shrink::live::{Budget, Original, Reduction, Runner, sentence, shrink};
-use rashomon_run::{Afterwards, FabricKind, Nemesis, Plan, Settings, acquire_tun, registry};
+use rashomon_run::{Afterwards, FabricKind, Nemesis, Plan, Settings, acquire_tun};
 use serde_json::{Value, json};
 
 use super::plan::{program, quoted, resolved};
@@ -44,7 +44,7 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Exit {
         out,
         executable: PathBuf::from("/proc/self/exe"),
         command: command(&file),
-        system_version: registry::version(system).unwrap_or_else(|| env!("CARGO_PKG_VERSION").to_owned()),
+        system_version: system.version().unwrap_or_else(|| env!("CARGO_PKG_VERSION").to_owned()),
         keep_packets: false,
         keep_going: false,
         limits: Limits::default(),

@@ -120,7 +120,7 @@ impl CustomFault {
         let mut table = field.table(format!("[faults.{name}]"))?;
         let names: Vec<&str> = all.iter().map(|role| role.name.as_str()).collect();
         let fault = CustomFault {
-            kind: FaultKind::custom(&name),
+            kind: FaultKind::custom(&name).map_err(|error| field.error(error.to_string()))?,
             role: table.read("role", |role| roles::position(role, &names))?,
             start: CommandTemplate::read(&table.need("start")?)?,
             heal: table.read("heal", CommandTemplate::read)?,

@@ -85,20 +85,23 @@ fn parse_variant(
     let custom: Vec<_> =
         file.entries("workload")?.iter().map(CustomWorkload::read).collect::<Result<_, _>>()?;
     let listed = if custom.is_empty() { Some(file.need("workloads")?) } else { file.take("workloads") };
-    let workloads = read_workloads(listed.as_ref(), &custom, known)?;
+    let examples: Vec<_> = custom.iter().map(CustomWorkload::requests).collect();
+    let own = custom.iter().zip(&examples).map(|(own, requests)| WorkloadRequests {
+        name: &own.name,
+        requests,
+        needs_settle: None,
+    });
+    let workloads = read_workloads(listed.as_ref(), own.collect(), known)?;
     let settle = file.read("settle", Field::duration)?;
-    // A hidden message would count as lost.
     if let (None, Some(listed)) = (settle, &listed)
-        && workloads.iter().any(|workload| workload.name == "ack-queue")
+        && let Some((name, meaning)) = workloads.iter().find_map(|one| Some((one.name, one.needs_settle?)))
     {
-        return Err(listed.error(
-            "ack-queue needs `settle`: a time after which a message without an ack is visible again",
-        ));
+        return Err(listed.error(format!("{name} needs `settle`: {meaning}")));
     }
     let client_field = file.need("client")?;
     let (timeout, client, missing) =
         read_client(client_field.table("[client]")?, &workloads, &custom, known)?;
-    for WorkloadRequests { name, requests } in &workloads {
+    for WorkloadRequests { name, requests, .. } in &workloads {
         let wrong = |reason| listed.as_ref().unwrap_or(&client_field).error(format!("`{name}`: {reason}"));
         requests.iter().try_for_each(|example| client.expresses(example)).map_err(wrong)?;
     }
@@ -199,21 +202,19 @@ fn read_client(
         .iter()
         .flat_map(|workload| workload.requests)
         .filter(|example| !custom.iter().any(|own| own.redefines(example)));
-    let own = custom.iter().flat_map(|workload| &workload.requests);
+    let own: Vec<_> = custom.iter().flat_map(CustomWorkload::requests).collect();
     ClientProtocol::read(
         &protocol,
-        others.chain(own).chain(listed.iter().flat_map(|workload| workload.requests)),
+        others.chain(&own).chain(listed.iter().flat_map(|workload| workload.requests)),
     )
 }
 
 /// The workloads that the file lists, or else those that it defines.
 fn read_workloads<'a>(
     listed: Option<&Field>,
-    custom: &'a [CustomWorkload],
+    mut all: Vec<WorkloadRequests<'a>>,
     known: &[WorkloadRequests<'a>],
 ) -> Result<Vec<WorkloadRequests<'a>>, ProgramError> {
-    let mut all: Vec<_> =
-        custom.iter().map(|own| WorkloadRequests { name: &own.name, requests: &own.requests }).collect();
     let Some(field) = listed else { return Ok(all) };
     all.extend(known);
     let find = |element: &Field| {

@@ -30,7 +30,8 @@ pub struct CustomWorkload {
     pub generator: Option<CommandTemplate>,
     /// How long the check, or one answer of model or generator, may take.
     pub timeout: Option<Duration>,
-    pub(super) requests: Vec<RequestExample>,
+    /// An example request and reply for each operation, as JSON.
+    examples: Vec<(String, String)>,
 }
 
 /// An operation of a custom workload.
@@ -82,7 +83,7 @@ impl CustomWorkload {
             check: table.read("check", |field| CommandTemplate::read_global(field, &["history"]))?,
             model: table.read("model", |field| CommandTemplate::read_global(field, &[]))?,
             timeout: table.read("timeout", Field::duration)?,
-            requests: operations.iter().map(Operation::example).collect(),
+            examples: operations.iter().map(Operation::example).collect(),
             name,
             operations,
             generator,
@@ -108,8 +109,12 @@ impl CustomWorkload {
         }
     }
 
+    pub(super) fn requests(&self) -> Vec<RequestExample<'_>> {
+        self.examples.iter().map(|(request, reply)| RequestExample { request, reply }).collect()
+    }
+
     /// Whether it has an operation with the name of this request.
-    pub(super) fn redefines(&self, example: &RequestExample) -> bool {
+    pub(super) fn redefines(&self, example: &RequestExample<'_>) -> bool {
         let request: Value = example.request.parse().unwrap_or_default();
         self.operations.iter().any(|operation| request["type"] == operation.name)
     }
@@ -130,14 +135,13 @@ impl Operation {
         })
     }
 
-    /// It stays in memory, as the examples of built-in workloads do.
-    fn example(&self) -> RequestExample {
+    fn example(&self) -> (String, String) {
         let mut request = json!({ "type": self.name });
         for (name, _) in &self.fields {
             request[name] = 0.into();
         }
         let reply = json!({ "type": format!("{}_ok", self.name), ANY_FIELD: 0 });
-        RequestExample { request: request.to_string().leak(), reply: reply.to_string().leak() }
+        (request.to_string(), reply.to_string())
     }
 }
 

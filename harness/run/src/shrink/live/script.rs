@@ -17,7 +17,8 @@ pub(super) struct Layout {
 impl Layout {
     pub(super) fn of(plan: &Plan) -> Layout {
         let nodes = NodeId::first(plan.nodes);
-        let roles = Roles::assign(plan.system.roles, &nodes).expect("a plan has enough nodes for every role");
+        let roles =
+            Roles::assign(&plan.system.roles, &nodes).expect("a plan has enough nodes for every role");
         Layout { nodes, roles }
     }
 

@@ -70,7 +70,7 @@ struct Effects {
 
 fn effects(plan: &Plan, mut leader: NodeId) -> Effects {
     let nodes = NodeId::first(5);
-    let roles = Roles::assign(plan.system.roles, &nodes).unwrap();
+    let roles = Roles::assign(&plan.system.roles, &nodes).unwrap();
     let mut scheduler = FaultScheduler::new(&plan.nemesis, plan.time_limit, Seed(0).rng());
     let (mut effects, mut cut) = (Effects::default(), None);
     while let Some(now) = scheduler.next_due() {

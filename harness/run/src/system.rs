@@ -1,0 +1,226 @@
+//! The system under test, as a plan holds it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rashomon_core::{
+    AnyProbe, AnySystem, BugInfo, Control, FaultKind, KnownFlaw, Map, NodeId, OptionInfo, Recovery, Role,
+    Roles, Scenario, Setup, SystemInfo, Tolerates, Unit, Value, WorldError,
+};
+use rashomon_live::program::Program;
+use rashomon_sim::{Config, SimWorld};
+use serde::Serialize;
+
+use crate::RunWorld;
+
+/// The kind of a system, with the code that its nodes run.
+#[derive(Clone, Debug)]
+pub enum SystemKind {
+    /// State machines in Rust, with probes and invariants.
+    Reference(AnySystem),
+    /// A reference system that is tested like a program: without its probes, invariants and plans.
+    ReferenceAsBlackBox(AnySystem),
+    /// An external program that a system file describes.
+    Program {
+        /// The path of the system file or the name of a built-in one, with the variant.
+        file: String,
+        /// The parsed file.
+        program: Arc<Program>,
+    },
+    /// A program that speaks Maelstrom's protocol.
+    Maelstrom,
+}
+
+impl SystemKind {
+    /// Whether the harness observes the system only from outside. A run then warms it up before the first
+    /// fault, and a fault that finds nothing to affect is only a note.
+    pub fn is_black_box(&self) -> bool {
+        !matches!(self, SystemKind::Reference(_))
+    }
+
+    /// Whether this is [`SystemKind::ReferenceAsBlackBox`].
+    pub fn is_reference_as_black_box(&self) -> bool {
+        matches!(self, SystemKind::ReferenceAsBlackBox(_))
+    }
+
+    /// Whether this is [`SystemKind::Program`].
+    pub fn is_program(&self) -> bool {
+        self.program().is_some()
+    }
+
+    /// The parsed system file of a program.
+    pub fn program(&self) -> Option<&Program> {
+        if let SystemKind::Program { program, .. } = self { Some(program) } else { None }
+    }
+}
+
+/// A system under test, of any kind.
+///
+/// A reference system declares its properties as constants in a [`SystemInfo`], which documents the fields.
+/// This type owns its data, so it can also describe a system that is read from a file.
+#[derive(Clone, Debug, Serialize)]
+#[expect(missing_docs, clippy::struct_excessive_bools, reason = "the fields are those of `SystemInfo`")]
+pub struct System {
+    #[serde(skip)]
+    pub kind: SystemKind,
+    pub name: String,
+    pub family: &'static str,
+    pub summary: String,
+    pub paper: &'static str,
+    pub nodes: u16,
+    pub roles: Vec<Role>,
+    pub workloads: Vec<String>,
+    pub sessions: bool,
+    pub always_answers: bool,
+    pub scenarios: &'static [Scenario],
+    pub recovery: Recovery,
+    pub durable: bool,
+    #[serde(skip)]
+    pub leads: Option<fn(&AnyProbe) -> Option<u64>>,
+    #[serde(skip)]
+    pub tolerates: Option<Tolerates>,
+    pub membership: bool,
+    pub extra_faults: Vec<FaultKind>,
+    #[serde(with = "humantime_serde")]
+    pub settle: Duration,
+    pub isolation: Option<String>,
+    pub options: &'static [OptionInfo],
+    pub bugs: &'static [BugInfo],
+    pub controls: &'static [Control],
+    pub flaw: Option<KnownFlaw>,
+}
+
+impl From<AnySystem> for System {
+    fn from(system: AnySystem) -> System {
+        System::new(SystemKind::Reference(system), &system.info)
+    }
+}
+
+impl System {
+    /// A system with a copy of these properties.
+    pub fn new(kind: SystemKind, info: &SystemInfo) -> System {
+        System {
+            kind,
+            name: info.name.to_owned(),
+            family: info.family,
+            summary: info.summary.to_owned(),
+            paper: info.paper,
+            nodes: info.nodes,
+            roles: info.roles.iter().copied().map(Role::from).collect(),
+            workloads: info.workloads.iter().copied().map(str::to_owned).collect(),
+            sessions: info.sessions,
+            always_answers: info.always_answers,
+            scenarios: info.scenarios,
+            recovery: info.recovery,
+            durable: info.durable,
+            leads: info.leads,
+            tolerates: info.tolerates,
+            membership: info.membership,
+            extra_faults: info.extra_faults.to_vec(),
+            settle: info.settle,
+            isolation: info.isolation.map(str::to_owned),
+            options: info.options,
+            bugs: info.bugs,
+            controls: info.controls,
+            flaw: info.flaw,
+        }
+    }
+
+    /// A reference system with only the properties that a system file could declare.
+    pub(crate) fn black_box(system: &AnySystem) -> System {
+        let timeout = system.info.recovery.timeout.max(Recovery::PROGRAM.timeout);
+        System {
+            recovery: Recovery { timeout, ..Recovery::PROGRAM },
+            leads: None,
+            always_answers: false,
+            controls: &[],
+            flaw: None,
+            ..System::new(SystemKind::ReferenceAsBlackBox(*system), &system.info)
+        }
+    }
+
+    /// The word that selects the system on the command line and in plans: its name or its file.
+    pub fn argument(&self) -> &str {
+        if let SystemKind::Program { file, .. } = &self.kind { file } else { &self.name }
+    }
+
+    /// The version that an external program reports.
+    pub fn version(&self) -> Option<String> {
+        self.kind.program()?.installed().ok()?.map(str::to_owned)
+    }
+
+    /// Starts the system in virtual time.
+    pub fn simulate(&self, config: Config) -> Result<Box<dyn RunWorld>, WorldError> {
+        let (SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system)) = &self.kind else {
+            let source = std::io::Error::other("it is a program; only reference systems can be simulated");
+            return Err(WorldError::Io { context: "simulating the system".to_owned(), source });
+        };
+        Ok(Box::new(SimWorld::start(system, config)?))
+    }
+
+    /// The setup of a cluster without bugs. `None` if the roles do not fit this number of nodes.
+    pub(crate) fn setup(&self, nodes: u16, options: &Map<String, Value>) -> Option<Setup> {
+        let nodes = NodeId::first(nodes);
+        let roles = Roles::assign(&self.roles, &nodes).ok()?;
+        Some(Setup { me: *nodes.first()?, nodes, roles, bugs: Vec::new(), options: options.clone() })
+    }
+
+    /// The longest interval or timeout, with these options. `None` for a system without options that are times.
+    pub fn longest_timeout(&self, options: &Map<String, Value>) -> Option<Duration> {
+        self.times(options).map(|(value, _)| value).max().map(Duration::from_millis)
+    }
+
+    /// What is left of a tolerated `delay` with these options. A shorter timeout leaves less time for messages, and so may a
+    /// longer interval. So the delay shrinks by the factor by which each time differs from its default.
+    ///
+    /// A count above its range can make a request pass more nodes, as more copies do in a pipeline. The delay shrinks by that
+    /// factor too, but no request passes more than all `nodes`.
+    pub fn delay_with(&self, delay: Duration, options: &Map<String, Value>, nodes: u16) -> Duration {
+        let factor =
+            |(value, default): (u64, u64)| value.min(default) as f64 / value.max(default).max(1) as f64;
+        let counts = self.options.iter().filter(|option| option.unit == Unit::Count);
+        let larger = counts.filter_map(|option| {
+            let value = options.get(option.name)?.as_u64()?.min(nodes.into());
+            (value > option.range.1).then_some((value, option.range.1))
+        });
+        self.times(options).chain(larger).map(factor).fold(delay, Duration::mul_f64)
+    }
+
+    /// The value and the default of each option that is a time.
+    fn times(&self, options: &Map<String, Value>) -> impl Iterator<Item = (u64, u64)> {
+        let times = self.options.iter().filter(|option| option.unit == Unit::Milliseconds);
+        let value = |name| options.get(name).and_then(Value::as_u64);
+        times.map(move |option| (value(option.name).unwrap_or(option.default), option.default))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PING: OptionInfo =
+        OptionInfo { name: "ping", summary: "", unit: Unit::Milliseconds, default: 50, range: (10, 60) };
+    const DEAD: OptionInfo = OptionInfo { name: "dead", default: 300, range: (100, 900), ..PING };
+    const COPIES: OptionInfo =
+        OptionInfo { name: "copies", summary: "", unit: Unit::Count, default: 2, range: (2, 3) };
+
+    fn delay(options: &[(&str, u64)]) -> u128 {
+        let info = SystemInfo { options: &[PING, DEAD, COPIES], ..SystemInfo::DEFAULT };
+        let options = options.iter().map(|&(name, value)| (name.to_owned(), value.into())).collect();
+        System::new(SystemKind::Maelstrom, &info)
+            .delay_with(Duration::from_millis(40), &options, 12)
+            .as_millis()
+    }
+
+    #[test]
+    fn the_tolerated_delay_shrinks_with_other_times() {
+        assert_eq!(delay(&[]), 40);
+        assert_eq!(delay(&[("dead", 150)]), 20);
+        assert_eq!(delay(&[("dead", 150), ("ping", 100)]), 10);
+    }
+
+    #[test]
+    fn the_tolerated_delay_shrinks_with_counts_above_their_range() {
+        assert_eq!([3, 6, 12, 1000].map(|copies| delay(&[("copies", copies)])), [40, 20, 10, 10]);
+    }
+}
