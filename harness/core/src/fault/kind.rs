@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::ParseError;
+
 /// Defines the enum together with its list, so that the list cannot miss a kind.
 macro_rules! fault_kinds {
     ($($(#[$doc:meta])* $kind:ident,)*) => {
@@ -175,7 +177,6 @@ impl<'de> Deserialize<'de> for FaultKind {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ParseError;
 
     #[test]
     fn custom_names_are_kept_whole_or_refused() {
