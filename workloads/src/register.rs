@@ -244,11 +244,11 @@ mod tests {
 
     #[test]
     fn read_write_has_no_cas() {
-        let asked: BTreeSet<&str> = asked_of(&mut *(Register::READ_WRITE.make)(), 500)
-            .iter()
+        let asked: BTreeSet<_> = asked_of(&mut *(Register::READ_WRITE.make)(), 500)
+            .into_iter()
             .map(|invocation| invocation.f)
             .collect();
-        assert_eq!(asked, BTreeSet::from(["read", "write"]));
+        assert_eq!(asked, BTreeSet::from(["read".into(), "write".into()]));
         assert!(invocations(500).iter().any(|invocation| invocation.f == "cas"));
     }
 

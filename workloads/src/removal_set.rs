@@ -139,13 +139,13 @@ mod tests {
             let Next::Do(_, Invocation { f, key, value, .. }) = set.next(&mut context) else {
                 panic!("the workload is endless")
             };
-            match f {
+            match &*f {
                 "add" => assert!(added.insert(value.to_string())),
                 "remove" => assert!(added.contains(&value.to_string()) && removed.insert(value.to_string())),
                 _ => continue,
             }
             let (index, time, process) = (0, Time::ZERO, Process::Client(0));
-            let (f, error, node) = (f.to_owned(), None, None);
+            let (f, error, node) = (f.into_owned(), None, None);
             set.update(0, &Op { index, time, kind: Kind::Ok, process, f, value, key, error, node });
         }
         assert!(removed.len() > added.len() / 2, "{} of {}", removed.len(), added.len());

@@ -22,7 +22,7 @@ fn register(lossy: bool) -> Oracle {
 }
 
 fn check(oracle: Oracle, history: &History) -> Result<Verdict, String> {
-    check_model(oracle, &[], history, &Budget::unlimited())
+    check_model(oracle, &[], history, &Budget::unlimited()).map_err(|error| error.to_string())
 }
 
 const STALE: &str = "0 invoke write 7\n0 ok write 7\n0 invoke write 1\n0 ok write 1\n0 invoke write 2\n0 ok write 2\n1 invoke read\n1 ok read 1";

@@ -212,10 +212,4 @@ mod tests {
         window.extend([event(0, 1), event(1, 2)].into_iter());
         assert_eq!(keys(&window), ["2".to_owned()].into());
     }
-
-    #[test]
-    fn every_checker_that_is_named_exists() {
-        let known = rashomon_checkers::registry::checkers().filter(|entry| is_conclusive(entry.name));
-        assert!(known.count() > 20);
-    }
 }

@@ -26,7 +26,7 @@ impl Program {
                 at_least,
                 at_most,
                 serves: match &role.serves {
-                    Some(types) => Serves::Only(types.iter().cloned().collect()),
+                    Some(types) => Serves::Only(types.clone()),
                     None if role.clients => Serves::Everything,
                     None => Serves::Nothing,
                 },

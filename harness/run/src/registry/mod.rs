@@ -153,7 +153,7 @@ mod tests {
     fn extensions_have_unique_names_and_are_added_once() {
         let system = |name| {
             let entry = super::system("echo").unwrap();
-            let info = SystemInfo { name, ..entry.info };
+            let info = rashomon_core::SystemInfo { name, ..entry.info };
             Extensions { systems: vec![AnySystem { info, ..entry }], ..Extensions::default() }
         };
         assert_eq!(extend(system("echo")), Err(RegisterError::Duplicate("systems", "echo")));

@@ -67,7 +67,7 @@ pub(super) fn run(
         let config = Config {
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
-            program: program.cloned(),
+            program: program.map(|program| &**Box::leak(Box::new(program.clone()))),
             own_disks: program.is_some() && plan.kinds().into_iter().any(needs_own_disk),
             policy,
             ready_timeout,

@@ -122,7 +122,7 @@ pub(crate) struct ScenarioState {
     /// The event that the next kill of a failover waits for.
     pub(crate) trigger: Option<Trigger>,
     /// The last request of each operation, if the run has scenarios.
-    pub(crate) last_requests: std::collections::BTreeMap<&'static str, rashomon_core::rpc::Body>,
+    pub(crate) last_requests: std::collections::BTreeMap<String, rashomon_core::rpc::Body>,
 }
 
 /// Runs the scenarios of the plan that belong to this stage. None runs after a check has failed, or the run has ended early.
