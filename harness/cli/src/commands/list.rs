@@ -3,7 +3,7 @@
 use rashomon_checkers::formats::Format;
 use rashomon_checkers::generate::HistoryKind;
 use rashomon_checkers::registry::{self, CheckerEntry};
-use rashomon_core::{AnySystem, FaultKind, FaultSpec, FoundIn, RoleInfo, Serves};
+use rashomon_core::{AnySystem, FaultKind, FoundIn, RoleInfo, Serves};
 use rashomon_results::terminal::{Align, Table};
 use rashomon_run::registry::systems as all_systems;
 use serde::Serialize;
@@ -95,13 +95,10 @@ fn workloads() -> Listing {
 }
 
 fn faults() -> Listing {
-    list(
-        &["fault", "what it does"],
-        FaultKind::builtin().map(FaultKind::spec),
-        |FaultSpec { name, summary, .. }| {
-            (vec![(*name).into(), (*summary).into()], json!({"fault": name, "summary": summary}))
-        },
-    )
+    list(&["fault", "what it does"], FaultKind::builtin(), |kind| {
+        let (name, summary) = (kind.name(), kind.spec().summary);
+        (vec![name.into(), summary.into()], json!({"fault": name, "summary": summary}))
+    })
 }
 
 fn bugs() -> Listing {

@@ -102,7 +102,7 @@ fn liveness_shows_a_leader_that_changes() {
 #[test]
 fn failovers_show_a_system_that_tolerates_less_than_it_promises() {
     let boast: fn(&mut Plan) = |plan| {
-        Arc::make_mut(&mut plan.system).tolerates = Some(|setup| Ok(vec![Tolerance::up_to(3, &setup.nodes)]))
+        Arc::make_mut(&mut plan.system).tolerates = Some(|setup| Ok(vec![Tolerance::up_to(3, &setup.nodes)]));
     };
     finds("unreadable", "raft", Scenario::Failover, boast);
     finds("not-served", "raft", Scenario::FailoverUnderLoad, boast);

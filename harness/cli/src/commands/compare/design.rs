@@ -79,7 +79,7 @@ fn equalize(variant: &mut Variant, systems: &[&String], request: &Request) -> Re
     };
     let first = &plans(variant, &systems[..1], false)?[0];
     let flags = &mut variant.arguments.plan;
-    flags.workload = Some(first.workload.to_owned());
+    flags.workload = Some(first.workload.clone());
     (flags.rate, flags.concurrency) = (Some(first.rate), Some(first.concurrency));
     let usual = plans(variant, systems, false)?;
     let nodes = usual.iter().find(|plan| plan.system.kind.is_program()).unwrap_or(first).nodes;
