@@ -1,6 +1,7 @@
 //! The settings of a live run.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::program::Program;
@@ -18,7 +19,7 @@ pub struct Config {
     /// Parses a probe of that system: [`AnyProbe::parse`] for its type of probes.
     pub parse_probe: ProbeParser,
     /// The program that the nodes run, if it is an external one.
-    pub program: Option<&'static Program>,
+    pub program: Option<Arc<Program>>,
     /// Whether each program gets a disk of its own, which can be full and whose power can fail. Only root can have that.
     pub own_disks: bool,
     /// How many nodes; at most 100.

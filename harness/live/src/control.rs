@@ -69,7 +69,7 @@ pub(crate) enum Report {
     Ready,
     /// A sync begins.
     Sync,
-    /// The host process cannot control the machine any more, and is about to end the program.
+    /// The supervisor cannot control the machine any more, and is about to end the program.
     LostControl,
     /// An order was carried out.
     Done {

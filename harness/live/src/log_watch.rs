@@ -6,8 +6,8 @@ use rashomon_core::{NodeId, ProbeRecord, Value};
 use regex_lite::Regex;
 
 use crate::notice::{Notice, beginning};
-use crate::program::file::commands::Sign;
-use crate::program::site::Site;
+use crate::program::context::NodeContext;
+use crate::program::file::commands::NodeCondition;
 use crate::sdk::SdkFindings;
 
 /// How sanitizers, race detectors and language runtimes begin their reports.
@@ -65,12 +65,16 @@ pub(crate) struct LogWatch {
 
 impl LogWatch {
     /// Watches for the patterns of a program from now on.
-    pub(crate) fn follow(&mut self, site: Site<'_>) {
-        let role = site.role();
-        self.fatal = role.fatal_log.as_ref().map(|pattern| site.regex(pattern));
-        self.leader =
-            if let Some(Sign::Log(pattern)) = &role.leader { Some(site.regex(pattern)) } else { None };
-        self.events = role.events.iter().map(|(name, pattern)| (name.clone(), site.regex(pattern))).collect();
+    pub(crate) fn follow(&mut self, context: NodeContext<'_>) {
+        let role = context.role();
+        self.fatal = role.fatal_log.as_ref().map(|pattern| context.regex(pattern));
+        self.leader = if let Some(NodeCondition::Log(pattern)) = &role.leader {
+            Some(context.regex(pattern))
+        } else {
+            None
+        };
+        self.events =
+            role.events.iter().map(|(name, pattern)| (name.clone(), context.regex(pattern))).collect();
     }
 
     /// What a line says about the leader and the events of a program.

@@ -20,8 +20,8 @@ use crate::log_watch::LogWatch;
 use crate::machine::{Machine, Spawned};
 use crate::notice::{Notice, Notices};
 use crate::output::{PipeReader, excerpt};
-use crate::program::HOST_PREFIX;
-use crate::program::host::{HostedProgram, PROGRAM_VARIABLE};
+use crate::program::SUPERVISOR_PREFIX;
+use crate::program::supervisor::{PROGRAM_VARIABLE, SupervisedProgram};
 use crate::program::tree;
 use crate::sdk::{self, Tail};
 
@@ -30,7 +30,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What it takes to start a node.
 #[derive(Debug)]
-pub(crate) struct Launch<'a> {
+pub(crate) struct StartRequest<'a> {
     /// The program.
     pub(crate) executable: &'a Path,
     /// The system's name.
@@ -41,19 +41,19 @@ pub(crate) struct Launch<'a> {
     pub(crate) incarnation: u32,
     /// The node's folder, which contains its `config.json`.
     pub(crate) dir: &'a Path,
-    /// The external program whose host the process is.
-    pub(crate) program: Option<&'a HostedProgram>,
+    /// The external program whose supervisor the process is.
+    pub(crate) program: Option<&'a SupervisedProgram>,
     /// Watches what it prints.
     pub(crate) watch: &'a LogWatch,
     /// The clock of the run.
     pub(crate) clock: Clock,
 }
 
-impl Launch<'_> {
+impl StartRequest<'_> {
     /// Reads what the SDK of a program writes, until the sender is dropped.
     fn follow_sdk(
         &self,
-        program: &HostedProgram,
+        program: &SupervisedProgram,
         notices: Notices,
     ) -> io::Result<(JoinHandle<()>, Sender<()>)> {
         let (node, clock, watch) = (self.node, self.clock, self.watch.clone());
@@ -76,7 +76,7 @@ pub(crate) struct NodeProcess {
     child: Child,
     pid: Pid,
     /// Whether faults concern the processes below it, and not the process itself.
-    hosts_program: bool,
+    is_supervisor: bool,
     pub(crate) pidfd: Arc<OwnedFd>,
     stdin: ChildStdin,
     stdout: PipeReader,
@@ -90,15 +90,15 @@ impl NodeProcess {
     /// Spawns a node on its machine. Its output and its end are reported to `notices`.
     pub(crate) fn launch(
         machine: &Machine,
-        launch: &Launch<'_>,
+        launch: &StartRequest<'_>,
         notices: Notices,
     ) -> io::Result<NodeProcess> {
-        let Launch { executable, system, node, incarnation, dir, program, watch, .. } = *launch;
+        let StartRequest { executable, system, node, incarnation, dir, program, watch, .. } = *launch;
         let sdk = program.map(|program| launch.follow_sdk(program, notices.clone())).transpose()?;
         let (watch, events) = (watch.clone(), notices.clone());
-        // The host prints the command, which may contain the very pattern that is watched for.
+        // The supervisor prints the command, which may contain the very pattern that is watched for.
         let watch = move |line: &str| {
-            if !line.starts_with(HOST_PREFIX) {
+            if !line.starts_with(SUPERVISOR_PREFIX) {
                 watch.observe(line);
                 for notice in watch.notices(node, incarnation, line) {
                     let _ = events.blocking_send(notice);
@@ -107,7 +107,7 @@ impl NodeProcess {
         };
         let mut command = piped(executable);
         command.arg("node").arg(system).arg("--config").arg(dir.join("config.json"));
-        if let Some(HostedProgram { command: line, .. }) = program {
+        if let Some(SupervisedProgram { command: line, .. }) = program {
             command.env(PROGRAM_VARIABLE, serde_json::to_string(&(&line.path, &line.env))?);
         }
         let exit = notices.clone();
@@ -121,7 +121,7 @@ impl NodeProcess {
             let _ = writeln!(stdin, "{}", serde_json::to_string(program)?);
         }
         Ok(NodeProcess {
-            hosts_program: program.is_some(),
+            is_supervisor: program.is_some(),
             pid: Pid::from_child(&child),
             pidfd: Arc::new(pidfd),
             sdk,
@@ -152,7 +152,7 @@ impl NodeProcess {
 
     /// Stops it and waits until it has stopped.
     pub(crate) fn stop(&self) -> io::Result<()> {
-        if self.hosts_program {
+        if self.is_supervisor {
             return tree::stop(self.pid());
         }
         self.signal(Signal::STOP)?;
@@ -169,7 +169,7 @@ impl NodeProcess {
 
     /// Continues it after a stop.
     pub(crate) fn resume(&self) -> io::Result<()> {
-        if self.hosts_program {
+        if self.is_supervisor {
             return tree::resume(self.pid());
         }
         Ok(self.signal(Signal::CONT)?)
@@ -182,12 +182,12 @@ impl NodeProcess {
 
     /// Kills it and waits for its end. Returns its status if it had ended by itself just before.
     pub(crate) fn kill(&mut self) -> io::Result<Option<ExitStatus>> {
-        if self.hosts_program {
+        if self.is_supervisor {
             // It ends in reaction to the end of the program, so its later status does not show what has ended the program.
             if let Some(status) = self.child.try_wait()? {
                 return Ok(Some(status));
             }
-            // If the host died first, the program would no longer be below it. If it ran on, it might start the next command.
+            // If the supervisor died first, the program would no longer be below it. If it ran on, it might start the next command.
             let _ = self.signal(Signal::STOP);
             tree::kill(self.pid())?;
         }
@@ -197,7 +197,7 @@ impl NodeProcess {
             Err(error) => return Err(error.into()),
         }
         let status = self.child.wait()?;
-        let is_killed = self.hosts_program || status.signal() == Some(Signal::KILL.as_raw());
+        let is_killed = self.is_supervisor || status.signal() == Some(Signal::KILL.as_raw());
         Ok((!is_killed).then_some(status))
     }
 
@@ -216,9 +216,9 @@ impl NodeProcess {
         end.to_owned() + &excerpt("the end of its log", &lines)
     }
 
-    /// Waits until the last reports of a host process that has ended are read.
+    /// Waits until the last reports of a supervisor that has ended are read.
     pub(crate) fn await_reports(&self) {
-        if self.hosts_program {
+        if self.is_supervisor {
             self.stdout.last_lines(Duration::from_secs(1));
         }
     }

@@ -170,18 +170,18 @@ impl HttpConnection {
         &mut self,
         message: Request<String>,
         timeout: &impl Fn(&[u8]) -> Option<Duration>,
-    ) -> Result<(StatusCode, Vec<u8>), Failure> {
+    ) -> Result<(StatusCode, Vec<u8>), ExchangeError> {
         if self.http.is_none() {
             let stream = Stream::open(Arc::clone(&self.stream), self.tls.as_ref())
                 .await
-                .map_err(Failure::Handshake)?;
-            self.http = Some(http1::handshake(stream).await.map_err(Failure::Protocol)?);
+                .map_err(ExchangeError::Handshake)?;
+            self.http = Some(http1::handshake(stream).await.map_err(ExchangeError::Protocol)?);
         }
         let HttpConnection { http: Some((sender, driver)), closed, is_framed, .. } = self else {
             unreachable!("it is set")
         };
         let mut exchange = pin!(async {
-            let response = sender.send_request(message).await.map_err(Failure::Protocol)?;
+            let response = sender.send_request(message).await.map_err(ExchangeError::Protocol)?;
             let status = response.status();
             *is_framed = response.body().size_hint().exact().is_some()
                 || response.headers().contains_key(TRANSFER_ENCODING);
@@ -208,29 +208,29 @@ impl HttpConnection {
 
 /// Why there is no complete reply.
 #[derive(Debug)]
-enum Failure {
+enum ExchangeError {
     Handshake(std::io::Error),
     Protocol(hyper::Error),
     TooLong,
 }
 
-impl Failure {
+impl ExchangeError {
     /// Whether the connection was closed before a byte of the request was sent.
     fn is_unsent(&self) -> bool {
-        matches!(self, Failure::Protocol(error) if error.is_canceled())
+        matches!(self, ExchangeError::Protocol(error) if error.is_canceled())
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for ExchangeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::Protocol(error) if error.is_parse() => write!(f, "unparsable reply: {error}"),
-            Failure::Protocol(error) => match error.source() {
+            ExchangeError::Protocol(error) if error.is_parse() => write!(f, "unparsable reply: {error}"),
+            ExchangeError::Protocol(error) => match error.source() {
                 Some(source) => write!(f, "connection lost: {error}: {source}"),
                 None => write!(f, "connection lost: {error}"),
             },
-            Failure::Handshake(error) => write!(f, "the TLS handshake failed: {error}"),
-            Failure::TooLong => write!(f, "a reply longer than {MAX_REPLY} bytes"),
+            ExchangeError::Handshake(error) => write!(f, "the TLS handshake failed: {error}"),
+            ExchangeError::TooLong => write!(f, "a reply longer than {MAX_REPLY} bytes"),
         }
     }
 }
@@ -238,7 +238,7 @@ impl fmt::Display for Failure {
 async fn read_body(
     mut body: Incoming,
     timeout: &impl Fn(&[u8]) -> Option<Duration>,
-) -> Result<Vec<u8>, Failure> {
+) -> Result<Vec<u8>, ExchangeError> {
     let mut bytes = Vec::new();
     let mut enough = None;
     loop {
@@ -248,9 +248,9 @@ async fn read_body(
             Some(until) => timeout_at(until, next).await.ok().flatten(),
         };
         let Some(frame) = next else { break };
-        if let Ok(data) = frame.map_err(Failure::Protocol)?.into_data() {
+        if let Ok(data) = frame.map_err(ExchangeError::Protocol)?.into_data() {
             if bytes.len() + data.len() > MAX_REPLY {
-                return Err(Failure::TooLong);
+                return Err(ExchangeError::TooLong);
             }
             bytes.extend_from_slice(&data);
             let timeout = timeout(&bytes).map(|timeout| Instant::now() + timeout);

@@ -40,7 +40,7 @@ const MAX_POLLED: usize = 8;
 /// What clients ask.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
-enum Request {
+enum NatsRequest {
     Add { key: Word, element: Word },
     ReadSet { key: Word },
     Send { key: Word, msg: i64 },
@@ -114,7 +114,7 @@ impl Protocol for Nats {
 
     async fn exchange(&self, connection: &mut NatsConnection, request: &Body) -> Result<Attempt, Attempt> {
         connection.may_have_effect = false;
-        let body = Request::deserialize(Value::Object(request.clone()));
+        let body = NatsRequest::deserialize(Value::Object(request.clone()));
         let asked = match body {
             Ok(asked) => asked,
             Err(error) => {
@@ -141,23 +141,23 @@ impl Protocol for Nats {
             }
         }
         match asked {
-            Request::Add { key: Word(key), element: Word(element) } => {
+            NatsRequest::Add { key: Word(key), element: Word(element) } => {
                 Ok(match connection.store(&format!("sets.{key}.{element}")).await? {
                     Ok(_) => success("add_ok", []),
                     Err(refused) => refused,
                 })
             }
-            Request::ReadSet { key: Word(key) } => {
+            NatsRequest::ReadSet { key: Word(key) } => {
                 let filter = json!({ "subjects_filter": format!("sets.{key}.>") });
                 elements(connection.request("$JS.API.STREAM.INFO.rashomon", &filter.to_string()).await?)
             }
-            Request::Send { key: Word(key), msg } => {
+            NatsRequest::Send { key: Word(key), msg } => {
                 Ok(match connection.store(&format!("logs.{key}.{msg}")).await? {
                     Ok(offset) => success("send_ok", [("offset".to_owned(), offset.into())]),
                     Err(refused) => refused,
                 })
             }
-            Request::Poll { offsets } => {
+            NatsRequest::Poll { offsets } => {
                 let mut logs = Map::new();
                 for (Word(key), mut next) in offsets {
                     let mut log = Vec::new();
@@ -175,7 +175,7 @@ impl Protocol for Nats {
                 }
                 Ok(success("poll_ok", [("msgs".to_owned(), logs.into())]))
             }
-            Request::CommitOffsets { offsets } => {
+            NatsRequest::CommitOffsets { offsets } => {
                 for (Word(key), offset) in offsets {
                     if let Err(refused) = connection.store(&format!("offsets.{key}.{offset}")).await? {
                         return Ok(refused);
@@ -183,7 +183,7 @@ impl Protocol for Nats {
                 }
                 Ok(success("commit_offsets_ok", []))
             }
-            Request::ListCommittedOffsets { keys } => {
+            NatsRequest::ListCommittedOffsets { keys } => {
                 let mut offsets = Map::new();
                 for Word(key) in keys {
                     let latest = json!({ "last_by_subj": format!("offsets.{key}.>") });

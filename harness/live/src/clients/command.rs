@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::machine::Machine;
 use crate::output::PipeReader;
 use crate::process::{describe, piped, pipes};
-use crate::program::host::{PIPES, PROGRAM_VARIABLE, PipedProgram};
+use crate::program::supervisor::{PIPES, PROGRAM_VARIABLE, PipedProgram};
 use crate::program::task::CommandLine;
 use crate::program::tree;
 
@@ -34,10 +34,10 @@ const LAST_OUTPUT: Duration = Duration::from_secs(1);
 
 /// Where the client processes of a node run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ClientHost<'a> {
+pub(crate) struct ClientEnvironment<'a> {
     /// Spawns them.
     pub(crate) machine: &'a Arc<Machine>,
-    /// The program that runs their host processes as `PROGRAM node program-pipes --config FILE`.
+    /// The program that runs their supervisors as `PROGRAM node program-pipes --config FILE`.
     pub(crate) executable: &'a Path,
     /// The node's folder, for their files.
     pub(crate) dir: &'a Path,
@@ -49,7 +49,7 @@ pub(crate) struct ClientHost<'a> {
 #[derive(Debug)]
 pub(crate) struct CommandClient {
     command: Vec<String>,
-    /// What that command runs, if it is a host process.
+    /// What that command runs, if it is a supervisor.
     program: String,
     machine: Arc<Machine>,
     log: PathBuf,
@@ -67,15 +67,18 @@ struct Processes {
 }
 
 impl CommandClient {
-    /// Clients that run `command`, each below a host process.
-    pub(super) fn hosted(command: CommandLine, host: ClientHost<'_>) -> io::Result<CommandClient> {
-        let ClientHost { machine, executable, dir, .. } = host;
+    /// Clients that run `command`, each below a supervisor.
+    pub(super) fn supervised(
+        command: CommandLine,
+        environment: ClientEnvironment<'_>,
+    ) -> io::Result<CommandClient> {
+        let ClientEnvironment { machine, executable, dir, .. } = environment;
         let parent = machine.harness_pid();
         let program = serde_json::to_string(&PipedProgram { parent, command, detaches: false })?;
-        let host = [&*executable.to_string_lossy(), "node", PIPES, "--config", "-"].map(str::to_owned);
+        let supervisor = [&*executable.to_string_lossy(), "node", PIPES, "--config", "-"].map(str::to_owned);
         Ok(CommandClient {
             program,
-            ..CommandClient::new(host.to_vec(), Arc::clone(machine), dir.join("client.log"))
+            ..CommandClient::new(supervisor.to_vec(), Arc::clone(machine), dir.join("client.log"))
         })
     }
 
@@ -233,7 +236,7 @@ impl Process {
 
     /// Ends it and everything that it has started.
     fn kill(&mut self) -> io::Result<ExitStatus> {
-        tree::kill_with_host(&mut self.child)
+        tree::kill_with_supervisor(&mut self.child)
     }
 }
 

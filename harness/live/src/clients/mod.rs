@@ -27,8 +27,8 @@ use crate::clock::Clock;
 use crate::fabric::Connector;
 use crate::notice::{Notice, Notices};
 use crate::presence::Presence;
-use crate::program::site::Site;
-pub(crate) use command::ClientHost;
+use crate::program::context::NodeContext;
+pub(crate) use command::ClientEnvironment;
 use command::CommandClient;
 
 /// A node, with the protocol that its clients speak.
@@ -46,17 +46,27 @@ impl AnyServer {
     }
 
     /// A node of a program. An error says why it cannot have clients.
-    pub(crate) fn of_program(site: Site<'_>, host: ClientHost<'_>) -> Result<AnyServer, String> {
-        Ok(match &site.program.client {
+    pub(crate) fn of_program(
+        context: NodeContext<'_>,
+        environment: ClientEnvironment<'_>,
+    ) -> Result<AnyServer, String> {
+        Ok(match &context.program.client {
             ClientProtocol::Adapter(adapter) => AnyServer::Tcp(
                 (0..2)
-                    .map(|_| Arc::clone(adapter).endpoint(&|text| site.expand(text), host.last_seen))
+                    .map(|_| {
+                        Arc::clone(adapter).endpoint(&|text| context.expand(text), environment.last_seen)
+                    })
                     .collect::<Result<_, _>>()
                     .map_err(|reason| secrets::redact(&reason))?,
-                site.program.in_requests.iter().map(|name| (name.clone(), site.value(name).into())).collect(),
+                context
+                    .program
+                    .in_requests
+                    .iter()
+                    .map(|name| (name.clone(), context.value(name).into()))
+                    .collect(),
             ),
             ClientProtocol::Command(command) => {
-                let client = CommandClient::hosted(site.client_command(command), host);
+                let client = CommandClient::supervised(context.client_command(command), environment);
                 AnyServer::Command(client.map_err(|error| format!("preparing its clients: {error}"))?)
             }
         })
@@ -92,7 +102,7 @@ impl AnyServer {
 
 /// All clients.
 #[derive(Debug)]
-pub(crate) struct Clients {
+pub(crate) struct ClientPool {
     runtime: Handle,
     /// The policy of the next calls.
     pub(crate) policy: Policy,
@@ -112,7 +122,7 @@ struct Shared {
     notices: Notices,
 }
 
-impl Clients {
+impl ClientPool {
     /// Clients of these nodes. Each call ends with a [`Notice::Completion`].
     pub(crate) fn new(
         runtime: &Handle,
@@ -122,11 +132,11 @@ impl Clients {
         connector: Connector,
         presence: Arc<BTreeMap<NodeId, Presence>>,
         notices: Notices,
-    ) -> Clients {
+    ) -> ClientPool {
         let start = Instant::now() - clock.now().since(Time::ZERO);
         let requests = AtomicU64::new(0);
         let shared = Shared { clock, start, servers, connector, presence, requests, notices };
-        Clients { runtime: runtime.clone(), policy, shared: Arc::new(shared) }
+        ClientPool { runtime: runtime.clone(), policy, shared: Arc::new(shared) }
     }
 
     /// Begins a call and sends its first request.

@@ -23,7 +23,7 @@ struct OpenCall {
 
 /// All open calls, by client process.
 #[derive(Debug)]
-pub(super) struct Clients {
+pub(super) struct OpenCalls {
     policy: Policy,
     open: BTreeMap<u64, OpenCall>,
     deadlines: BTreeSet<(Time, u64)>,
@@ -32,11 +32,11 @@ pub(super) struct Clients {
     processes: u64,
 }
 
-impl Clients {
-    pub(super) fn new(timeout: std::time::Duration) -> Clients {
+impl OpenCalls {
+    pub(super) fn new(timeout: std::time::Duration) -> OpenCalls {
         // One attempt may take the whole time of the call.
         let policy = Policy { deadline: timeout, attempt: timeout, sessions: false, ..Policy::default() };
-        Clients { policy, open: BTreeMap::new(), deadlines: BTreeSet::new(), last_msg_id: 0, processes: 0 }
+        OpenCalls { policy, open: BTreeMap::new(), deadlines: BTreeSet::new(), last_msg_id: 0, processes: 0 }
     }
 
     /// A number for a request, which its reply repeats.

@@ -22,37 +22,37 @@ impl FaultActions for MaelstromWorld {
     }
 
     fn kill_process(&mut self, node: NodeId, _power_fails: bool) -> Result<Killed, WorldError> {
-        self.hosts[&node].presence.set_absent(true);
+        self.states[&node].presence.set_absent(true);
         let process = self.kill(node)?;
-        self.hosts[&node].presence.set_absent(process);
+        self.states[&node].presence.set_absent(process);
         Ok(Killed { process, lost_bytes: 0 })
     }
 
     fn start_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        match self.hosts[&node].state {
+        match self.states[&node].state {
             State::Killed => self.launch(node),
             State::Starting(..) | State::Ready(_) | State::Crashed(_) => Ok(()),
         }
     }
 
     fn pause_process(&mut self, node: NodeId) -> Result<bool, WorldError> {
-        let Some(process) = self.host(node).process() else { return Ok(false) };
+        let Some(process) = self.state(node).process() else { return Ok(false) };
         process.stop().map_err(doing(format!("pausing {node}")))?;
-        self.host(node).paused = true;
-        self.hosts[&node].presence.set_absent(true);
+        self.state(node).paused = true;
+        self.states[&node].presence.set_absent(true);
         Ok(true)
     }
 
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
         let ready_by = self.clock.now() + self.config.ready_timeout;
-        let host = self.host(node);
-        if !std::mem::take(&mut host.paused) {
+        let state = self.state(node);
+        if !std::mem::take(&mut state.paused) {
             return Ok(());
         }
-        if let Some(process) = host.process() {
+        if let Some(process) = state.process() {
             process.resume().map_err(doing(format!("resuming {node}")))?;
         }
-        match &mut host.state {
+        match &mut state.state {
             State::Starting(_, _, until) => *until = ready_by.max(*until),
             State::Ready(_) => self.returned(node),
             State::Killed | State::Crashed(_) => {}
@@ -69,7 +69,7 @@ impl FaultActions for MaelstromWorld {
     }
 
     fn missed(&self, node: NodeId) -> u64 {
-        self.hosts[&node].presence.missed()
+        self.states[&node].presence.missed()
     }
 
     fn slow_syncs(&self, _node: NodeId) -> u64 {
@@ -86,7 +86,7 @@ impl MaelstromWorld {
     pub(super) fn returned(&mut self, node: NodeId) {
         let missed = self.missed(node);
         self.faults.node_returned(node, missed);
-        self.hosts[&node].presence.set_absent(false);
+        self.states[&node].presence.set_absent(false);
     }
 
     /// Checks that no fault is active and every node serves.
@@ -97,12 +97,12 @@ impl MaelstromWorld {
             return not_healed("a rule is still active on some links".to_owned());
         }
         let until = self.clock.now() + self.config.ready_timeout;
-        while self.hosts.values().any(|host| matches!(host.state, State::Starting(..)))
+        while self.states.values().any(|state| matches!(state.state, State::Starting(..)))
             && self.clock.now() < until
         {
             self.pump(until);
         }
-        match self.hosts.iter().find_map(|(node, host)| Some((node, host.problem()?))) {
+        match self.states.iter().find_map(|(node, state)| Some((node, state.problem()?))) {
             Some((node, problem)) => not_healed(format!("{node}: {problem}")),
             None => Ok(()),
         }

@@ -1,6 +1,6 @@
 //! A program, which reads messages from its standard input and writes them to its standard output.
 //!
-//! It runs below a [host process](crate::program::host), which ends everything that the program has started, also when the
+//! It runs below a [supervisor](crate::program::host), which ends everything that the program has started, also when the
 //! harness is killed.
 
 use std::io::{self, Read, Write};
@@ -17,7 +17,7 @@ use super::MaelstromConfig;
 use crate::log_watch::LogWatch;
 use crate::output::{LineSplitter, PipeReader, excerpt};
 use crate::process::{piped, pipes};
-use crate::program::host::{PIPES, PipedProgram};
+use crate::program::supervisor::{PIPES, PipedProgram};
 use crate::program::task::CommandLine;
 use crate::program::tree;
 

@@ -32,7 +32,7 @@ pub(super) struct Services {
 /// A request to a key-value store.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
-enum Request {
+enum ServiceRequest {
     Read {
         key: Value,
     },
@@ -50,10 +50,12 @@ enum Request {
     },
 }
 
-impl Request {
+impl ServiceRequest {
     fn key(&self) -> String {
         match self {
-            Request::Read { key } | Request::Write { key, .. } | Request::Cas { key, .. } => key.to_string(),
+            ServiceRequest::Read { key }
+            | ServiceRequest::Write { key, .. }
+            | ServiceRequest::Cas { key, .. } => key.to_string(),
         }
     }
 
@@ -61,12 +63,12 @@ impl Request {
     fn apply(&self, current: Option<&Value>) -> Result<(Option<Value>, Body), RpcError> {
         let missing = || RpcError::new(ErrorCode::KeyDoesNotExist, "key does not exist");
         match self {
-            Request::Read { .. } => {
+            ServiceRequest::Read { .. } => {
                 let value = current.ok_or_else(missing)?.clone();
                 Ok((None, reply("read_ok", [("value", value)])))
             }
-            Request::Write { value, .. } => Ok((Some(value.clone()), reply("write_ok", []))),
-            Request::Cas { from, to, create_if_not_exists, .. } => match current {
+            ServiceRequest::Write { value, .. } => Ok((Some(value.clone()), reply("write_ok", []))),
+            ServiceRequest::Cas { from, to, create_if_not_exists, .. } => match current {
                 Some(value) if value == from => Ok((Some(to.clone()), reply("cas_ok", []))),
                 Some(value) => {
                     let text = format!("the value is {value}, not {from}");
@@ -119,7 +121,7 @@ impl Services {
     }
 
     /// Answers from any state that the client may see. A request that would change that state sees the latest one instead.
-    fn answer_sequentially(&mut self, client: &str, request: &Request) -> Result<Body, RpcError> {
+    fn answer_sequentially(&mut self, client: &str, request: &ServiceRequest) -> Result<Body, RpcError> {
         let store = &mut self.sequential;
         let seen = self.seen.entry(client.to_owned()).or_default();
         let oldest = store.latest.saturating_sub(WINDOW).max(*seen);
@@ -149,7 +151,7 @@ impl Store {
     }
 
     /// Answers from a state. A change must be made to the latest one.
-    fn answer(&mut self, request: &Request, state: u64) -> Result<Body, RpcError> {
+    fn answer(&mut self, request: &ServiceRequest, state: u64) -> Result<Body, RpcError> {
         let key = request.key();
         let (change, reply) = request.apply(self.at(&key, state))?;
         if let Some(value) = change {
@@ -181,7 +183,7 @@ struct Replica {
 
 impl Replicas {
     /// Answers from one of the replicas. Before every other request, on average, they exchange their writes.
-    fn answer(&mut self, request: &Request, rng: &mut Rng) -> Result<Body, RpcError> {
+    fn answer(&mut self, request: &ServiceRequest, rng: &mut Rng) -> Result<Body, RpcError> {
         if rng.random_bool(0.5) {
             self.exchange();
         }

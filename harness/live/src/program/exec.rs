@@ -8,7 +8,7 @@ use std::{fs, io};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use rustix::thread::{ThreadNameSpaceType as Namespace, move_into_thread_name_spaces};
 
-use super::host::PROGRAM_VARIABLE;
+use super::supervisor::PROGRAM_VARIABLE;
 use super::task::CommandLine;
 use crate::node::NodeConfig;
 

@@ -5,11 +5,11 @@
 //! the rest of the harness never meets an unknown placeholder or a request that the client cannot express.
 
 /// Writes a line to standard error as `eprintln!` does, but does not panic once the harness has ended and nothing reads it: a
-/// host process must still end its program then.
+/// supervisor must still end its program then.
 macro_rules! log {
     ($($text:tt)*) => {{
         use std::io::Write as _;
-        let _ = std::io::stderr().write_all(format!("{}{}\n", $crate::program::HOST_PREFIX, format_args!($($text)*)).as_bytes());
+        let _ = std::io::stderr().write_all(format!("{}{}\n", $crate::program::SUPERVISOR_PREFIX, format_args!($($text)*)).as_bytes());
     }};
 }
 
@@ -19,16 +19,16 @@ mod description;
 mod installation;
 
 pub mod redactor;
-pub(crate) mod site;
+pub(crate) mod context;
 pub(crate) mod templates;
 mod user;
 
-mod dialogue;
+mod line_protocol;
 pub mod exec;
 pub mod ledger;
 pub(crate) mod task;
 
-pub mod host;
+pub mod supervisor;
 pub(crate) mod ready;
 pub(crate) mod tree;
 
@@ -46,29 +46,30 @@ mod vdso;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_adapters::{ClientProtocol, fields};
 use rashomon_core::rpc::RequestExample;
 use rashomon_core::{NodeId, Value};
 
-pub use dialogue::Dialogue;
 pub use faults::{check_clocks, check_own_disks, check_slow_disks};
 pub use fields::ProgramError;
 pub use file::commands::CommandTemplate;
 use file::commands::CustomFault;
 use file::roles::Role;
-pub use file::workload::{CustomWorkload, Domain, Operation};
+pub use file::workload::{CustomOperation, CustomWorkload, Domain};
 pub use file::{Folder, Selection};
 use installation::Installation;
+pub use line_protocol::LineProtocol;
 pub use rashomon_adapters::{plain, secrets};
 pub use task::Task;
 
 /// The JSON Schema of system files.
 pub const SCHEMA: &str = include_str!("file/schema.json");
 
-/// What the lines of a host process begin with, among those of its program.
-pub(crate) const HOST_PREFIX: &str = "[rashomon] ";
+/// What the lines of a supervisor begin with, among those of its program.
+pub(crate) const SUPERVISOR_PREFIX: &str = "[rashomon] ";
 
 /// After which exits a node is started again. Any other exit is a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,7 +132,7 @@ pub struct Program {
     /// The variant and the settings that were asked for.
     pub selection: Selection,
     /// The variant that a rolling upgrade starts.
-    pub upgrade: Option<Box<Program>>,
+    pub upgrade: Option<Arc<Program>>,
     /// The folder of the file, in which all commands run.
     folder: Folder,
     /// The names of the system file and of its bases.
@@ -141,7 +142,7 @@ pub struct Program {
     /// The placeholders of nodes that requests have.
     pub(crate) in_requests: Vec<String>,
     pub(crate) roles: Vec<Role>,
-    pub(crate) faults: Vec<CustomFault>,
+    pub(crate) faults: Vec<Arc<CustomFault>>,
     pub(crate) setup: Vec<CommandTemplate>,
     pub(crate) setup_timeout: Option<Duration>,
     pub(crate) client: ClientProtocol,

@@ -62,8 +62,8 @@ impl Ready {
                 // That line has not arrived yet, unless very much has followed it.
                 let (_, new) =
                     text.rsplit_once(start).unwrap_or(("", if text.len() < MAX_KEPT { "" } else { &text }));
-                // Lines of the host process itself do not count.
-                let mut lines = new.lines().filter(|line| !line.starts_with(super::HOST_PREFIX));
+                // Lines of the supervisor itself do not count.
+                let mut lines = new.lines().filter(|line| !line.starts_with(super::SUPERVISOR_PREFIX));
                 if lines.any(|line| regex.is_match(line)) {
                     return Ok(());
                 }

@@ -15,13 +15,13 @@ use rustix::fs::OFlags;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde::{Deserialize, Serialize};
 
+use super::context::NodeContext;
 use super::damage::{open_below, open_folder};
-use super::site::Site;
 use crate::node::{NodeError, doing};
 
 /// The name of that process in the place of a system: `PROGRAM node program-redactor --config -`.
 pub const REDACTOR: &str = "program-redactor";
-/// How long a host process may take to end after the harness.
+/// How long a supervisor may take to end after the harness.
 const TIMEOUT: Timespec = Timespec { tv_sec: 5, tv_nsec: 0 };
 
 /// Redacts the files of some nodes when it is dropped, or when the harness is killed.
@@ -34,9 +34,9 @@ pub(crate) struct Redactor {
 impl Redactor {
     pub(crate) fn start<'a>(
         executable: &Path,
-        sites: impl Iterator<Item = Site<'a>>,
+        contexts: impl Iterator<Item = NodeContext<'a>>,
     ) -> io::Result<Redactor> {
-        let nodes: Vec<NodeFiles> = sites.map(NodeFiles::of).collect();
+        let nodes: Vec<NodeFiles> = contexts.map(NodeFiles::of).collect();
         let mut command = Command::new(executable);
         // A signal to the process group of the harness must not reach it.
         command.args(["node", REDACTOR, "--config", "-"]).process_group(0);
@@ -62,7 +62,7 @@ pub fn run() -> Result<(), NodeError> {
         serde_json::from_str(&input).map_err(|error| NodeError::Config(error.to_string()))?;
     secrets::reveal(&placeholders).map_err(NodeError::Config)?;
     for node in nodes {
-        node.await_host();
+        node.await_supervisor();
         node.redact();
     }
     Ok(())
@@ -76,19 +76,19 @@ struct NodeFiles {
 }
 
 impl NodeFiles {
-    fn of(site: Site<'_>) -> NodeFiles {
-        let paths = site.role().files.iter().map(|file| site.expand(&file.path).into());
-        NodeFiles { dir: site.dir(), paths: paths.collect() }
+    fn of(context: NodeContext<'_>) -> NodeFiles {
+        let paths = context.role().files.iter().map(|file| context.expand(&file.path).into());
+        NodeFiles { dir: context.dir(), paths: paths.collect() }
     }
 
-    /// Waits for the end of the node's host process, which may be about to write the files.
-    fn await_host(&self) {
+    /// Waits for the end of the node's supervisor, which may be about to write the files.
+    fn await_supervisor(&self) {
         if let Ok(pid) = fs::read_to_string(self.dir.with_file_name("pid"))
             && let Some(pid) = pid.parse().ok().and_then(Pid::from_raw)
-            && let Ok(host) = pidfd_open(pid, PidfdFlags::empty())
+            && let Ok(supervisor) = pidfd_open(pid, PidfdFlags::empty())
         {
             // The files are redacted in any case.
-            let _ = poll(&mut [PollFd::new(&host, PollFlags::IN)], Some(&TIMEOUT));
+            let _ = poll(&mut [PollFd::new(&supervisor, PollFlags::IN)], Some(&TIMEOUT));
         }
     }
 

@@ -1,4 +1,4 @@
-//! Commands that run beside the nodes: setups, checks and faults. Each has a host process, so none outlives the harness.
+//! Commands that run beside the nodes: setups, checks and faults. Each has a supervisor, so none outlives the harness.
 
 use std::fs::File;
 use std::io;
@@ -15,7 +15,7 @@ use rashomon_adapters::{beginning, secrets, split_command};
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde::{Deserialize, Serialize};
 
-use super::host::{PIPES, PROGRAM_VARIABLE, PipedProgram};
+use super::supervisor::{PIPES, PROGRAM_VARIABLE, PipedProgram};
 use super::tree;
 use super::user::Account;
 use crate::output::excerpt;
@@ -69,12 +69,12 @@ impl CommandLine {
 #[derive(Clone, Debug)]
 pub(crate) enum Processes {
     /// Those of the harness's machine.
-    Host,
+    Harness,
     /// The same, and what it starts in the background stays: it operates a cluster that is not ours.
     External,
     /// None but its own.
     Isolated,
-    /// Those of the node with this host process. What it starts in the background ends with that.
+    /// Those of the node with this supervisor. What it starts in the background ends with that.
     Node(Arc<OwnedFd>),
 }
 
@@ -85,13 +85,18 @@ pub struct Task {
     pub place: String,
     pub(crate) line: CommandLine,
     pub(crate) processes: Processes,
-    /// The program that runs its host process.
+    /// The program that runs its supervisor.
     executable: PathBuf,
 }
 
 impl Task {
     pub(crate) fn new(line: CommandLine, place: &str, executable: &Path) -> Task {
-        Task { place: place.to_owned(), line, processes: Processes::Host, executable: executable.to_owned() }
+        Task {
+            place: place.to_owned(),
+            line,
+            processes: Processes::Harness,
+            executable: executable.to_owned(),
+        }
     }
 
     /// The command that a flag gives.
@@ -159,9 +164,11 @@ impl Task {
         let (harness, stderr) = (std::process::id().cast_signed(), Capture::new()?);
         let mut command = Command::new(&self.executable);
         let (parent, detaches) = match &self.processes {
-            Processes::Host => (harness, false),
+            Processes::Harness => (harness, false),
             Processes::External => (harness, true),
-            Processes::Node(host) if namespace::join_processes(host, &mut command).is_ok() => (0, true),
+            Processes::Node(supervisor) if namespace::join_processes(supervisor, &mut command).is_ok() => {
+                (0, true)
+            }
             // The process of the node may have ended.
             Processes::Node(_) | Processes::Isolated => {
                 namespace::isolate_processes(&mut command).map(|()| (0, false))?
@@ -177,7 +184,7 @@ impl Task {
     }
 }
 
-/// The host process of a task. Dropping it ends everything below it.
+/// The supervisor of a task. Dropping it ends everything below it.
 #[derive(Debug)]
 pub(super) struct TaskProcess {
     pub(super) child: Child,
@@ -187,7 +194,7 @@ pub(super) struct TaskProcess {
 impl Drop for TaskProcess {
     fn drop(&mut self) {
         // What cannot be killed ends with the harness.
-        let _ = tree::kill_with_host(&mut self.child);
+        let _ = tree::kill_with_supervisor(&mut self.child);
     }
 }
 

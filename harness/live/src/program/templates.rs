@@ -15,8 +15,8 @@ use rashomon_core::NodeId;
 use rustix::fs::{Mode, OFlags, mkdirat};
 use serde::{Deserialize, Serialize};
 
+use super::context::NodeContext;
 use super::damage::{open_below, open_folder};
-use super::site::Site;
 use super::user::Account;
 use super::{Folder, Program};
 
@@ -74,7 +74,7 @@ impl FileTemplate {
         Ok(FileTemplate { path, name, text, source, once, mode: mode.unwrap_or(0o644) })
     }
 
-    pub(super) fn render(&self, site: Site<'_>) -> Result<RenderedFile, ProgramError> {
+    pub(super) fn render(&self, context: NodeContext<'_>) -> Result<RenderedFile, ProgramError> {
         let mut jinja = Environment::new();
         jinja.set_undefined_behavior(UndefinedBehavior::Strict);
         jinja.set_auto_escape_callback(|_| AutoEscape::None);
@@ -85,7 +85,7 @@ impl FileTemplate {
             Ok(flag) => Ok(write!(out, "{flag}")?),
             Err(_) => minijinja::escape_formatter(out, state, value),
         });
-        let text = jinja.render_str(&self.text, context(site)).map_err(|error| {
+        let text = jinja.render_str(&self.text, variables(context)).map_err(|error| {
             let line = error
                 .line()
                 .and_then(|line| self.text.lines().nth(line.saturating_sub(1)))
@@ -96,7 +96,7 @@ impl FileTemplate {
                 secrets::redact(&format!("{}{}{detail}, in `{line:.200}`", self.source.reason, error.kind()));
             ProgramError { line: self.source.line.or(error.line()), reason, ..self.source.clone() }
         })?;
-        Ok(RenderedFile { path: site.expand(&self.path).into(), text, mode: self.mode })
+        Ok(RenderedFile { path: context.expand(&self.path).into(), text, mode: self.mode })
     }
 }
 
@@ -105,8 +105,8 @@ pub(super) fn try_out(program: &Program) -> Result<(), ProgramError> {
     let addresses =
         (1..=program.nodes).map(|node| (NodeId(node), Ipv4Addr::new(10, 77, 0, node as u8))).collect();
     for node in NodeId::first(program.nodes) {
-        let site = Site { program, addresses: &addresses, run: Path::new("/"), node };
-        site.role().files.iter().try_for_each(|file| file.render(site).map(drop))?;
+        let context = NodeContext { program, addresses: &addresses, run: Path::new("/"), node };
+        context.role().files.iter().try_for_each(|file| file.render(context).map(drop))?;
     }
     Ok(())
 }
@@ -168,39 +168,39 @@ pub(super) fn settings(scope: &Scope, scalars: &[String]) -> Vec<Setting> {
 type Variables = Vec<(String, Value)>;
 
 /// The variables of a template: the placeholders, with `_` for `-`. Later ones replace earlier ones.
-fn context(site: Site<'_>) -> Value {
+fn variables(context: NodeContext<'_>) -> Value {
     let named = |name: &str, value: Value| (name.replace('-', "_"), value);
     let object = |variables: Variables| variables.into_iter().collect::<Value>();
-    let of_node = |site: Site<'_>| -> Variables {
-        let texts = ["node", "ip", "dir", "role"].map(|name| named(name, site.value(name).into()));
+    let of_node = |context: NodeContext<'_>| -> Variables {
+        let texts = ["node", "ip", "dir", "role"].map(|name| named(name, context.value(name).into()));
         let others = [
-            named("index", site.node.0.into()),
-            named("role-index", (site.position().1 + 1).into()),
-            named("peer", site.peer().into()),
+            named("index", context.node.0.into()),
+            named("role-index", (context.position().1 + 1).into()),
+            named("peer", context.peer().into()),
         ];
         texts.into_iter().chain(others).collect()
     };
     let of_role = |role: &str| -> Variables {
         let lists =
-            ["all", "peers"].map(|name| named(name, Value::from_object(NodeList(site.list(role, name)))));
-        let first = ["first", "ip"].map(|name| named(name, site.list(role, name).concat().into()));
-        let nodes = site.members(role).into_iter().map(|site| object(of_node(site))).collect();
+            ["all", "peers"].map(|name| named(name, Value::from_object(NodeList(context.list(role, name)))));
+        let first = ["first", "ip"].map(|name| named(name, context.list(role, name).concat().into()));
+        let nodes = context.members(role).into_iter().map(|context| object(of_node(context))).collect();
         lists.into_iter().chain(first).chain([named("nodes", nodes)]).collect()
     };
     let setting = |setting: &Setting| {
-        let text = site.expand(&setting.value);
+        let text = context.expand(&setting.value);
         let scalar = text.parse::<serde_json::Value>().ok().filter(|_| setting.is_scalar);
         named(&setting.name, scalar.map_or_else(|| text.into(), Value::from_serialize))
     };
-    let settings: Variables = site.program.settings.iter().map(setting).collect();
+    let settings: Variables = context.program.settings.iter().map(setting).collect();
     let roles: Variables =
-        site.program.roles.iter().map(|role| named(&role.name, object(of_role(&role.name)))).collect();
+        context.program.roles.iter().map(|role| named(&role.name, object(of_role(&role.name)))).collect();
     let groups = vec![
         named("settings", object(settings.clone())),
         named("roles", object(roles.clone())),
         named("env", Value::from_object(Secrets)),
     ];
-    object([roles, of_role(&site.role().name), of_node(site), settings, groups].concat())
+    object([roles, of_role(&context.role().name), of_node(context), settings, groups].concat())
 }
 
 /// A list that is printed with commas, as its placeholder is.

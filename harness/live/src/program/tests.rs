@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 
+use super::context::NodeContext;
 use super::ready::Ready;
-use super::site::Site;
 use super::*;
 
 const REGISTER: &[RequestExample<'_>] = &[
@@ -65,23 +65,23 @@ fn error(from: &str, to: &str) -> String {
     parse(&KV.replace(from, to)).unwrap_err().to_string()
 }
 
-/// What the host process of a node runs.
-fn hosted(program: &Program, node: u16, is_first: bool) -> host::HostedProgram {
+/// What the supervisor of a node runs.
+fn supervised(program: &Program, node: u16, is_first: bool) -> supervisor::SupervisedProgram {
     let addresses =
         (1..=program.nodes).map(|number| (NodeId(number), Ipv4Addr::new(127, 7, 9, number as u8))).collect();
-    Site { program, addresses: &addresses, run: Path::new("/run"), node: NodeId(node) }
-        .hosted(is_first, is_first)
+    NodeContext { program, addresses: &addresses, run: Path::new("/run"), node: NodeId(node) }
+        .supervised(is_first, is_first)
         .unwrap()
 }
 
 #[test]
 fn placeholders_stand_for_the_node_and_its_peers() {
     let program = parse(KV).unwrap();
-    let command = hosted(&program, 2, true).command.words;
+    let command = supervised(&program, 2, true).command.words;
     let expected = "sh kv.sh --id 2 --listen 127.7.9.2:8000 --peers n1=127.7.9.1:8000,n3=127.7.9.3:8000 \
                     --all=n1=127.7.9.1:8000,n2=127.7.9.2:8000,n3=127.7.9.3:8000 --data /run/nodes/n2/data";
     assert_eq!(command.join(" "), expected);
-    let ready = hosted(&program, 3, true).ready.unwrap();
+    let ready = supervised(&program, 3, true).ready.unwrap();
     assert_eq!(ready, Ready::Http("http://127.7.9.3:8000/health".to_owned()));
     assert_eq!((program.nodes, program.durable, program.timeout), (3, true, Duration::from_secs(1)));
 }
@@ -98,7 +98,7 @@ fn a_file_may_change_settings_of_another() {
         parse(&format!("base = 'base.toml'\nname = 'other'\n[settings]\n{settings}\n{node}"))
     };
     let program = with("level = 'read committed'", "{node} {level}").unwrap();
-    let command = hosted(&program, 2, true).command.words;
+    let command = supervised(&program, 2, true).command.words;
     assert_eq!(command, ["sh", "n2", "read committed"]);
     let error = |settings, command| with(settings, command).unwrap_err().to_string();
     assert!(error("level = 'a'", "{levl}").contains("unknown placeholder `levl`; did you mean `level`?"));
@@ -163,7 +163,7 @@ fn a_command_expresses_everything() {
         parse(&format!("{start}[client.command]\ncommand = \"sh client.sh {{ip}} {{all}}\"")).unwrap();
     let ClientProtocol::Command(command) = &program.client else { panic!("{program:?}") };
     let addresses = &[(NodeId(1), Ipv4Addr::new(127, 7, 9, 1))].into();
-    let words = Site { program: &program, addresses, run: Path::new("/"), node: NodeId(1) }
+    let words = NodeContext { program: &program, addresses, run: Path::new("/"), node: NodeId(1) }
         .client_command(command)
         .words;
     assert_eq!(words, ["sh", "client.sh", "127.7.9.1", "n1=127.7.9.1:8000"]);
@@ -187,7 +187,7 @@ proptest! {
     fn no_text_panics(start in 0..KV.len(), length in 0..40_usize, text in "[a-z{}\\[\\]\"'=.,\n 0-9-]{0,8}") {
         let changed = format!("{}{text}{}", &KV[..start], &KV[(start + length).min(KV.len())..]);
         if let Ok(program) = parse(&changed) {
-            hosted(&program, 1, true);
+            supervised(&program, 1, true);
         }
     }
 }
@@ -239,15 +239,15 @@ buy = { post = "/{seat}", headers = { Via = "{node}" }, sold = "/sold" }
 #[test]
 fn roles_have_their_own_commands_and_files() {
     let shop = parse(SHOP).unwrap();
-    let command = |node, is_first| hosted(&shop, node, is_first).command.words.join(" ");
+    let command = |node, is_first| supervised(&shop, node, is_first).command.words.join(" ");
     assert_eq!(
         [command(2, true), command(3, true), command(2, false)],
         ["sh new", "sh join db://127.7.9.1:5432 2", "sh again"]
     );
-    let db = hosted(&shop, 1, true);
+    let db = supervised(&shop, 1, true);
     assert_eq!(db.files[0].text, "false 127.7.9.2,127.7.9.3 n2 n3");
     assert_eq!(db.ready, Some(Ready::Log(r"x{2} on (?:127\.7\.9\.1)".to_owned())));
-    assert_eq!((db.init.len(), hosted(&shop, 1, false).init.len()), (1, 0));
+    assert_eq!((db.init.len(), supervised(&shop, 1, false).init.len()), (1, 0));
 }
 
 #[test]
@@ -274,7 +274,7 @@ fn variants_and_settings_override_single_keys() {
     };
     let large = with("large", "url").unwrap();
     assert_eq!((large.name.as_str(), large.nodes), ("shop-large", 4));
-    assert_eq!(hosted(&large, 2, true).command.words, ["sh", "join", "n2", "1"]);
+    assert_eq!(supervised(&large, 2, true).command.words, ["sh", "join", "n2", "1"]);
     assert!(with("larg", "url").unwrap_err().reason.contains("did you mean `large`?"));
     assert!(with("large", "uri").unwrap_err().reason.contains("unknown setting `uri`"));
 }
@@ -285,7 +285,7 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
         (
             "clients = false",
             "after = ['app']",
-            "kv.toml:5: `after`: the roles wait in a circle: db after app after db",
+            "kv.toml:5: `after`: the roles wait in a cycle: db after app after db",
         ),
         ("[\"db\"]", "['bd']", "kv.toml:13: `after`: unknown role `bd`"),
         ("clients = false", "user = 'no-such'", "kv.toml:5: `user`: unknown user `no-such`"),
@@ -306,7 +306,7 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
         ("1..20", "20..1", "kv.toml:19: `seat`: `20..1` is not a range"),
         ("{history}", "{ip}", "kv.toml:20: `check`: it belongs to no node"),
         ("check =", "# ", "kv.toml:18: `seats`: it needs a `check` or a `model`"),
-        ("name =", "base = 'kv.toml'\nname =", "kv.toml:1: `base`: the bases form a circle"),
+        ("name =", "base = 'kv.toml'\nname =", "kv.toml:1: `base`: the bases form a cycle"),
     ] {
         let error = parse(&SHOP.replace(from, to)).unwrap_err().to_string();
         assert!(error.starts_with(expected), "{to}: {error}");
@@ -344,7 +344,7 @@ fn read_from_disk(folder: &Path, files: &[(&str, &str)]) -> Program {
 #[test]
 fn a_built_in_base_provides_the_scripts_that_the_folder_lacks() {
     let folder = tempfile::tempdir().unwrap();
-    let script = |files| hosted(&read_from_disk(folder.path(), files), 1, true).command.words.remove(1);
+    let script = |files| supervised(&read_from_disk(folder.path(), files), 1, true).command.words.remove(1);
     assert_eq!(script(&[("own.toml", "base = 'kv'")]), "/run/program/kv.sh");
     assert_eq!(script(&[("kv.sh", "")]), "kv.sh");
 }

@@ -102,15 +102,15 @@ pub(crate) fn kill(root: i32) -> io::Result<()> {
     until_all(root, Signal::KILL, Entry::has_ended)
 }
 
-/// Ends a host process and everything that it has started.
-pub(crate) fn kill_with_host(host: &mut Child) -> io::Result<ExitStatus> {
-    if host.try_wait()?.is_none() {
-        // A stopped host process cannot start anything after the others were killed.
-        kill_process(Pid::from_child(host), Signal::STOP)?;
-        kill(host.id().cast_signed())?;
-        host.kill()?;
+/// Ends a supervisor and everything that it has started.
+pub(crate) fn kill_with_supervisor(supervisor: &mut Child) -> io::Result<ExitStatus> {
+    if supervisor.try_wait()?.is_none() {
+        // A stopped supervisor cannot start anything after the others were killed.
+        kill_process(Pid::from_child(supervisor), Signal::STOP)?;
+        kill(supervisor.id().cast_signed())?;
+        supervisor.kill()?;
     }
-    host.wait()
+    supervisor.wait()
 }
 
 /// Sends a signal to everything below `root`, and does not wait for its effect.
@@ -135,7 +135,7 @@ fn until_all(root: i32, signal: Signal, done: impl Fn(Entry) -> bool) -> io::Res
     let mut is_first = true;
     loop {
         let mut open = below(&[root])?;
-        // Each process gets the signal once in any case: the host process may have stopped it for a moment.
+        // Each process gets the signal once in any case: the supervisor may have stopped it for a moment.
         open.retain(|(_, entry)| is_first || !done(*entry));
         is_first = false;
         if open.is_empty() {

@@ -31,32 +31,32 @@ const UP: i16 = 1;
 /// The kernel's `struct ifreq`: an interface and a value.
 #[repr(C)]
 #[derive(Debug)]
-struct Request {
+struct InterfaceRequest {
     name: [u8; 16],
     value: [u8; 24],
 }
 
-impl Request {
-    fn new(name: &str, value: &[u8]) -> Request {
-        let mut request = Request { name: [0; 16], value: [0; 24] };
+impl InterfaceRequest {
+    fn new(name: &str, value: &[u8]) -> InterfaceRequest {
+        let mut request = InterfaceRequest { name: [0; 16], value: [0; 24] };
         request.name[..name.len()].copy_from_slice(name.as_bytes());
         request.value[..value.len()].copy_from_slice(value);
         request
     }
 
     /// An address, as a `struct sockaddr_in`.
-    fn address(name: &str, address: Ipv4Addr) -> Request {
+    fn address(name: &str, address: Ipv4Addr) -> InterfaceRequest {
         let mut value = [0; 8];
         value[..2].copy_from_slice(&AddressFamily::INET.as_raw().to_ne_bytes());
         value[4..].copy_from_slice(&address.octets());
-        Request::new(name, &value)
+        InterfaceRequest::new(name, &value)
     }
 
     fn send<const OPCODE: Opcode>(&mut self, to: impl AsFd) -> io::Result<()> {
         #[expect(unsafe_code, reason = "rustix has no function for network interfaces")]
         // SAFETY: All opcodes of this module read or write a `struct ifreq`.
         unsafe {
-            Ok(ioctl(to, Updater::<OPCODE, Request>::new(self))?)
+            Ok(ioctl(to, Updater::<OPCODE, InterfaceRequest>::new(self))?)
         }
     }
 }
@@ -72,15 +72,15 @@ pub(super) fn create(address: Ipv4Addr) -> io::Result<File> {
         .custom_flags(NONBLOCK)
         .open("/dev/net/tun")
         .map_err(|error| unavailable(&error))?;
-    Request::new("tun0", &TUN_WITHOUT_HEADER.to_ne_bytes())
+    InterfaceRequest::new("tun0", &TUN_WITHOUT_HEADER.to_ne_bytes())
         .send::<SET_INTERFACE>(&device)
         .map_err(doing("creating a TUN device"))?;
     let control = socket(AddressFamily::INET, SocketType::DGRAM, None)?;
-    Request::address("tun0", address).send::<SET_ADDRESS>(&control)?;
-    Request::address("tun0", Ipv4Addr::new(255, 255, 255, 0)).send::<SET_NETMASK>(&control)?;
-    Request::new("tun0", &MTU.to_ne_bytes()).send::<SET_MTU>(&control)?;
+    InterfaceRequest::address("tun0", address).send::<SET_ADDRESS>(&control)?;
+    InterfaceRequest::address("tun0", Ipv4Addr::new(255, 255, 255, 0)).send::<SET_NETMASK>(&control)?;
+    InterfaceRequest::new("tun0", &MTU.to_ne_bytes()).send::<SET_MTU>(&control)?;
     // In a user namespace this is not allowed. Then the queue keeps its default length of 500.
-    let _ = Request::new("tun0", &QUEUE.to_ne_bytes()).send::<SET_QUEUE>(&control);
+    let _ = InterfaceRequest::new("tun0", &QUEUE.to_ne_bytes()).send::<SET_QUEUE>(&control);
     bring_up(&control, "lo")?;
     bring_up(&control, "tun0")?;
     Ok(device)
@@ -98,8 +98,8 @@ fn unavailable(error: &io::Error) -> io::Error {
 }
 
 fn bring_up(control: impl AsFd, name: &str) -> io::Result<()> {
-    let mut request = Request::new(name, &[]);
+    let mut request = InterfaceRequest::new(name, &[]);
     request.send::<GET_FLAGS>(&control)?;
     let flags = i16::from_ne_bytes([request.value[0], request.value[1]]) | UP;
-    Request::new(name, &flags.to_ne_bytes()).send::<SET_FLAGS>(&control)
+    InterfaceRequest::new(name, &flags.to_ne_bytes()).send::<SET_FLAGS>(&control)
 }

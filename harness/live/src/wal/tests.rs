@@ -10,7 +10,7 @@ use super::*;
 
 /// What a test does to a log.
 #[derive(Clone, Debug)]
-enum Step {
+enum LogAction {
     /// Appends a record and gives it to the operating system.
     Append,
     /// Syncs.
@@ -21,12 +21,12 @@ enum Step {
     Kill,
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
+fn steps() -> impl Strategy<Value = Vec<LogAction>> {
     let step = prop_oneof![
-        6 => Just(Step::Append),
-        3 => Just(Step::Sync),
-        1 => (0..4_usize).prop_map(Step::Checkpoint),
-        1 => Just(Step::Kill),
+        6 => Just(LogAction::Append),
+        3 => Just(LogAction::Sync),
+        1 => (0..4_usize).prop_map(LogAction::Checkpoint),
+        1 => Just(LogAction::Kill),
     ];
     proptest::collection::vec(step, 0..24)
 }
@@ -40,7 +40,7 @@ fn open(dir: &Path) -> (Log, Vec<Vec<u8>>) {
 }
 
 /// Carries out the steps. Returns the records that are durable and those that are only written.
-fn run(dir: &Path, steps: &[Step]) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
+fn run(dir: &Path, steps: &[LogAction]) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
     let (mut log, records) = open(dir);
     assert!(records.is_empty());
     let (mut durable, mut written) = (Vec::<Vec<u8>>::new(), Vec::<Vec<u8>>::new());
@@ -51,21 +51,21 @@ fn run(dir: &Path, steps: &[Step]) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
     };
     for step in steps {
         match step {
-            Step::Append => {
+            LogAction::Append => {
                 written.push(record());
                 log.append(written.last().unwrap());
                 log.write().unwrap();
             }
-            Step::Sync => {
+            LogAction::Sync => {
                 log.sync(&mut || {}).unwrap();
                 durable.append(&mut written);
             }
-            Step::Checkpoint(count) => {
+            LogAction::Checkpoint(count) => {
                 written.clear();
                 durable = (0..*count).map(|_| record()).collect();
                 log.checkpoint(&durable, &mut || {}).unwrap();
             }
-            Step::Kill => {
+            LogAction::Kill => {
                 drop(log);
                 let (again, records) = open(dir);
                 durable.append(&mut written);
@@ -189,7 +189,10 @@ fn records_are_not_durable_before_the_sync() {
 #[test]
 fn a_log_without_a_segment_or_the_synced_file_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
-    run(dir.path(), &[Step::Append, Step::Sync, Step::Checkpoint(1), Step::Append, Step::Sync]);
+    run(
+        dir.path(),
+        &[LogAction::Append, LogAction::Sync, LogAction::Checkpoint(1), LogAction::Append, LogAction::Sync],
+    );
     let file = dir.path().join("synced");
     let kept = std::fs::read(&file).unwrap();
     std::fs::remove_file(&file).unwrap();

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use rashomon_core::{Counter, Event, FaultId, FaultKind, Map, MembershipChange, NodeId, Outcome, WorldError};
 
@@ -28,7 +29,7 @@ pub(super) struct Commands {
 struct ActiveCommand {
     id: FaultId,
     node: NodeId,
-    fault: &'static CustomFault,
+    fault: Arc<CustomFault>,
     stage: Stage,
     has_started: bool,
     is_ending: bool,
@@ -61,10 +62,10 @@ impl Commands {
 
 impl LiveWorld {
     fn fault_task(&self, fault: &CustomFault, command: &CommandTemplate, node: NodeId) -> Task {
-        let site = self.site(node).expect("only programs have custom faults");
-        let mut task = self.task(site, command);
+        let context = self.context(node).expect("only programs have custom faults");
+        let mut task = self.task(context, command);
         if let Some(user) = &fault.user {
-            task.line.account = user.for_folders(&site.dir(), &task.line.folder);
+            task.line.account = user.for_folders(&context.dir(), &task.line.folder);
         }
         task
     }
@@ -75,11 +76,14 @@ impl LiveWorld {
         kind: FaultKind,
         node: NodeId,
     ) -> Result<(), WorldError> {
-        let fault =
-            self.config.program.and_then(|program| program.faults.iter().find(|fault| fault.kind == kind));
+        let fault = self
+            .config
+            .program
+            .as_deref()
+            .and_then(|program| program.faults.iter().find(|fault| fault.kind == kind));
         let fault =
             fault.ok_or_else(|| WorldError::Node { node, reason: format!("it has no fault `{kind}`") })?;
-        let entry = fault.heal.as_ref().filter(|_| self.hosts[&node].is_external()).map(|heal| {
+        let entry = fault.heal.as_ref().filter(|_| self.states[&node].is_external()).map(|heal| {
             ledger::record(
                 &self.config.dir,
                 &format!("{:06}-{kind}-{node}", id.0),
@@ -89,13 +93,14 @@ impl LiveWorld {
         });
         let entry = entry.transpose().map_err(doing("recording an active fault"))?;
         let task = self.fault_task(fault, &fault.start, node);
-        let stage = Stage::Starting(Job::start(&self.hosts[&node].machine, move |cancelled| {
-            task.run(fault.timeout, cancelled)
+        let timeout = fault.timeout;
+        let stage = Stage::Starting(Job::start(&self.states[&node].machine, move |cancelled| {
+            task.run(timeout, cancelled)
         }));
         self.commands.faults.push(ActiveCommand {
             id,
             node,
-            fault,
+            fault: Arc::clone(fault),
             stage,
             has_started: false,
             is_ending: false,
@@ -137,7 +142,8 @@ impl LiveWorld {
 
     /// Returns false when the fault is over.
     fn advance_fault(&mut self, command: &mut ActiveCommand) -> bool {
-        let ActiveCommand { id, node, fault, has_started, .. } = *command;
+        let ActiveCommand { id, node, has_started, .. } = *command;
+        let fault = Arc::clone(&command.fault);
         match &mut command.stage {
             Stage::Starting(job) => {
                 let Some(result) = job.result() else { return true };
@@ -150,10 +156,10 @@ impl LiveWorld {
             }
             Stage::Active if command.is_ending => {
                 let Some(heal) = &fault.heal else { return false };
-                let task = self.fault_task(fault, heal, node);
+                let task = self.fault_task(&fault, heal, node);
                 // A `start` that has failed may have done a part of its work, or have left nothing to undo.
                 let run = if has_started { Task::repeat } else { Task::run };
-                command.stage = Stage::Healing(Job::start(&self.hosts[&node].machine, move |cancelled| {
+                command.stage = Stage::Healing(Job::start(&self.states[&node].machine, move |cancelled| {
                     run(&task, fault.timeout, cancelled)
                 }));
             }
@@ -179,7 +185,7 @@ impl LiveWorld {
     }
 
     fn log_command(&self, node: NodeId, what: &str, result: &JobResult) {
-        log(&self.hosts[&node].dir.join("commands.log"), &format!("{}: {what}", self.clock.now()), result);
+        log(&self.states[&node].dir.join("commands.log"), &format!("{}: {what}", self.clock.now()), result);
     }
 
     /// A node that was asked to leave may exit. It stays down until `join` has succeeded.
@@ -187,16 +193,17 @@ impl LiveWorld {
         let Some((process, change)) = self.commands.changes.front().copied() else { return };
         let (node, joins) = (change.node(), matches!(change, MembershipChange::Add(_)));
         let Some(job) = &mut self.commands.change else {
-            let site = self.site(node).expect("only programs have commands");
-            let (role, timeout) = (site.role(), site.role().timeout);
-            let mut task =
-                if joins { &role.join } else { &role.leave }.as_ref().map(|command| self.task(site, command));
+            let context = self.context(node).expect("only programs have commands");
+            let (role, timeout) = (context.role(), context.role().timeout);
+            let mut task = if joins { &role.join } else { &role.leave }
+                .as_ref()
+                .map(|command| self.task(context, command));
             if let Some(Task { processes: processes @ Processes::Node(_), .. }) = &mut task {
                 // The command must not end with the node.
                 *processes = Processes::Isolated;
             }
-            self.host_mut(node).has_left |= !joins;
-            self.commands.change = Some(Job::start(&self.hosts[&node].machine, move |cancelled| {
+            self.state_mut(node).has_left |= !joins;
+            self.commands.change = Some(Job::start(&self.states[&node].machine, move |cancelled| {
                 task.ok_or("its role has no `join` and `leave`")?.run(timeout, cancelled)
             }));
             return;
@@ -207,9 +214,9 @@ impl LiveWorld {
         self.log_command(node, if joins { "join" } else { "leave" }, &result);
         if joins && result.is_ok() {
             let (now, timeout) = (self.clock.now(), self.restart_timeout);
-            let host = self.host_mut(node);
-            (host.has_left, host.ready_by) = (false, now + timeout);
-            host.joined_at = Some(now);
+            let state = self.state_mut(node);
+            (state.has_left, state.ready_by) = (false, now + timeout);
+            state.joined_at = Some(now);
             // The final reads report a node that stays down.
             let _ = self.start_unless_down(node);
         }

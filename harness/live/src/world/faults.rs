@@ -8,7 +8,7 @@ use rashomon_core::{
     Time, WorldError,
 };
 
-use super::host::ProcessState;
+use super::node::ProcessState;
 use super::{LiveWorld, doing};
 use crate::control::{ClockState, Order};
 use crate::program::damage;
@@ -32,8 +32,8 @@ impl FaultActions for LiveWorld {
     }
 
     fn kill_process(&mut self, node: NodeId, power_fails: bool) -> Result<Killed, WorldError> {
-        let host = &self.hosts[&node];
-        let (log, was_paused) = (host.dir.join("wal"), host.paused);
+        let state = &self.states[&node];
+        let (log, was_paused) = (state.dir.join("wal"), state.paused);
         let mut killed = Killed::default();
         if power_fails && self.config.program.is_some() {
             // A machine without power does not close its connections. The end of a process does.
@@ -42,21 +42,21 @@ impl FaultActions for LiveWorld {
             let links: Vec<Link> = ends().map(|to| Link { from: node, to }).chain(to).collect();
             self.fabric.install(without_power(node), &links, LinkRule { cut: true, ..LinkRule::default() });
         }
-        if host.is_alive() {
+        if state.is_alive() {
             self.presence[&node].set_absent(true);
             killed.process = self.kill(node)?;
             // The last output of the process may have said that it was ready, which ended its absence.
             self.presence[&node].set_absent(killed.process);
         }
-        if self.hosts[&node].restart_at().is_some() {
+        if self.states[&node].restart_at().is_some() {
             // The fault keeps down a program that was about to start again.
-            self.host_mut(node).process = ProcessState::Killed;
+            self.state_mut(node).process = ProcessState::Killed;
             self.presence[&node].set_absent(true);
             killed.process = true;
         }
         if power_fails && self.config.program.is_some() {
             killed.lost_bytes = self
-                .host_mut(node)
+                .state_mut(node)
                 .with_disk(Disk::lose_unsynced)
                 .map_err(doing(format!("making the power of {node} fail")))?;
         } else if power_fails {
@@ -64,7 +64,7 @@ impl FaultActions for LiveWorld {
                 .map_err(doing(format!("making the power of {node} fail")))?;
             // A process that was paused may not have known that its disk is slow.
             if killed.lost_bytes > 0 && !was_paused {
-                self.host_mut(node).count_interrupted_sync();
+                self.state_mut(node).count_interrupted_sync();
             }
         }
         Ok(killed)
@@ -72,7 +72,7 @@ impl FaultActions for LiveWorld {
 
     fn start_process(&mut self, node: NodeId) -> Result<(), WorldError> {
         self.fabric.remove(without_power(node));
-        match self.hosts[&node].process {
+        match self.states[&node].process {
             ProcessState::Killed => self.launch(node),
             ProcessState::Running(_)
             | ProcessState::Crashed(_)
@@ -82,39 +82,39 @@ impl FaultActions for LiveWorld {
     }
 
     fn pause_process(&mut self, node: NodeId) -> Result<bool, WorldError> {
-        let Some(process) = self.host_mut(node).process() else { return Ok(false) };
+        let Some(process) = self.state_mut(node).process() else { return Ok(false) };
         process.stop().map_err(doing(format!("pausing {node}")))?;
-        self.host_mut(node).paused = true;
+        self.state_mut(node).paused = true;
         self.presence[&node].set_absent(true);
         Ok(true)
     }
 
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
         let ready_by = self.clock.now() + self.restart_timeout;
-        let host = self.host_mut(node);
-        if !host.paused {
+        let state = self.state_mut(node);
+        if !state.paused {
             return Ok(());
         }
-        if let Some(process) = host.process() {
+        if let Some(process) = state.process() {
             process.resume().map_err(doing(format!("resuming {node}")))?;
         }
-        host.paused = false;
-        host.ready_by = host.ready_by.max(ready_by);
-        if host.ready {
+        state.paused = false;
+        state.ready_by = state.ready_by.max(ready_by);
+        if state.ready {
             self.returned(node);
         }
         Ok(())
     }
 
     fn set_disk(&mut self, node: NodeId, delay: Option<DurationRange>) {
-        let host = self.host_mut(node);
-        host.disk_delay = delay;
-        host.slow_syncs_before = host.counters().slow_syncs;
+        let state = self.state_mut(node);
+        state.disk_delay = delay;
+        state.slow_syncs_before = state.counters().slow_syncs;
         self.order(node, |id| Order::SlowDisk { id, delay });
     }
 
     fn fill_disk(&mut self, node: NodeId, full: bool) -> Result<bool, WorldError> {
-        let used_up = self.host_mut(node).with_disk(move |disk| {
+        let used_up = self.state_mut(node).with_disk(move |disk| {
             let used_up = disk.is_used_up()?;
             if full {
                 disk.fill()?;
@@ -127,30 +127,30 @@ impl FaultActions for LiveWorld {
     }
 
     fn wipe_disk(&mut self, node: NodeId) -> Result<(), WorldError> {
-        let host = self.host_mut(node);
-        let (log, data) = (host.dir.join("wal"), host.dir.join("data"));
-        (host.is_prepared, host.damage) = (false, Vec::new());
+        let state = self.state_mut(node);
+        let (log, data) = (state.dir.join("wal"), state.dir.join("data"));
+        (state.is_prepared, state.damage) = (false, Vec::new());
         let wiped = if log.exists() {
             std::fs::remove_dir_all(log)
         } else {
-            host.machine.run(move || damage::wipe(&data))
+            state.machine.run(move || damage::wipe(&data))
         };
         wiped.map_err(doing(format!("wiping the disk of {node}")))
     }
 
     fn set_slowdown(&mut self, node: NodeId, factor: u8) {
-        let host = self.host_mut(node);
-        host.slowdown = factor;
-        if host.program.is_none() {
+        let state = self.state_mut(node);
+        state.slowdown = factor;
+        if state.program.is_none() {
             return self.order(node, |id| Order::SlowNode { id, factor });
         }
-        host.was_throttled &= factor > 1;
-        host.throttle.get_or_insert((false, Time::ZERO));
+        state.was_throttled &= factor > 1;
+        state.throttle.get_or_insert((false, Time::ZERO));
         self.throttle(node, self.clock.now());
     }
 
     fn was_throttled(&self, node: NodeId) -> bool {
-        self.hosts[&node].was_throttled
+        self.states[&node].was_throttled
     }
 
     fn begin_operation(&mut self, id: FaultId, kind: FaultKind, node: NodeId) -> Result<(), WorldError> {
@@ -168,10 +168,10 @@ impl FaultActions for LiveWorld {
 
     fn set_clock(&mut self, node: NodeId, skews: Vec<Skew>) {
         let now = self.clock.now();
-        let host = self.host_mut(node);
-        host.wall.set(now, skews);
-        let wall = host.wall.clone();
-        self.host_mut(node).clock_order = self.next_order;
+        let state = self.state_mut(node);
+        state.wall.set(now, skews);
+        let wall = state.wall.clone();
+        self.state_mut(node).clock_order = self.next_order;
         self.order(node, |id| Order::Clock { id, wall });
     }
 
@@ -185,14 +185,14 @@ impl FaultActions for LiveWorld {
     }
 
     fn slow_syncs(&self, node: NodeId) -> u64 {
-        self.hosts[&node].counters().slow_syncs
+        self.states[&node].counters().slow_syncs
     }
 
     fn clock_uses(&self, node: NodeId) -> u64 {
         match self.config.program {
             // It acknowledges nothing, but its reads are observed.
-            Some(_) => self.hosts[&node].counters().clock_reads,
-            None => self.hosts[&node].clock_uses,
+            Some(_) => self.states[&node].counters().clock_reads,
+            None => self.states[&node].clock_uses,
         }
     }
 }
@@ -220,7 +220,7 @@ impl LiveWorld {
         if !self.fabric.is_running() {
             return not_healed("the network has stopped forwarding messages".to_owned());
         }
-        while self.commands.is_healing() || self.hosts.values().any(|host| host.stopping.is_some()) {
+        while self.commands.is_healing() || self.states.values().any(|state| state.stopping.is_some()) {
             self.pump(self.clock.now() + SETTING_TIMEOUT);
         }
         if let Some(failure) = self.commands.failures.first() {
@@ -229,7 +229,8 @@ impl LiveWorld {
         // Each node gets ready, or is ended for being late.
         let mut starting = self.nodes.clone();
         loop {
-            starting.retain(|node| self.hosts[node].is_starting() || self.hosts[node].restart_at().is_some());
+            starting
+                .retain(|node| self.states[node].is_starting() || self.states[node].restart_at().is_some());
             // The other nodes may be waiting for one that the caller has yet to revive.
             if self.events.iter().any(|event| matches!(event, Event::Exit { exit, .. } if !exit.restarts)) {
                 return not_healed("a program has exited".to_owned());
@@ -242,19 +243,19 @@ impl LiveWorld {
         if let Some(node) = self.ping(self.config.ready_timeout).first() {
             return Err(WorldError::Node { node: *node, reason: "it does not answer".to_owned() });
         }
-        for host in self.hosts.values() {
-            let problem = match &host.process {
-                ProcessState::Killed if host.has_left => continue,
+        for state in self.states.values() {
+            let problem = match &state.process {
+                ProcessState::Killed if state.has_left => continue,
                 ProcessState::Killed => "is not running",
                 ProcessState::Crashed(reason) => reason,
-                ProcessState::Running(_) if host.has_lost_control => "is being ended by the harness",
-                ProcessState::Running(_) if host.paused => "is paused",
-                ProcessState::Running(_) if host.ready && host.clock != ClockState::CORRECT => {
+                ProcessState::Running(_) if state.has_lost_control => "is being ended by the harness",
+                ProcessState::Running(_) if state.paused => "is paused",
+                ProcessState::Running(_) if state.ready && state.clock != ClockState::CORRECT => {
                     "its clock is wrong"
                 }
                 ProcessState::Running(_) | ProcessState::Exited(_) | ProcessState::External => continue,
             };
-            return not_healed(format!("{}: {problem}", host.node));
+            return not_healed(format!("{}: {problem}", state.node));
         }
         Ok(())
     }

@@ -1,14 +1,14 @@
 //! The cluster of real processes, on the side of the harness.
 
 mod faults;
-mod host;
+mod node;
 mod processes;
 mod usage;
 
 mod commands;
 mod deployment;
 mod job;
-mod operations;
+mod operational;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -30,7 +30,7 @@ use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::address::MAX_NODES;
-use crate::clients::{AnyServer, ClientHost, Clients};
+use crate::clients::{AnyServer, ClientEnvironment, ClientPool};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::control::NodeCounters;
@@ -41,11 +41,11 @@ use crate::notice::{Notice, Notices};
 use crate::output::excerpt;
 use crate::presence::Presence;
 use crate::program::NodeAddresses;
+use crate::program::context::NodeContext;
 use crate::program::disk::{Disk, own_mounts};
 use crate::program::redactor::Redactor;
-use crate::program::site::Site;
 use crate::tun::MachineCounters;
-use host::{Host, ProcessState};
+use node::{NodeState, ProcessState};
 pub use usage::cpu_time_below;
 
 /// How many reports may wait for the world.
@@ -78,19 +78,19 @@ pub struct LiveWorld {
     exited: Vec<NodeId>,
     /// Runs the clients.
     runtime: Runtime,
-    clients: Clients,
+    clients: ClientPool,
     presence: Arc<BTreeMap<NodeId, Presence>>,
     fabric: Fabric,
     /// The threads that read the output of processes that have ended.
     threads: Vec<JoinHandle<()>>,
-    hosts: BTreeMap<NodeId, Host>,
+    states: BTreeMap<NodeId, NodeState>,
     faults: FaultRecord,
     /// The number of the next order to a node.
     next_order: u64,
     ips: NodeAddresses,
     clients_machine: Arc<Machine>,
     redactor: Option<Redactor>,
-    operations: operations::Operations,
+    operational: operational::OperationalFaults,
     commands: commands::Commands,
     /// The nodes of a program that claim to lead, the latest last.
     claims: Vec<NodeId>,
@@ -146,7 +146,7 @@ impl LiveWorld {
         if world.config.own_disks {
             world.create_disks()?;
         }
-        if let Some(program) = world.config.program {
+        if let Some(program) = &world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
@@ -187,24 +187,29 @@ impl LiveWorld {
             .connect(&machines, &clients, settings)
             .map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
-        let (mut hosts, mut servers) = (BTreeMap::new(), BTreeMap::new());
+        let (mut states, mut servers) = (BTreeMap::new(), BTreeMap::new());
         let last_seen = LastSeen::default();
         for (node, machine) in machines {
             let dir = config.dir.join("nodes").join(node.to_string());
             let data = dir.join("data");
             std::fs::create_dir_all(&data).map_err(doing(format!("creating {}", data.display())))?;
-            let site =
-                config.program.map(|program| Site { program, addresses: &ips, run: &config.dir, node });
-            let server = match site.filter(|site| site.role().clients) {
+            let context = config.program.as_deref().map(|program| NodeContext {
+                program,
+                addresses: &ips,
+                run: &config.dir,
+                node,
+            });
+            let server = match context.filter(|context| context.role().clients) {
                 None => Ok(AnyServer::reference(fabric.addresses().client_address(node))),
-                Some(site) => {
+                Some(context) => {
                     let executable = &config.executable;
-                    let host = ClientHost { machine: &clients, executable, dir: &dir, last_seen: &last_seen };
-                    AnyServer::of_program(site, host)
+                    let environment =
+                        ClientEnvironment { machine: &clients, executable, dir: &dir, last_seen: &last_seen };
+                    AnyServer::of_program(context, environment)
                 }
             };
             servers.insert(node, server.map_err(|reason| WorldError::Node { node, reason })?);
-            hosts.insert(node, Host::new(node, dir, machine, config.program));
+            states.insert(node, NodeState::new(node, dir, machine, config.program.clone()));
         }
         let (notices_sender, notices) = channel(MAX_NOTICES);
         let runtime = Builder::new_current_thread()
@@ -213,7 +218,7 @@ impl LiveWorld {
             .build()
             .map_err(doing("preparing the clients"))?;
         let clients_machine = clients;
-        let clients = Clients::new(
+        let clients = ClientPool::new(
             runtime.handle(),
             config.policy,
             clock,
@@ -229,7 +234,7 @@ impl LiveWorld {
             threads: Vec::new(),
             faults: FaultRecord::default(),
             next_order: 1,
-            operations: operations::Operations::default(),
+            operational: operational::OperationalFaults::default(),
             commands: commands::Commands::default(),
             claims: Vec::new(),
             leader: None,
@@ -248,34 +253,34 @@ impl LiveWorld {
             clients,
             presence,
             fabric,
-            hosts,
+            states,
         })
     }
 
     /// Gives each node a disk of its own, which the clients see as well.
     fn create_disks(&mut self) -> Result<(), WorldError> {
         self.clients_machine.run(own_mounts).map_err(doing("preparing the mounts of the clients"))?;
-        for (node, host) in &mut self.hosts {
-            let (data, clients) = (host.dir.join("data"), Arc::clone(&self.clients_machine));
-            let disk = host.machine.run(move || {
+        for (node, state) in &mut self.states {
+            let (data, clients) = (state.dir.join("data"), Arc::clone(&self.clients_machine));
+            let disk = state.machine.run(move || {
                 let mut disk = Disk::create(&data)?;
                 disk.share_with(clients).map(|()| disk)
             });
-            host.disk = Some(disk.map_err(doing(format!("preparing the disk of {node}")))?);
+            state.disk = Some(disk.map_err(doing(format!("preparing the disk of {node}")))?);
         }
         Ok(())
     }
 
     /// The process id of each node that has a process.
     pub fn pids(&self) -> BTreeMap<NodeId, i32> {
-        let pid = |host: &Host| match &host.process {
-            ProcessState::Running(process) => Some((host.node, process.pid())),
+        let pid = |state: &NodeState| match &state.process {
+            ProcessState::Running(process) => Some((state.node, process.pid())),
             ProcessState::Killed
             | ProcessState::Crashed(_)
             | ProcessState::Exited(_)
             | ProcessState::External => None,
         };
-        self.hosts.values().filter_map(pid).collect()
+        self.states.values().filter_map(pid).collect()
     }
 
     /// The address of each node for its clients.
@@ -290,8 +295,8 @@ impl LiveWorld {
         Ok(Network {
             links,
             machines,
-            nodes: self.hosts.values().map(|host| (host.node, host.counters())).collect(),
-            starts: self.hosts.values().map(|host| (host.node, host.incarnation.into())).collect(),
+            nodes: self.states.values().map(|state| (state.node, state.counters())).collect(),
+            starts: self.states.values().map(|state| (state.node, state.incarnation.into())).collect(),
             strays,
             ..Network::default()
         })
@@ -310,17 +315,17 @@ impl LiveWorld {
 
     /// The findings in the output of each node. They are complete after [`shutdown`](Self::shutdown), even if that fails.
     pub fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
-        self.hosts.values().map(|host| (host.node, host.watch.findings())).collect()
+        self.states.values().map(|state| (state.node, state.watch.findings())).collect()
     }
 
     /// Waits for reports no later than `until`, and handles all that there are.
     fn pump(&mut self, until: Time) {
         let until = self
-            .hosts
+            .states
             .values()
-            .filter_map(Host::restart_at)
+            .filter_map(NodeState::restart_at)
             .chain(self.next_ready_by())
-            .chain(self.has_operations().then(|| self.clock.now() + POLL))
+            .chain(self.needs_polling().then(|| self.clock.now() + POLL))
             .fold(until, Time::min);
         let next = next_notice(&mut self.notices, self.clock, until);
         if let Some(notice) = self.runtime.block_on(next) {
@@ -332,8 +337,8 @@ impl LiveWorld {
         }
         self.end_late_starters();
         self.restart_exited();
-        if self.has_operations() {
-            self.advance_operations();
+        if self.needs_polling() {
+            self.advance_faults();
         }
     }
 }
@@ -370,6 +375,7 @@ impl World for LiveWorld {
         match self
             .config
             .program
+            .as_deref()
             .and_then(|_| MembershipChange::parse(&call.body)?.ok())
             .filter(|change| self.nodes.contains(&change.node()))
         {
@@ -406,7 +412,7 @@ impl World for LiveWorld {
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
         let impact = FaultRecord::heal(self, id);
         let ready_by = self.clock.now() + self.restart_timeout;
-        self.hosts.values_mut().for_each(|host| host.ready_by = ready_by);
+        self.states.values_mut().for_each(|state| state.ready_by = ready_by);
         impact
     }
 
@@ -416,12 +422,12 @@ impl World for LiveWorld {
 
     fn revive(&mut self, node: NodeId) -> bool {
         let at = self.clock.now() + processes::RESTART_DELAY;
-        let host = self.host_mut(node);
-        if let ProcessState::Crashed(_) = host.process {
-            if host.is_beyond_repair {
+        let state = self.state_mut(node);
+        if let ProcessState::Crashed(_) = state.process {
+            if state.is_beyond_repair {
                 return false;
             }
-            host.process = ProcessState::Exited(at);
+            state.process = ProcessState::Exited(at);
         }
         true
     }
@@ -433,7 +439,7 @@ impl World for LiveWorld {
     }
 
     fn damaged(&self) -> Vec<NodeId> {
-        self.hosts.values().filter(|host| !host.damage.is_empty()).map(|host| host.node).collect()
+        self.states.values().filter(|state| !state.damage.is_empty()).map(|state| state.node).collect()
     }
 
     fn process_ids(&self) -> Vec<i32> {
@@ -441,15 +447,15 @@ impl World for LiveWorld {
     }
 
     fn running(&self) -> Vec<NodeId> {
-        self.hosts
+        self.states
             .values()
-            .filter(|host| host.is_running() && host.stopping.is_none() || host.is_external())
-            .map(|host| host.node)
+            .filter(|state| state.is_running() && state.stopping.is_none() || state.is_external())
+            .map(|state| state.node)
             .collect()
     }
 
     fn ready(&self) -> Vec<NodeId> {
-        self.running().into_iter().filter(|node| self.hosts[node].ready).collect()
+        self.running().into_iter().filter(|node| self.states[node].ready).collect()
     }
 
     fn delivered(&mut self) -> Vec<(Link, u64)> {
@@ -471,7 +477,7 @@ impl World for LiveWorld {
 
     fn last_output(&self, node: NodeId) -> String {
         let client = excerpt("the standard error of the client", &self.clients.last_lines(node));
-        let ProcessState::Running(process) = &self.hosts[&node].process else { return client };
+        let ProcessState::Running(process) = &self.states[&node].process else { return client };
         client + &excerpt(&format!("the end of the log of {node}"), &process.last_lines())
     }
 

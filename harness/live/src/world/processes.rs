@@ -9,28 +9,28 @@ use rashomon_core::{
     AnyProbe, Event, Link, NodeId, Outcome, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
 };
 
-use super::host::{Host, ProcessState};
+use super::node::{NodeState, ProcessState};
 use super::{LiveWorld, doing};
 use crate::control::{NodeCounters, Order, Report};
 use crate::node::{NodeConfig, Peer, VERSION};
 use crate::notice::{Notice, OutputLine};
-use crate::process::{Launch, NodeProcess, describe, fatal_signal};
+use crate::process::{NodeProcess, StartRequest, describe, fatal_signal};
 use crate::program::Restart;
-use crate::program::host::HOST;
+use crate::program::supervisor::SUPERVISOR;
 
 /// The pause before a program that has exited is started again.
 pub(super) const RESTART_DELAY: Duration = Duration::from_millis(200);
 
 impl LiveWorld {
-    pub(super) fn host_mut(&mut self, node: NodeId) -> &mut Host {
-        self.hosts.get_mut(&node).expect("every node has a host")
+    pub(super) fn state_mut(&mut self, node: NodeId) -> &mut NodeState {
+        self.states.get_mut(&node).expect("every node has a state")
     }
 
     /// Starts a node's process. It reports later that it is ready.
     pub(super) fn launch(&mut self, node: NodeId) -> Result<(), WorldError> {
-        let program = self.hosted(node)?;
+        let program = self.supervised(node)?;
         let now = self.clock.now();
-        let is_first = self.hosts[&node].incarnation == 0;
+        let is_first = self.states[&node].incarnation == 0;
         let ready_by = now + if is_first { self.start_timeout(node) } else { self.restart_timeout };
         let link = |from, to| Link { from, to };
         let others = self.nodes.iter().filter(|other| **other != node);
@@ -40,53 +40,53 @@ impl LiveWorld {
             address: addresses.send_address(link(node, *peer)),
             listen: addresses.receive_address(link(*peer, node)),
         });
-        let host = self.hosts.get_mut(&node).expect("every node has a host");
-        host.incarnation += 1;
+        let state = self.states.get_mut(&node).expect("every node has a state");
+        state.incarnation += 1;
         // The configuration contains the disk and the clock as all orders so far have set them.
-        host.configured = self.next_order - 1;
-        host.ordered = host.configured;
+        state.configured = self.next_order - 1;
+        state.ordered = state.configured;
         let config = NodeConfig {
             version: VERSION,
             run: self.config.run,
             me: node,
             nodes: self.nodes.clone(),
-            incarnation: host.incarnation,
-            parent: host.machine.harness_pid(),
+            incarnation: state.incarnation,
+            parent: state.machine.harness_pid(),
             clock: self.clock,
             seed: self.config.seed,
             clients: addresses.client_address(node),
             peers: peers.collect(),
             bugs: self.config.bugs.clone(),
             options: self.config.options.clone(),
-            log: host.dir.join("wal"),
-            disk_delay: host.disk_delay,
-            slowdown: host.slowdown,
-            wall: host.wall.clone(),
-            syncs_fail: host.failing_syncs.is_some(),
+            log: state.dir.join("wal"),
+            disk_delay: state.disk_delay,
+            slowdown: state.slowdown,
+            wall: state.wall.clone(),
+            syncs_fail: state.failing_syncs.is_some(),
         };
-        let path = host.dir.join("config.json");
+        let path = state.dir.join("config.json");
         serde_json::to_vec_pretty(&config)
             .map_err(std::io::Error::from)
             .and_then(|text| std::fs::write(&path, text))
             .map_err(doing(format!("writing {}", path.display())))?;
-        let launch = Launch {
+        let launch = StartRequest {
             executable: &self.config.executable,
-            system: self.config.program.map_or(self.config.system.as_str(), |_| HOST),
+            system: self.config.program.as_deref().map_or(self.config.system.as_str(), |_| SUPERVISOR),
             node,
-            incarnation: host.incarnation,
-            dir: &host.dir,
+            incarnation: state.incarnation,
+            dir: &state.dir,
             program: program.as_ref(),
-            watch: &host.watch,
+            watch: &state.watch,
             clock: self.clock,
         };
-        let process = NodeProcess::launch(&host.machine, &launch, self.notices_sender.clone())
+        let process = NodeProcess::launch(&state.machine, &launch, self.notices_sender.clone())
             .map_err(doing(format!("spawning {node}")))?;
-        host.process = ProcessState::Running(process);
-        host.ready = false;
-        host.ready_by = ready_by;
-        host.started_at = now;
-        host.ready_at = Time::MAX;
-        host.has_served = false;
+        state.process = ProcessState::Running(process);
+        state.ready = false;
+        state.ready_by = ready_by;
+        state.started_at = now;
+        state.ready_at = Time::MAX;
+        state.has_served = false;
         Ok(())
     }
 
@@ -95,7 +95,7 @@ impl LiveWorld {
         loop {
             self.launch_unblocked()?;
             self.check_start(interrupted)?;
-            if self.hosts.values().all(|host| host.ready) {
+            if self.states.values().all(|state| state.ready) {
                 return Ok(());
             }
             self.pump(self.clock.now() + RESTART_DELAY);
@@ -107,9 +107,9 @@ impl LiveWorld {
         if interrupted.load(Ordering::Relaxed) && self.config.program.is_some() {
             return Err(doing("starting the nodes")(std::io::ErrorKind::Interrupted.into()));
         }
-        for host in self.hosts.values() {
-            if let ProcessState::Crashed(reason) = &host.process {
-                return Err(WorldError::Node { node: host.node, reason: reason.clone() });
+        for state in self.states.values() {
+            if let ProcessState::Crashed(reason) = &state.process {
+                return Err(WorldError::Node { node: state.node, reason: reason.clone() });
             }
         }
         if let Some(Event::InvalidOutput { node, line }) =
@@ -117,7 +117,7 @@ impl LiveWorld {
         {
             let (node, line) = (*node, line.clone());
             let end = format!("wrote a line to its standard output that is not a probe: `{line}`");
-            let reason = match self.host_mut(node).process() {
+            let reason = match self.state_mut(node).process() {
                 Some(process) => {
                     let _ = process.kill();
                     process.exit_report(&end)
@@ -131,17 +131,17 @@ impl LiveWorld {
 
     /// How long a node may take to get ready at first.
     fn start_timeout(&self, node: NodeId) -> Duration {
-        self.site(node)
-            .filter(|site| site.program.roles.len() > 1)
-            .map_or(self.config.ready_timeout, |site| site.role().timeout)
+        self.context(node)
+            .filter(|context| context.program.roles.len() > 1)
+            .map_or(self.config.ready_timeout, |context| context.role().timeout)
     }
 
     /// When the next starting node must be ready. There is no limit during a fault: the node may need a quorum for it.
     pub(super) fn next_ready_by(&self) -> Option<Time> {
-        self.hosts
+        self.states
             .values()
-            .filter(|host| host.is_starting() && !self.faults.is_disruptive())
-            .map(|host| host.ready_by)
+            .filter(|state| state.is_starting() && !self.faults.is_disruptive())
+            .map(|state| state.ready_by)
             .min()
     }
 
@@ -152,21 +152,21 @@ impl LiveWorld {
         if first > now {
             return;
         }
-        let late = |host: &&Host| host.is_starting() && host.ready_by <= now;
-        let late: Vec<NodeId> = self.hosts.values().filter(late).map(|host| host.node).collect();
+        let late = |state: &&NodeState| state.is_starting() && state.ready_by <= now;
+        let late: Vec<NodeId> = self.states.values().filter(late).map(|state| state.node).collect();
         for node in late {
-            let is_first = self.hosts[&node].incarnation == 1;
+            let is_first = self.states[&node].incarnation == 1;
             let timeout = if is_first { self.start_timeout(node) } else { self.restart_timeout };
-            let key = match (self.config.program, is_first) {
+            let key = match (&self.config.program, is_first) {
                 (Some(_), false) => " (`recovery-timeout`)",
                 _ => "",
             };
-            let missing = self.host_mut(node).checks.take().and_then(|mut checks| checks.finish().err());
+            let missing = self.state_mut(node).checks.take().and_then(|mut checks| checks.finish().err());
             let mut report = format!(
                 "was not ready within {timeout:?}{key}{}",
                 missing.map(|reason| format!(": {reason}")).unwrap_or_default()
             );
-            if let Some(process) = self.host_mut(node).process() {
+            if let Some(process) = self.state_mut(node).process() {
                 // The node stays down either way.
                 let _ = process.kill();
                 report = process.exit_report(&report);
@@ -179,20 +179,21 @@ impl LiveWorld {
     /// Starts the programs that have exited again. That gives them no more time to get ready.
     pub(super) fn restart_exited(&mut self) {
         let now = self.clock.now();
-        while let Some(host) = self.hosts.values().find(|host| host.restart_at().is_some_and(|at| at <= now))
+        while let Some(state) =
+            self.states.values().find(|state| state.restart_at().is_some_and(|at| at <= now))
         {
-            let (node, ready_by) = (host.node, host.ready_by);
+            let (node, ready_by) = (state.node, state.ready_by);
             if self.faults.keeps_dead(node) || self.launch(node).is_err() {
                 // Verifying that all faults are healed reports this as a failure of the harness.
-                self.host_mut(node).process = ProcessState::Killed;
+                self.state_mut(node).process = ProcessState::Killed;
             }
-            self.host_mut(node).ready_by = ready_by;
+            self.state_mut(node).ready_by = ready_by;
         }
     }
 
     /// A process of this node has ended. If it is the current one, the node has crashed.
     pub(super) fn process_exited(&mut self, node: NodeId) {
-        let Some(process) = self.host_mut(node).process() else { return };
+        let Some(process) = self.state_mut(node).process() else { return };
         // Otherwise the notice is about an earlier process, which a fault killed.
         if let Ok(Some(status)) = process.exit_status() {
             self.ended_by_itself(node, status);
@@ -201,54 +202,54 @@ impl LiveWorld {
 
     /// Reports the end of a process that no fault has killed.
     fn ended_by_itself(&mut self, node: NodeId, status: ExitStatus) {
-        if let Some(process) = self.host_mut(node).process() {
+        if let Some(process) = self.state_mut(node).process() {
             process.await_reports();
         }
         self.handle_notices();
-        let (host, now) = (&self.hosts[&node], self.clock.now());
-        if host.has_lost_control {
+        let (state, now) = (&self.states[&node], self.clock.now());
+        if state.has_lost_control {
             // The harness has ended the program, and an event has reported that already.
             let reason = "the harness lost control of its clock or disk, and ended it; see its log";
             return self.remove_process(node, ProcessState::Crashed(reason.to_owned()));
         }
         let mut exit = ProcessExit {
             node,
-            started: host.started_at,
+            started: state.started_at,
             at: now,
             signal: fatal_signal(status),
-            ready_for: now.since(host.ready_at),
-            has_served: host.has_served,
-            has_failed_sync: host.latest.failed_syncs > 0,
-            has_damage: !host.damage.is_empty(),
-            stop_request: host.stopping.map(|stopping| (stopping.fault, stopping.signal)),
-            last_outside: if host.has_left { Some(now) } else { host.joined_at },
+            ready_for: now.since(state.ready_at),
+            has_served: state.has_served,
+            has_failed_sync: state.latest.failed_syncs > 0,
+            has_damage: !state.damage.is_empty(),
+            stop_request: state.stopping.map(|stopping| (stopping.fault, stopping.signal)),
+            last_outside: if state.has_left { Some(now) } else { state.joined_at },
             restarts: false,
         };
         let is_restored =
-            exit.has_damage && host.stopping.is_none() && !host.has_left && self.repair_files(node);
+            exit.has_damage && state.stopping.is_none() && !state.has_left && self.repair_files(node);
         let (restarts, timeout) = (self.restarts_after(node, status), self.restart_timeout);
         let has_faults = self.faults.is_disruptive();
-        let host = self.host_mut(node);
-        if host.ready || is_restored || host.stopping.is_some() {
-            host.ready_by = now + timeout;
+        let state = self.state_mut(node);
+        if state.ready || is_restored || state.stopping.is_some() {
+            state.ready_by = now + timeout;
         }
-        host.is_beyond_repair = exit.has_damage && !is_restored && !exit.has_served;
-        let (state, when) = if host.has_left {
+        state.is_beyond_repair = exit.has_damage && !is_restored && !exit.has_served;
+        let (next, when) = if state.has_left {
             (Some(ProcessState::Killed), " after `leave`")
-        } else if host.stopping.is_some() {
+        } else if state.stopping.is_some() {
             (Some(ProcessState::Exited(now)), " while it stopped")
-        } else if !restarts || host.is_beyond_repair {
-            (None, if host.ready || host.incarnation == 1 { "" } else { " while it restarted" })
-        } else if has_faults || now + timeout / 4 < host.ready_by {
+        } else if !restarts || state.is_beyond_repair {
+            (None, if state.ready || state.incarnation == 1 { "" } else { " while it restarted" })
+        } else if has_faults || now + timeout / 4 < state.ready_by {
             exit.restarts = true;
             (Some(ProcessState::Exited(now + RESTART_DELAY)), "")
         } else {
             // Giving up a little early shows the log of a failed start, and not of one that the timeout cut short.
             (None, " again and again, without getting ready")
         };
-        let Some(process) = host.process() else { return };
+        let Some(process) = state.process() else { return };
         let report = process.exit_report(&(describe(status) + when));
-        self.remove_process(node, state.unwrap_or_else(|| ProcessState::Crashed(report.clone())));
+        self.remove_process(node, next.unwrap_or_else(|| ProcessState::Crashed(report.clone())));
         self.events.push_back(match self.config.program {
             Some(_) => Event::Exit { exit: Box::new(exit), report },
             None => Event::Crash { node, report },
@@ -257,30 +258,30 @@ impl LiveWorld {
 
     /// Whether `restart` in the system file applies to this exit. It never does to a failed `init`.
     fn restarts_after(&self, node: NodeId, status: ExitStatus) -> bool {
-        let host = &self.hosts[&node];
-        match self.site(node).map_or(Restart::Never, |site| site.role().restart) {
-            _ if host.incarnation == 1 && !host.is_prepared => false,
+        let state = &self.states[&node];
+        match self.context(node).map_or(Restart::Never, |context| context.role().restart) {
+            _ if state.incarnation == 1 && !state.is_prepared => false,
             Restart::Never => false,
             Restart::OnFailure => !status.success(),
             Restart::Always => true,
         }
     }
 
-    /// Removes a process that has ended from its host.
-    fn remove_process(&mut self, node: NodeId, state: ProcessState) {
+    /// Removes a process that has ended from its state.
+    fn remove_process(&mut self, node: NodeId, next: ProcessState) {
         // Its last output comes before the event of its end.
         self.handle_notices();
         self.fabric.process_ended(node);
         self.clients.process_ended(node);
         self.set_leads(node, false);
-        let host = self.host_mut(node);
-        host.ready = false;
-        (host.stopping, host.checks) = (None, None);
+        let state = self.state_mut(node);
+        state.ready = false;
+        (state.stopping, state.checks) = (None, None);
         // A pause ends with the process.
-        host.paused = false;
-        host.past = host.counters();
-        host.latest = NodeCounters::default();
-        if let ProcessState::Running(process) = std::mem::replace(&mut host.process, state) {
+        state.paused = false;
+        state.past = state.counters();
+        state.latest = NodeCounters::default();
+        if let ProcessState::Running(process) = std::mem::replace(&mut state.process, next) {
             // A thread that has ended keeps its stack for as long as there is a handle to it.
             self.threads.retain(|thread| !thread.is_finished());
             self.threads.extend(process.into_threads());
@@ -290,7 +291,7 @@ impl LiveWorld {
     /// Kills a node's process and waits for its end. Returns false if it had already ended by itself.
     pub(super) fn kill(&mut self, node: NodeId) -> Result<bool, WorldError> {
         self.fabric.read_drops().map_err(doing("reading the counters of the kernel"))?;
-        let Some(process) = self.host_mut(node).process() else { return Ok(false) };
+        let Some(process) = self.state_mut(node).process() else { return Ok(false) };
         let Some(status) = process.kill().map_err(doing(format!("killing {node}")))? else {
             self.remove_process(node, ProcessState::Killed);
             return Ok(true);
@@ -311,14 +312,14 @@ impl LiveWorld {
         match notice {
             Notice::Completion(process, outcome) => {
                 if let Outcome::Ok(node, _) = outcome {
-                    let host = self.host_mut(node);
-                    host.has_served |= host.ready;
+                    let state = self.state_mut(node);
+                    state.has_served |= state.ready;
                 }
                 self.events.push_back(Event::Completion { process, outcome });
             }
             Notice::Exit(node) => self.exited.push(node),
             Notice::Leads(node, incarnation, leads) => {
-                if self.hosts[&node].is_current(incarnation) {
+                if self.states[&node].is_current(incarnation) {
                     self.set_leads(node, leads);
                 }
             }
@@ -345,24 +346,24 @@ impl LiveWorld {
 
     fn handle_report(&mut self, node: NodeId, incarnation: u32, report: Report) {
         let now = self.clock.now();
-        let host = self.host_mut(node);
-        if !host.is_current(incarnation) {
+        let state = self.state_mut(node);
+        if !state.is_current(incarnation) {
             return;
         }
         match report {
             Report::LostControl => {
-                host.has_lost_control = true;
+                state.has_lost_control = true;
                 self.events.push_back(Event::LostControl { node });
             }
             Report::Prepared => {
-                host.is_prepared = true;
+                state.is_prepared = true;
                 self.start_checks(node);
             }
             Report::Ready => {
-                host.ready = true;
-                host.ready_at = now;
-                host.acknowledge(host.configured);
-                if !host.paused {
+                state.ready = true;
+                state.ready_at = now;
+                state.acknowledge(state.configured);
+                if !state.paused {
                     self.returned(node);
                 }
                 if self.reports_events && incarnation > 1 {
@@ -372,11 +373,11 @@ impl LiveWorld {
             }
             Report::Sync => self.emit(node, ProbeKind::SYNC.record()),
             Report::Done { id, counters, clock } => {
-                host.acknowledge(id);
-                host.clock = clock;
-                host.latest = counters;
+                state.acknowledge(id);
+                state.clock = clock;
+                state.latest = counters;
             }
-            Report::Counters { counters } => host.latest = counters,
+            Report::Counters { counters } => state.latest = counters,
         }
     }
 
@@ -390,10 +391,10 @@ impl LiveWorld {
     pub(super) fn order(&mut self, node: NodeId, order: impl FnOnce(u64) -> Order) {
         let id = self.next_order;
         self.next_order += 1;
-        let host = self.host_mut(node);
+        let state = self.state_mut(node);
         // A broken pipe belongs to a process that has just ended.
-        if host.process().is_some_and(|process| process.order(&order(id)).is_ok()) {
-            host.ordered = id;
+        if state.process().is_some_and(|process| process.order(&order(id)).is_ok()) {
+            state.ordered = id;
         }
     }
 
@@ -401,8 +402,8 @@ impl LiveWorld {
     pub(super) fn await_orders(&mut self, nodes: &[NodeId], timeout: Duration) -> Vec<NodeId> {
         let until = self.clock.now() + timeout;
         loop {
-            let waits = |host: &Host| host.is_running() && host.acknowledged < host.ordered;
-            let open: Vec<NodeId> = nodes.iter().copied().filter(|node| waits(&self.hosts[node])).collect();
+            let waits = |state: &NodeState| state.is_running() && state.acknowledged < state.ordered;
+            let open: Vec<NodeId> = nodes.iter().copied().filter(|node| waits(&self.states[node])).collect();
             if open.is_empty() || self.clock.now() >= until {
                 return open;
             }
@@ -423,18 +424,18 @@ impl LiveWorld {
     pub(super) fn end_processes(&mut self) {
         // From now on, no thread waits for room in the channel.
         self.notices.close();
-        for host in self.hosts.values_mut() {
-            if let Some(mut checks) = host.checks.take() {
+        for state in self.states.values_mut() {
+            if let Some(mut checks) = state.checks.take() {
                 let _ = checks.finish();
             }
             if let ProcessState::Running(mut process) =
-                std::mem::replace(&mut host.process, ProcessState::Killed)
+                std::mem::replace(&mut state.process, ProcessState::Killed)
             {
                 // A process that cannot be killed ends with its machine.
                 let _ = process.kill();
                 self.threads.extend(process.into_threads());
             }
-            host.machine.stop();
+            state.machine.stop();
         }
         // Another process may have inherited a pipe and keep it open. Then the thread that reads it is left running.
         let until = self.clock.now() + self.config.ready_timeout;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::Usage;
 use rashomon_core::switch::LinkCounts;
 
-use super::{Host, LAST_COUNTERS, LiveWorld};
+use super::{LAST_COUNTERS, LiveWorld, NodeState};
 use crate::fabric::FabricKind;
 use crate::program::tree;
 
@@ -15,7 +15,7 @@ const TICK: u64 = 10_000_000;
 
 impl LiveWorld {
     pub(super) fn read_usage(&mut self) -> Usage {
-        if self.hosts.values().any(Host::is_external) {
+        if self.states.values().any(NodeState::is_external) {
             return Usage::default();
         }
         let is_program = self.config.program.is_some();
@@ -26,7 +26,7 @@ impl LiveWorld {
             let links = traffic.as_ref()?.links.iter().filter(|(link, _)| !link.is_of_clients());
             Some(links.map(|(_, counts)| count(counts)).sum())
         };
-        // The host process of a program belongs to the harness.
+        // The supervisor of a program belongs to the harness.
         let processes = |pid| if is_program { tree::descendants(pid).unwrap_or_default() } else { vec![pid] };
         let nodes: Vec<Vec<i32>> = self.pids().into_values().map(processes).collect();
         let of_nodes = |read: fn(i32) -> Option<u64>| {
@@ -38,7 +38,7 @@ impl LiveWorld {
         Usage {
             messages: between_nodes(|counts| counts.sent),
             bytes: between_nodes(|counts| counts.bytes),
-            syncs: has_counters.then(|| self.hosts.values().map(|host| host.counters().syncs).sum()),
+            syncs: has_counters.then(|| self.states.values().map(|state| state.counters().syncs).sum()),
             cpu: of_nodes(cpu_time).reduce(u64::saturating_add),
             memory: of_nodes(peak_memory).max(),
         }

@@ -30,7 +30,7 @@ use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Trial};
 use rashomon_live::FabricKind;
-use rashomon_live::program::host::{self, HOST, PIPES};
+use rashomon_live::program::supervisor::{self, PIPES, SUPERVISOR};
 use rashomon_live::program::{check_clocks, check_own_disks};
 
 /// The name of a test, a function that panics if it fails, and the checks of its requirements.
@@ -40,13 +40,13 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words.as_slice() {
-        ["node", HOST, "--config", config] => {
-            let Err(error) = host::run(Path::new(config));
+        ["node", SUPERVISOR, "--config", config] => {
+            let Err(error) = supervisor::run(Path::new(config));
             eprintln!("{error}");
             ExitCode::FAILURE
         }
         ["node", PIPES, "--config", config] => {
-            let Err(error) = host::run_piped(Path::new(config));
+            let Err(error) = supervisor::run_piped(Path::new(config));
             eprintln!("{error}");
             ExitCode::FAILURE
         }

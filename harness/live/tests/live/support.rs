@@ -56,7 +56,7 @@ pub(crate) fn program(command: &str, client: &str, script: &str, dir: &Path) -> 
     );
     std::fs::write(dir.join("test.toml"), text).unwrap();
     let program = Program::read(&dir.join("test.toml"), &known).unwrap();
-    Config { program: Some(Box::leak(Box::new(program))), ..config(1, dir) }
+    Config { program: Some(program.into()), ..config(1, dir) }
 }
 
 impl TestCluster {

@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value, unknown};
-use rashomon_live::program::{CustomWorkload, Dialogue, Domain, Operation, Task, plain};
+use rashomon_live::program::{CustomOperation, CustomWorkload, Domain, LineProtocol, Task, plain};
 use rashomon_workloads::{Request, Workload};
 use serde_json::json;
 
@@ -29,7 +29,7 @@ pub(super) struct Clients {
     open: BTreeMap<usize, (Invocation, bool)>,
     retries: VecDeque<Invocation>,
     generator: Option<Task>,
-    dialogue: Option<Dialogue>,
+    line_protocol: Option<LineProtocol>,
     /// The operations that have ended since the generator was last asked.
     completed: Vec<Value>,
     failure: Arc<OnceLock<String>>,
@@ -51,7 +51,7 @@ impl Clients {
             open,
             retries,
             generator,
-            dialogue: None,
+            line_protocol: None,
             completed,
             failure,
             redactions,
@@ -63,7 +63,12 @@ impl Clients {
     }
 
     /// A request with the `given` fields. The others are drawn.
-    fn draw(&mut self, operation: &Operation, mut given: Body, rng: &mut Rng) -> Result<Invocation, String> {
+    fn draw(
+        &mut self,
+        operation: &CustomOperation,
+        mut given: Body,
+        rng: &mut Rng,
+    ) -> Result<Invocation, String> {
         let (is_read, mut fields) = (self.is_read(&operation.name), Body::new());
         for (name, domain) in &operation.fields {
             let written = self.written.entry(name.clone()).or_default();
@@ -105,13 +110,14 @@ impl Clients {
                 .transpose();
         };
         let timeout = self.workload.timeout.unwrap_or(super::ANSWER_TIMEOUT);
-        let dialogue = self
-            .dialogue
+        let line_protocol = self
+            .line_protocol
             .take()
-            .map_or_else(|| Dialogue::start(task, timeout), Ok)
+            .map_or_else(|| LineProtocol::start(task, timeout), Ok)
             .map_err(|error| error.to_string())?;
         let question = json!({ "thread": thread, "random": rng.random::<u32>(), "completed": std::mem::take(&mut self.completed) });
-        let line = self.dialogue.insert(dialogue).ask(&self.redactions.restore(question).to_string())?;
+        let line =
+            self.line_protocol.insert(line_protocol).ask(&self.redactions.restore(question).to_string())?;
         let wrong = |reason: &str| format!("printed `{line:.200}`: {reason}");
         let answer: Value = line.parse().map_err(|_| wrong("that is not JSON"))?;
         if answer.is_null() {
@@ -143,7 +149,7 @@ impl Clients {
     }
 }
 
-fn invocation(operation: &Operation, fields: Body) -> Invocation {
+fn invocation(operation: &CustomOperation, fields: Body) -> Invocation {
     Invocation {
         f: operation.name.clone().into(),
         key: fields.get("key").map(plain),
@@ -205,7 +211,7 @@ impl Workload for Clients {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        let reads = |operation: &Operation| {
+        let reads = |operation: &CustomOperation| {
             let mut requests = vec![Body::new()];
             for (name, domain) in &operation.fields {
                 let values = self.final_values(name, domain);

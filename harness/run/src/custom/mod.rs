@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
 use rashomon_core::{History, Value, Verdict};
-use rashomon_live::program::{CommandTemplate, CustomWorkload, Dialogue, Program, Task, secrets};
+use rashomon_live::program::{CommandTemplate, CustomWorkload, LineProtocol, Program, Task, secrets};
 use rashomon_workloads::Workload;
 
 use crate::Plan;
@@ -28,7 +28,7 @@ pub(crate) fn of(plan: &Plan) -> Option<(&Program, &CustomWorkload)> {
 }
 
 /// The rules of a custom workload, in one run.
-pub(crate) struct Rules {
+pub(crate) struct CustomTest {
     workload: Arc<CustomWorkload>,
     check: Option<Task>,
     model: Option<Task>,
@@ -39,16 +39,16 @@ pub(crate) struct Rules {
     history_file: PathBuf,
 }
 
-impl Rules {
+impl CustomTest {
     /// The rules of the run in this folder, if its workload is custom.
-    pub(crate) fn new(plan: &Plan, run: &Path, executable: &Path) -> Option<Rules> {
+    pub(crate) fn new(plan: &Plan, run: &Path, executable: &Path) -> Option<CustomTest> {
         let (program, workload) = of(plan)?;
         let task = |command: &Option<CommandTemplate>| {
             command.as_ref().map(|command| program.task(command, run, executable))
         };
         let [check, model, generator] = [&workload.check, &workload.model, &workload.generator].map(task);
         let history_file = std::env::current_dir().unwrap_or_default().join(run).join("history.jsonl");
-        Some(Rules {
+        Some(CustomTest {
             workload: Arc::new(workload.clone()),
             check,
             model,
@@ -121,7 +121,7 @@ fn check_redacted(
     budget: &Budget<'_>,
     redactions: Redactions,
 ) -> Verdict {
-    let model = Dialogue::start(task, timeout).map_err(|error| error.to_string());
+    let model = LineProtocol::start(task, timeout).map_err(|error| error.to_string());
     model
         .and_then(|mut model| {
             let ask = move |question: &str| {

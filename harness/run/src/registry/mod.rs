@@ -12,7 +12,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::RegisterError;
 use rashomon_core::{AnySystem, System};
 use rashomon_live::node::{self, NodeError};
-use rashomon_live::program::{host, redactor};
+use rashomon_live::program::{redactor, supervisor};
 use rashomon_workloads::WorkloadInfo;
 
 pub use rashomon_checkers::registry::ExternalChecker;
@@ -138,8 +138,8 @@ pub fn names() -> Vec<&'static str> {
 /// Runs a node process of this system, or one that hosts a program. The outer error says that there is no such system.
 pub fn run_node(system: &str, config: &Path) -> Result<Result<(), NodeError>, String> {
     Ok(match system {
-        host::HOST => host::run(config).map(|never| match never {}),
-        host::PIPES => host::run_piped(config).map(|never| match never {}),
+        supervisor::SUPERVISOR => supervisor::run(config).map(|never| match never {}),
+        supervisor::PIPES => supervisor::run_piped(config).map(|never| match never {}),
         redactor::REDACTOR => redactor::run(),
         name => node::run(&self::system(name)?, config),
     })

@@ -11,7 +11,7 @@ use rashomon_results::RunFolder;
 
 use super::{Afterwards, Outcome, RunError, Settings, Source, Subject, execute};
 use crate::SystemKind;
-use crate::custom::Rules;
+use crate::custom::CustomTest;
 use crate::follow::Follower;
 use crate::plan::Plan;
 use crate::progress::Observer;
@@ -38,7 +38,7 @@ pub(super) fn run(
     interrupted: &AtomicBool,
 ) -> Result<Outcome, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
-    let rules = Rules::new(plan, folder.path(), &settings.executable);
+    let rules = CustomTest::new(plan, folder.path(), &settings.executable);
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     let subject = Subject { repeats, ..subject };
     let mut follower;
@@ -67,7 +67,7 @@ pub(super) fn run(
         let config = Config {
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
-            program: program.map(|program| &**Box::leak(Box::new(program.clone()))),
+            program: program.cloned(),
             own_disks: program.is_some() && plan.kinds().into_iter().any(needs_own_disk),
             policy,
             ready_timeout,

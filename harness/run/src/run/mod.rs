@@ -23,7 +23,7 @@ use rashomon_workloads::Workload;
 use thiserror::Error;
 
 use crate::check::{self, HistoryFile, Limits};
-use crate::custom::Rules;
+use crate::custom::CustomTest;
 use crate::interpreter::{Files, Interpreter, InterpreterError, Record, StateRecorder, event_view};
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
@@ -174,14 +174,14 @@ pub(crate) struct Subject {
     /// The fraction of operations that must succeed, if there is one.
     availability: Option<f64>,
     /// The check and the model of a custom workload.
-    rules: Option<Rules>,
+    rules: Option<CustomTest>,
     /// How often an inconclusive run may be repeated, against real processes.
     repeats: u8,
 }
 
 impl Subject {
     /// A workload that a system file defines.
-    fn custom(rules: Rules) -> Subject {
+    fn custom(rules: CustomTest) -> Subject {
         Subject {
             invariants: Vec::new(),
             clients: rules.clients(),
@@ -344,7 +344,7 @@ fn check_history(
     plan: &Plan,
     record: &Record,
     checkers: &[&str],
-    rules: Option<&Rules>,
+    rules: Option<&CustomTest>,
     limits: Limits,
 ) -> Result<(Vec<Verdict>, History, bool), StoreError> {
     let long = HistoryFile::longer_than(limits.in_memory, folder.history_file()).filter(|_| rules.is_none());

@@ -57,13 +57,14 @@ fn unused_address() -> SocketAddrV4 {
 fn of_program(program: &Program, addresses: &NodeAddresses) -> Result<AnyServer, String> {
     let machine = Arc::new(Machine::start("clients".to_owned(), Isolation::None).unwrap());
     let root = Path::new("/");
-    let host = ClientHost { machine: &machine, executable: root, dir: root, last_seen: &LastSeen::default() };
-    AnyServer::of_program(Site { program, addresses, run: root, node: NodeId(1) }, host)
+    let environment =
+        ClientEnvironment { machine: &machine, executable: root, dir: root, last_seen: &LastSeen::default() };
+    AnyServer::of_program(NodeContext { program, addresses, run: root, node: NodeId(1) }, environment)
 }
 
 /// Clients of some servers.
 struct TestClients {
-    clients: Clients,
+    clients: ClientPool,
     nodes: Vec<NodeId>,
     notices: Receiver<Notice>,
     runtime: Runtime,
@@ -94,7 +95,7 @@ impl TestClients {
         let presence = Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();
         let (sender, notices) = channel(8);
-        let clients = Clients::new(
+        let clients = ClientPool::new(
             runtime.handle(),
             policy,
             Clock::starting_now(),

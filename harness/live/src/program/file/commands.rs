@@ -67,28 +67,35 @@ impl Pattern {
 
 /// How a node shows that it is ready, or that it leads.
 #[derive(Clone, Debug)]
-pub(crate) enum Sign {
+pub(crate) enum NodeCondition {
     Http(Template, Option<Tls>),
     Tcp(Template),
     Log(Pattern),
     Command(CommandTemplate),
 }
 
-impl Sign {
-    pub(super) fn read(field: &Field, client: &ClientProtocol) -> Result<Sign, ProgramError> {
+impl NodeCondition {
+    pub(super) fn read(field: &Field, client: &ClientProtocol) -> Result<NodeCondition, ProgramError> {
         let wrong = field.error("it must be \"http://...\", \"https://...\", \"tcp://...\", { log = \"REGEX\" } or { command = \"...\" }");
         if field.is_table() {
             let mut table = field.table(format!("`{}`", field.name))?;
-            let signs = (table.read("log", Pattern::read)?, table.read("command", CommandTemplate::read)?);
+            let conditions =
+                (table.read("log", Pattern::read)?, table.read("command", CommandTemplate::read)?);
             table.end(&["log", "command"])?;
-            return signs.0.map(Sign::Log).xor(signs.1.map(Sign::Command)).ok_or(wrong);
+            return conditions
+                .0
+                .map(NodeCondition::Log)
+                .xor(conditions.1.map(NodeCondition::Command))
+                .ok_or(wrong);
         }
         let url = field.template(&[])?;
         let tls = if let ClientProtocol::Adapter(adapter) = client { adapter.tls().cloned() } else { None };
         match url.expand(|_| "").split_once("://") {
-            Some(("tcp", _)) => Ok(Sign::Tcp(url)),
-            Some(("http", _)) => Ok(Sign::Http(url, None)),
-            Some(("https", _)) => Ok(Sign::Http(url, Some(tls.map_or_else(|| Tls::public(field), Ok)?))),
+            Some(("tcp", _)) => Ok(NodeCondition::Tcp(url)),
+            Some(("http", _)) => Ok(NodeCondition::Http(url, None)),
+            Some(("https", _)) => {
+                Ok(NodeCondition::Http(url, Some(tls.map_or_else(|| Tls::public(field), Ok)?)))
+            }
             _ => Err(wrong),
         }
     }

@@ -133,7 +133,7 @@ fn with_bases(
     let mut layers = vec![table];
     while let Some(base) = layers[0].take("base") {
         if layers.len() > MAX_BASES {
-            return Err(base.error(format!("the bases form a circle, or are more than {MAX_BASES}")));
+            return Err(base.error(format!("the bases form a cycle, or are more than {MAX_BASES}")));
         }
         layers.insert(0, find(&base)?);
     }

@@ -5,6 +5,7 @@ mod layers;
 pub(crate) mod roles;
 pub(super) mod workload;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_adapters::ClientProtocol;
@@ -61,7 +62,7 @@ pub(super) fn parse(
         if !program.roles.iter().map(shape).eq(upgrade.roles.iter().map(shape)) {
             return Err(field.error("that variant has other roles or nodes"));
         }
-        program.upgrade = Some(Box::new(upgrade));
+        program.upgrade = Some(Arc::new(upgrade));
     }
     Ok(program)
 }
@@ -132,7 +133,7 @@ fn parse_variant(
         faults: file
             .entries("faults")?
             .iter()
-            .map(|fault| CustomFault::read(fault, &roles))
+            .map(|fault| CustomFault::read(fault, &roles).map(Arc::new))
             .collect::<Result<_, _>>()?,
         selection: selection.clone(),
         folder: folder.clone(),

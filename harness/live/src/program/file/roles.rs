@@ -7,7 +7,7 @@ use rashomon_adapters::{ClientProtocol, Template};
 use rashomon_core::{Value, Wipes, unknown};
 
 use super::Folder;
-use super::commands::{CommandTemplate, Pattern, Sign};
+use super::commands::{CommandTemplate, NodeCondition, Pattern};
 use crate::address::MAX_NODES;
 use crate::program::templates::FileTemplate;
 use crate::program::user::User;
@@ -65,9 +65,9 @@ pub(crate) struct Role {
     pub(crate) first_command: Option<CommandTemplate>,
     pub(crate) restart_command: Option<CommandTemplate>,
     pub(crate) peer: Option<Template>,
-    pub(crate) ready: Option<Sign>,
+    pub(crate) ready: Option<NodeCondition>,
     pub(crate) timeout: Duration,
-    pub(crate) leader: Option<Sign>,
+    pub(crate) leader: Option<NodeCondition>,
     pub(crate) events: Vec<(String, Pattern)>,
     pub(crate) restart: Restart,
     pub(crate) fatal_log: Option<Pattern>,
@@ -134,10 +134,10 @@ pub(super) fn read(
     if let Some(nodes) = nodes.filter(|_| total != Some(sum)) {
         return Err(nodes.error(format!("the roles have {sum} nodes")));
     }
-    if let Some(circle) = circle(&roles) {
-        let names: Vec<&str> = circle.iter().map(|role| names[*role]).collect();
+    if let Some(cycle) = cycle(&roles) {
+        let names: Vec<&str> = cycle.iter().map(|role| names[*role]).collect();
         return Err(
-            orders[circle[0]][0].error(format!("the roles wait in a circle: {}", names.join(" after ")))
+            orders[cycle[0]][0].error(format!("the roles wait in a cycle: {}", names.join(" after ")))
         );
     }
     if !roles.iter().any(|role| role.clients) {
@@ -168,7 +168,7 @@ fn served(field: &Field, requests: &[String]) -> Result<Vec<String>, ProgramErro
 }
 
 /// Roles of which each waits for the next. The last is the first again.
-fn circle(roles: &[Role]) -> Option<Vec<usize>> {
+fn cycle(roles: &[Role]) -> Option<Vec<usize>> {
     let mut waiting: Vec<usize> = (0..roles.len()).collect();
     let awaited = |role: usize, waiting: &[usize]| {
         roles[role].after.iter().copied().find(|other| waiting.contains(other))
@@ -215,9 +215,11 @@ impl Role {
         {
             return Err(field.error(format!("the role has {count} `hosts`")));
         }
-        let sign = |field: &Field| match Sign::read(field, client)? {
-            Sign::Log(_) if !hosts.is_empty() => Err(field.error("the harness has no log of `hosts`")),
-            sign => Ok(sign),
+        let condition = |field: &Field| match NodeCondition::read(field, client)? {
+            NodeCondition::Log(_) if !hosts.is_empty() => {
+                Err(field.error("the harness has no log of `hosts`"))
+            }
+            condition => Ok(condition),
         };
         let role = Role {
             name: String::new(),
@@ -237,9 +239,9 @@ impl Role {
             first_command: table.read("first-command", CommandTemplate::read)?,
             restart_command: table.read("restart-command", CommandTemplate::read)?,
             peer: table.read("peer", peer)?,
-            ready: table.read("ready", sign)?,
+            ready: table.read("ready", condition)?,
             timeout: table.read("timeout", Field::duration)?.unwrap_or(Duration::from_secs(30)),
-            leader: table.read("leader", sign)?,
+            leader: table.read("leader", condition)?,
             events: table
                 .entries("events")?
                 .iter()

@@ -17,7 +17,7 @@ pub struct CustomWorkload {
     /// Its name.
     pub name: String,
     /// What clients request.
-    pub operations: Vec<Operation>,
+    pub operations: Vec<CustomOperation>,
     /// The names of the operations without an effect.
     pub reads: Vec<String>,
     /// The share of requests that are sent again.
@@ -36,7 +36,7 @@ pub struct CustomWorkload {
 
 /// An operation of a custom workload.
 #[derive(Clone, Debug)]
-pub struct Operation {
+pub struct CustomOperation {
     /// Its name, which is the type of its request.
     pub name: String,
     /// The fields of its request.
@@ -62,8 +62,8 @@ impl CustomWorkload {
         let name = super::plain_name(field, &field.name)?;
         let mut table = field.table(format!("[workload.{name}]"))?;
         let generator = table.read("generator", |field| CommandTemplate::read_global(field, &[]))?;
-        let operation = |field| Operation::read(&field, generator.is_some());
-        let operations: Vec<Operation> =
+        let operation = |field| CustomOperation::read(&field, generator.is_some());
+        let operations: Vec<CustomOperation> =
             table.entries("operations")?.into_iter().map(operation).collect::<Result<_, _>>()?;
         let read = |field: &Field| {
             let (name, names) = (field.text()?, operations.iter().map(|operation| operation.name.as_str()));
@@ -83,7 +83,7 @@ impl CustomWorkload {
             check: table.read("check", |field| CommandTemplate::read_global(field, &["history"]))?,
             model: table.read("model", |field| CommandTemplate::read_global(field, &[]))?,
             timeout: table.read("timeout", Field::duration)?,
-            examples: operations.iter().map(Operation::example).collect(),
+            examples: operations.iter().map(CustomOperation::example).collect(),
             name,
             operations,
             generator,
@@ -120,8 +120,8 @@ impl CustomWorkload {
     }
 }
 
-impl Operation {
-    fn read(field: &Field, has_generator: bool) -> Result<Operation, ProgramError> {
+impl CustomOperation {
+    fn read(field: &Field, has_generator: bool) -> Result<CustomOperation, ProgramError> {
         let fields = field.table("the operation")?.rest().map(|field| match Domain::read(&field)? {
             _ if ["type", "session", "sequence", "msg_id"].contains(&field.name.as_str()) => {
                 Err(field.error("every request has a field of this name; choose another"))
@@ -129,7 +129,7 @@ impl Operation {
             Domain::Choice(values) if values.is_empty() && !has_generator => Err(field.error("it is empty")),
             domain => Ok((field.name, domain)),
         });
-        Ok(Operation {
+        Ok(CustomOperation {
             name: super::plain_name(field, &field.name)?,
             fields: fields.collect::<Result<_, _>>()?,
         })

@@ -2,11 +2,12 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use rashomon_core::{DurationRange, NodeId, Time, WallClock};
 
 use super::job::Job;
-use super::operations::Stopping;
+use super::operational::Stopping;
 use crate::control::{ClockState, NodeCounters};
 use crate::log_watch::LogWatch;
 use crate::machine::Machine;
@@ -33,7 +34,7 @@ pub(super) enum ProcessState {
 /// A node, its process and its machine.
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "different faults set them")]
-pub(super) struct Host {
+pub(super) struct NodeState {
     /// The node.
     pub(super) node: NodeId,
     /// Its folder.
@@ -88,7 +89,7 @@ pub(super) struct Host {
     /// The counters that the current incarnation reported last.
     pub(super) latest: NodeCounters,
     /// The variant of the program that it runs.
-    pub(super) program: Option<&'static Program>,
+    pub(super) program: Option<Arc<Program>>,
     /// Whether its data folder is initialised.
     pub(super) is_prepared: bool,
     /// Checks whether it is ready, and whether it leads.
@@ -96,7 +97,7 @@ pub(super) struct Host {
     pub(super) stopping: Option<Stopping>,
     /// Whether it was asked to leave the cluster, and has not joined since.
     pub(super) has_left: bool,
-    /// Whether its host process has ended the program for a reason of its own.
+    /// Whether its supervisor has ended the program for a reason of its own.
     pub(super) has_lost_control: bool,
     /// What faults have done to its files.
     pub(super) damage: Vec<Damage>,
@@ -107,15 +108,15 @@ pub(super) struct Host {
     pub(super) was_throttled: bool,
 }
 
-impl Host {
+impl NodeState {
     /// A machine on which no process was ever started.
     pub(super) fn new(
         node: NodeId,
         dir: PathBuf,
         machine: Machine,
-        program: Option<&'static Program>,
-    ) -> Host {
-        Host {
+        program: Option<Arc<Program>>,
+    ) -> NodeState {
+        NodeState {
             node,
             dir,
             machine,

@@ -7,9 +7,9 @@ use rashomon_adapters::Template;
 use rashomon_core::NodeId;
 use regex_lite::Regex;
 
-use super::file::commands::{Pattern, Sign};
-use super::host::HostedProgram;
+use super::file::commands::{NodeCondition, Pattern};
 use super::ready::Ready;
+use super::supervisor::SupervisedProgram;
 use super::task::{CommandLine, Task};
 use super::{CommandTemplate, Folder, NodeAddresses, Program, ProgramError, Role};
 
@@ -63,7 +63,7 @@ impl Program {
 
 /// One node of a program.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Site<'a> {
+pub(crate) struct NodeContext<'a> {
     pub(crate) program: &'a Program,
     pub(crate) addresses: &'a NodeAddresses,
     /// The run's folder.
@@ -71,7 +71,7 @@ pub(crate) struct Site<'a> {
     pub(crate) node: NodeId,
 }
 
-impl<'a> Site<'a> {
+impl<'a> NodeContext<'a> {
     /// The position of its role, and its own position in that. The last role has all nodes that are left.
     pub(crate) fn position(self) -> (usize, u16) {
         let (roles, mut role, mut index) = (&self.program.roles, 0, self.node.0 - 1);
@@ -87,9 +87,9 @@ impl<'a> Site<'a> {
     }
 
     /// The nodes of a role.
-    pub(super) fn members(self, role: &str) -> Vec<Site<'a>> {
-        let all = self.addresses.keys().map(|node| Site { node: *node, ..self });
-        all.filter(|site| site.role().name == role).collect()
+    pub(super) fn members(self, role: &str) -> Vec<NodeContext<'a>> {
+        let all = self.addresses.keys().map(|node| NodeContext { node: *node, ..self });
+        all.filter(|context| context.role().name == role).collect()
     }
 
     /// Its data folder.
@@ -106,9 +106,12 @@ impl<'a> Site<'a> {
     pub(super) fn list(self, role: &str, name: &str) -> Vec<String> {
         let members = self.members(role).into_iter();
         match name {
-            "ip" => members.take(1).map(|site| site.value("ip")).collect(),
-            "first" => members.take(1).map(Site::peer).collect(),
-            _ => members.filter(|site| name == "all" || site.node != self.node).map(Site::peer).collect(),
+            "ip" => members.take(1).map(|context| context.value("ip")).collect(),
+            "first" => members.take(1).map(NodeContext::peer).collect(),
+            _ => members
+                .filter(|context| name == "all" || context.node != self.node)
+                .map(NodeContext::peer)
+                .collect(),
         }
     }
 
@@ -150,18 +153,22 @@ impl<'a> Site<'a> {
         CommandLine { env, account, ..line }
     }
 
-    /// The sign of readiness, if the host process can check it.
+    /// The condition of readiness, if the supervisor can check it.
     pub(crate) fn ready(self) -> Option<Ready> {
         match self.role().ready.as_ref()? {
-            Sign::Http(url, None) => Some(Ready::Http(self.expand(url))),
-            Sign::Tcp(url) => Some(Ready::Tcp(self.expand(url))),
-            Sign::Log(pattern) => Some(Ready::Log(self.regex(pattern).to_string())),
-            Sign::Http(..) | Sign::Command(_) => None,
+            NodeCondition::Http(url, None) => Some(Ready::Http(self.expand(url))),
+            NodeCondition::Tcp(url) => Some(Ready::Tcp(self.expand(url))),
+            NodeCondition::Log(pattern) => Some(Ready::Log(self.regex(pattern).to_string())),
+            NodeCondition::Http(..) | NodeCondition::Command(_) => None,
         }
     }
 
-    /// What its host process runs. `is_empty` says whether its data folder is.
-    pub(crate) fn hosted(self, is_first_start: bool, is_empty: bool) -> Result<HostedProgram, ProgramError> {
+    /// What its supervisor runs. `is_empty` says whether its data folder is.
+    pub(crate) fn supervised(
+        self,
+        is_first_start: bool,
+        is_empty: bool,
+    ) -> Result<SupervisedProgram, ProgramError> {
         let role = self.role();
         let special = if is_first_start {
             role.first_command.as_ref().filter(|_| self.position().1 == 0)
@@ -170,7 +177,7 @@ impl<'a> Site<'a> {
         };
         let command = special.or(role.command.as_ref()).expect("only roles with a command are started");
         let files = role.files.iter().filter(|file| is_empty || !file.once);
-        Ok(HostedProgram {
+        Ok(SupervisedProgram {
             init: role
                 .init
                 .iter()

@@ -11,11 +11,11 @@ use rashomon_core::{
 };
 use rustix::process::Signal;
 
-use super::host::ProcessState;
+use super::node::ProcessState;
 use super::{LiveWorld, doing};
 use crate::control::Order;
+use crate::program::context::NodeContext;
 use crate::program::damage::Damage;
-use crate::program::site::Site;
 use crate::program::tree;
 
 /// How long a node serves before a rolling restart stops the next one.
@@ -25,7 +25,7 @@ const SLICE: Duration = Duration::from_millis(10);
 
 /// The operational faults that are active.
 #[derive(Debug, Default)]
-pub(super) struct Operations {
+pub(super) struct OperationalFaults {
     /// What each has done so far.
     pub(super) impacts: BTreeMap<FaultId, Impact>,
     /// The nodes that wait for their rolling restart.
@@ -48,22 +48,22 @@ pub(super) struct Stopping {
 impl LiveWorld {
     /// Adds to what an active fault has done.
     pub(super) fn count(&mut self, id: FaultId, add: impl FnOnce(&mut Impact)) {
-        if let Some(impact) = self.operations.impacts.get_mut(&id) {
+        if let Some(impact) = self.operational.impacts.get_mut(&id) {
             add(impact);
         }
     }
 
     pub(super) fn begin(&mut self, id: FaultId, kind: FaultKind, node: NodeId) -> Result<(), WorldError> {
-        self.operations.impacts.entry(id).or_default();
+        self.operational.impacts.entry(id).or_default();
         match kind {
             FaultKind::Stop => self.ask_to_stop(id, node),
             FaultKind::RollingRestart | FaultKind::RollingUpgrade => {
-                self.operations.waiting.push_back((id, node));
+                self.operational.waiting.push_back((id, node));
             }
             FaultKind::BitFlip | FaultKind::Truncate => self.damage(id, kind, node)?,
             FaultKind::FsyncError => {
-                let host = self.host_mut(node);
-                host.failing_syncs = Some(host.counters().failed_syncs);
+                let state = self.state_mut(node);
+                state.failing_syncs = Some(state.counters().failed_syncs);
                 self.order(node, |id| Order::FailSyncs { id, fail: true });
             }
             FaultKind::Custom(_) => self.start_command(id, kind, node)?,
@@ -76,9 +76,9 @@ impl LiveWorld {
 
     /// Whether a fault still stops or restarts nodes.
     pub(super) fn is_in_progress(&self, id: FaultId) -> bool {
-        self.operations.waiting.iter().any(|(fault, _)| *fault == id)
-            || self.operations.turn.is_some_and(|(fault, ..)| fault == id)
-            || self.hosts.values().any(|host| host.stopping.is_some_and(|stopping| stopping.fault == id))
+        self.operational.waiting.iter().any(|(fault, _)| *fault == id)
+            || self.operational.turn.is_some_and(|(fault, ..)| fault == id)
+            || self.states.values().any(|state| state.stopping.is_some_and(|stopping| stopping.fault == id))
     }
 
     pub(super) fn end(
@@ -88,10 +88,10 @@ impl LiveWorld {
         nodes: &[NodeId],
     ) -> Result<Impact, WorldError> {
         self.finish_start_commands(id);
-        let mut impact = self.operations.impacts.remove(&id).unwrap_or_default();
-        let left = self.operations.waiting.iter().filter(|(fault, _)| *fault == id);
+        let mut impact = self.operational.impacts.remove(&id).unwrap_or_default();
+        let left = self.operational.waiting.iter().filter(|(fault, _)| *fault == id);
         impact.details.extend(left.map(|(_, node)| format!("the run ended before the turn of {node}")));
-        self.operations.waiting.retain(|(fault, _)| *fault != id);
+        self.operational.waiting.retain(|(fault, _)| *fault != id);
         for node in nodes {
             if kind == FaultKind::FsyncError {
                 self.repair_syncs(*node, &mut impact)?;
@@ -106,13 +106,13 @@ impl LiveWorld {
     }
 
     /// Whether something advances with time, and without a notice.
-    pub(super) fn has_operations(&self) -> bool {
-        !self.operations.impacts.is_empty()
+    pub(super) fn needs_polling(&self) -> bool {
+        !self.operational.impacts.is_empty()
             || self.commands.is_busy()
-            || self.hosts.values().any(|host| host.stopping.is_some() || host.throttle.is_some())
+            || self.states.values().any(|state| state.stopping.is_some() || state.throttle.is_some())
     }
 
-    pub(super) fn advance_operations(&mut self) {
+    pub(super) fn advance_faults(&mut self) {
         let now = self.clock.now();
         for node in self.nodes.clone() {
             self.await_stop(node, now);
@@ -123,23 +123,24 @@ impl LiveWorld {
     }
 
     fn ask_to_stop(&mut self, fault: FaultId, node: NodeId) {
-        let Some(role) = self.site(node).filter(|_| self.hosts[&node].is_alive()).map(Site::role) else {
+        let Some(role) = self.context(node).filter(|_| self.states[&node].is_alive()).map(NodeContext::role)
+        else {
             return;
         };
         let (signal, timeout, sent) = (role.stop_signal, role.stop_timeout, self.clock.now());
-        let host = self.host_mut(node);
-        host.stopping = Some(Stopping { fault, signal, timeout, sent, was_disturbed: !host.ready });
+        let state = self.state_mut(node);
+        state.stopping = Some(Stopping { fault, signal, timeout, sent, was_disturbed: !state.ready });
         self.order(node, |id| Order::Signal { id, signal });
         self.count(fault, |impact| impact.counts.add(Counter::Stops, 1));
     }
 
     /// Kills a program that has not stopped in time. If it was disturbed, it gets the signal and the time again.
     fn await_stop(&mut self, node: NodeId, now: Time) {
-        if self.hosts[&node].stopping.is_none() {
+        if self.states[&node].stopping.is_none() {
             return;
         }
         let has_other_fault = self.faults.active().any(|(id, _)| !self.is_in_progress(id));
-        let Some(stopping) = &mut self.host_mut(node).stopping else { return };
+        let Some(stopping) = &mut self.state_mut(node).stopping else { return };
         stopping.was_disturbed |= has_other_fault;
         let Stopping { signal, timeout, sent, was_disturbed, .. } = *stopping;
         if now < sent + timeout {
@@ -154,63 +155,65 @@ impl LiveWorld {
         self.events.push_back(Event::NotStopped { timeout, report });
         // Verifying that all faults are healed reports a node that stays down.
         let _ = self.kill_process(node, false).and_then(|_| self.start_unless_down(node));
-        self.host_mut(node).stopping = None;
+        self.state_mut(node).stopping = None;
     }
 
     fn roll(&mut self, now: Time) {
-        if let Some((_, node, end)) = &mut self.operations.turn {
-            if self.hosts[node].is_serving() {
+        if let Some((_, node, end)) = &mut self.operational.turn {
+            if self.states[node].is_serving() {
                 *end = (*end).min(now + ROLLING_PAUSE);
             }
             if now < *end {
                 return;
             }
         }
-        self.operations.turn = None;
+        self.operational.turn = None;
         let Some((id, node)) =
-            self.operations.waiting.pop_front_if(|(_, node)| self.hosts[node].is_serving())
+            self.operational.waiting.pop_front_if(|(_, node)| self.states[node].is_serving())
         else {
             return;
         };
         self.ask_to_stop(id, node);
         if self.faults.kind(id) == Some(FaultKind::RollingUpgrade)
-            && let Some(upgrade) = self.hosts[&node].program.and_then(|program| program.upgrade.as_deref())
+            && let Some(upgrade) =
+                self.states[&node].program.as_deref().and_then(|program| program.upgrade.clone())
         {
-            self.host_mut(node).program = Some(upgrade);
+            self.state_mut(node).program = Some(upgrade.clone());
             self.count(id, |impact| impact.details.push(format!("{node} was upgraded to {}", upgrade.name)));
         }
-        self.operations.turn = Some((id, node, Time::MAX));
+        self.operational.turn = Some((id, node, Time::MAX));
     }
 
     /// Stops or continues the processes of a slow node, if that is due.
     pub(super) fn throttle(&mut self, node: NodeId, now: Time) {
-        let host = self.host_mut(node);
-        let Some((was_stopped, _)) = host.throttle.filter(|(_, until)| *until <= now || host.slowdown == 1)
+        let state = self.state_mut(node);
+        let Some((was_stopped, _)) = state.throttle.filter(|(_, until)| *until <= now || state.slowdown == 1)
         else {
             return;
         };
-        let stops = !was_stopped && host.slowdown > 1;
-        let until = now + if stops { SLICE * u32::from(host.slowdown - 1) } else { SLICE };
-        host.throttle = (host.slowdown > 1).then_some((stops, until));
-        if let (ProcessState::Running(process), false) = (&host.process, host.paused) {
+        let stops = !was_stopped && state.slowdown > 1;
+        let until = now + if stops { SLICE * u32::from(state.slowdown - 1) } else { SLICE };
+        state.throttle = (state.slowdown > 1).then_some((stops, until));
+        if let (ProcessState::Running(process), false) = (&state.process, state.paused) {
             let sent = if stops { tree::signal(process.pid(), Signal::STOP) } else { process.resume() };
-            host.was_throttled |= stops && sent.is_ok();
+            state.was_throttled |= stops && sent.is_ok();
         }
     }
 
     fn damage(&mut self, id: FaultId, kind: FaultKind, node: NodeId) -> Result<(), WorldError> {
         self.kill_process(node, false)?;
-        let Some(site) = self.site(node) else { return Ok(()) };
-        let (dir, pattern) = (site.dir(), site.role().data_files.as_ref().map(|pattern| site.regex(pattern)));
+        let Some(context) = self.context(node) else { return Ok(()) };
+        let (dir, pattern) =
+            (context.dir(), context.role().data_files.as_ref().map(|pattern| context.regex(pattern)));
         let rendered: Vec<PathBuf> =
-            site.role().files.iter().map(|file| site.expand(&file.path).into()).collect();
+            context.role().files.iter().map(|file| context.expand(&file.path).into()).collect();
         let is_data = move |path: &Path| match &pattern {
             Some(pattern) => pattern.is_match(&path.to_string_lossy()),
             None => rendered.iter().all(|other| other != path),
         };
         let mut rng =
             self.config.seed.split("damage").split_number(id.0.into()).split_number(node.0.into()).rng();
-        let damage = self.hosts[&node].machine.run(move || Damage::inflict(kind, &dir, &is_data, &mut rng));
+        let damage = self.states[&node].machine.run(move || Damage::inflict(kind, &dir, &is_data, &mut rng));
         let damage = damage.map_err(doing(format!("damaging a file of {node}")))?;
         self.count(id, |impact| {
             impact.counts.add(Counter::DamagedFiles, u64::from(damage.is_some()));
@@ -219,30 +222,30 @@ impl LiveWorld {
                 damage.as_ref().map_or("no data file has any content", |damage| &damage.description)
             ));
         });
-        self.host_mut(node).damage.extend(damage);
+        self.state_mut(node).damage.extend(damage);
         self.start_unless_down(node)
     }
 
     /// Restores the files of a node that has refused to run with them. Returns whether there was anything to restore.
     pub(super) fn repair_files(&mut self, node: NodeId) -> bool {
-        let host = self.host_mut(node);
-        let (mut damage, dir) = (std::mem::take(&mut host.damage), host.dir.join("data"));
+        let state = self.state_mut(node);
+        let (mut damage, dir) = (std::mem::take(&mut state.damage), state.dir.join("data"));
         let before = damage.len();
-        let left = host.machine.run(move || {
+        let left = state.machine.run(move || {
             damage.reverse();
             damage.retain(|damage| !damage.repair(&dir).unwrap_or(false));
             damage.reverse();
             Ok(damage)
         });
-        host.damage = left.unwrap_or_default();
-        host.damage.len() < before
+        state.damage = left.unwrap_or_default();
+        state.damage.len() < before
     }
 
     /// Ends the failures. A node that had one restarts, and loses what it has not synced: Linux does not write that again.
     fn repair_syncs(&mut self, node: NodeId, impact: &mut Impact) -> Result<(), WorldError> {
-        let host = self.host_mut(node);
-        let Some(before) = host.failing_syncs.take() else { return Ok(()) };
-        let (failed, has_disk) = (host.counters().failed_syncs - before, host.disk.is_some());
+        let state = self.state_mut(node);
+        let Some(before) = state.failing_syncs.take() else { return Ok(()) };
+        let (failed, has_disk) = (state.counters().failed_syncs - before, state.disk.is_some());
         if failed == 0 {
             self.order(node, |id| Order::FailSyncs { id, fail: false });
             return Ok(());

@@ -1,4 +1,4 @@
-//! The host process of a program: it stands between the harness and an external program.
+//! The supervisor of a program: it stands between the harness and an external program.
 //!
 //! The harness starts it like a node of a reference system, with a configuration and the same control protocol. It starts the
 //! program, reports when that is ready, and carries out orders on it. It ends as the program does: with the same status or
@@ -32,10 +32,10 @@ use crate::control::{Order, Report, report};
 use crate::node::{NodeConfig, NodeError, doing};
 use crate::sdk;
 
-/// What a host process runs. It is the first line of its standard input.
+/// What a supervisor runs. It is the first line of its standard input.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct HostedProgram {
+pub(crate) struct SupervisedProgram {
     /// The commands that prepare an empty data folder, each with its place in the system file.
     pub(crate) init: Vec<(String, CommandLine)>,
     pub(crate) files: Vec<RenderedFile>,
@@ -48,16 +48,16 @@ pub(crate) struct HostedProgram {
     pub(crate) ready: Option<Ready>,
 }
 
-/// The variable of a host process that has what no file may have, since it can contain secrets: a [`PipedProgram`], or the
+/// The variable of a supervisor that has what no file may have, since it can contain secrets: a [`PipedProgram`], or the
 /// environment of a node.
 pub(crate) const PROGRAM_VARIABLE: &str = "RASHOMON_PROGRAM";
 
-/// The name that a host process has in the place of a system: `PROGRAM node program-host --config FILE`.
-pub const HOST: &str = "program-host";
-/// The name of a host process that leaves standard input and output to the program: `PROGRAM node program-pipes --config FILE`.
+/// The name that a supervisor has in the place of a system: `PROGRAM node program-supervisor --config FILE`.
+pub const SUPERVISOR: &str = "program-supervisor";
+/// The name of a supervisor that leaves standard input and output to the program: `PROGRAM node program-pipes --config FILE`.
 pub const PIPES: &str = "program-pipes";
 
-/// What a host process runs that leaves standard input and output to the program.
+/// What a supervisor runs that leaves standard input and output to the program.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PipedProgram {
@@ -106,13 +106,13 @@ fn open_parent(parent: i32) -> Result<OwnedFd, NodeError> {
     if getppid().map(Pid::as_raw_pid) == Some(parent) { Ok(harness) } else { Err(orphan()) }
 }
 
-/// Runs the program of a node until it ends or standard input ends. This is everything that a host process does.
+/// Runs the program of a node until it ends or standard input ends. This is everything that a supervisor does.
 pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     let output = config.with_file_name("stderr.log");
     let config = NodeConfig::read(config)?;
     let mut first = String::new();
     io::stdin().read_line(&mut first).map_err(doing("reading the program"))?;
-    let program: HostedProgram =
+    let program: SupervisedProgram =
         serde_json::from_str(&first).map_err(|error| NodeError::Config(error.to_string()))?;
     set_child_subreaper(Some(getpid())).map_err(|error| doing("becoming a child subreaper")(error.into()))?;
     if getpid() == Pid::INIT {
@@ -166,7 +166,7 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     end_tree()
 }
 
-impl HostedProgram {
+impl SupervisedProgram {
     /// Runs `init` and writes the files. Many programs initialise only an empty folder, so only the files that `init` names
     /// are there before it.
     fn prepare(&self) -> Result<(), String> {

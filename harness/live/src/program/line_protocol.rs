@@ -16,22 +16,22 @@ const POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 /// A running command. Dropping this ends it.
 #[derive(Debug)]
-pub struct Dialogue {
+pub struct LineProtocol {
     process: TaskProcess,
     stdin: ChildStdin,
     stdout: ChildStdout,
     timeout: Duration,
 }
 
-impl Dialogue {
+impl LineProtocol {
     /// Starts a command that has `timeout` for each answer.
-    pub fn start(task: &Task, timeout: Duration) -> io::Result<Dialogue> {
+    pub fn start(task: &Task, timeout: Duration) -> io::Result<LineProtocol> {
         let mut process = task.spawn(Stdio::piped(), Stdio::piped())?;
         let pipes = process.child.stdin.take().zip(process.child.stdout.take());
         let (stdin, stdout) = pipes.ok_or_else(|| io::Error::other("a spawned process has no pipe"))?;
         ioctl_fionbio(&stdin, true)?;
         ioctl_fionbio(&stdout, true)?;
-        Ok(Dialogue { process, stdin, stdout, timeout })
+        Ok(LineProtocol { process, stdin, stdout, timeout })
     }
 
     /// Sends a line and returns the answer. An error says what the command did instead, with its standard error.
@@ -55,7 +55,7 @@ impl Dialogue {
                 [PollFd::new(&self.stdout, PollFlags::IN), PollFd::new(&self.stdin, PollFlags::OUT)];
             let _ = poll(&mut pipes[..if unsent.is_empty() { 1 } else { 2 }], Some(&POLL));
             let count = match self.stdout.read(&mut chunk) {
-                // The host process has the pipe too, so that has ended.
+                // The supervisor has the pipe too, so that has ended.
                 Ok(0) => {
                     return Err(self.process.child.wait().map_or_else(|error| error.to_string(), describe)
                         + " without an answer");
