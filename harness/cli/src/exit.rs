@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use rashomon_core::Validity;
-use rashomon_run::RunError;
+use rashomon_run::{PlanError, RunError};
 
 /// How the program ends, from good to bad: of several runs the worst decides.
 ///
@@ -54,4 +54,32 @@ impl From<Exit> for ExitCode {
 pub(crate) fn fail(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
     errln!("error: {error}");
     exit
+}
+
+/// An error that ends a command.
+#[derive(Debug)]
+pub(crate) struct CommandError {
+    pub(crate) exit: Exit,
+    pub(crate) message: String,
+}
+
+impl CommandError {
+    pub(crate) fn usage(error: &dyn std::fmt::Display) -> CommandError {
+        CommandError { exit: Exit::Usage, message: format!("{error:#}") }
+    }
+
+    pub(crate) fn harness(error: &dyn std::fmt::Display) -> CommandError {
+        CommandError { exit: Exit::Harness, message: format!("{error:#}") }
+    }
+
+    /// Prints the error, and returns its exit code.
+    pub(crate) fn report(&self) -> Exit {
+        fail(self.exit, &self.message)
+    }
+}
+
+impl From<PlanError> for CommandError {
+    fn from(error: PlanError) -> CommandError {
+        CommandError::usage(&error)
+    }
 }

@@ -25,7 +25,7 @@ use std::process::ExitCode;
 
 use args::{Arguments, Command, MaelstromCommand};
 use clap::error::ErrorKind;
-use exit::{Exit, fail};
+use exit::{CommandError, Exit, fail};
 
 pub use rashomon_run::registry::{Extensions, ExternalChecker};
 pub use rashomon_workloads::{Request, RequestExample, Workload, WorkloadInfo};
@@ -38,7 +38,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
         return fail(Exit::Usage, &error).into();
     }
     let exit = match Arguments::read() {
-        Ok(arguments) => std::panic::catch_unwind(|| dispatch(arguments.command)).unwrap_or(Exit::Harness),
+        Ok(arguments) => std::panic::catch_unwind(|| dispatch(arguments.command).unwrap_or_else(|error| error.report())).unwrap_or(Exit::Harness),
         Err(error) => {
             // Nothing can be done about a closed terminal.
             let _ = error.print();
@@ -58,18 +58,18 @@ fn with_builtin(extensions: Extensions) -> Extensions {
     extensions.systems(rashomon_systems::systems()).files(rashomon_systems::FILES)
 }
 
-fn dispatch(command: Command) -> Exit {
-    match command {
+fn dispatch(command: Command) -> Result<Exit, CommandError> {
+    Ok(match command {
         Command::New(arguments) => commands::new::run(&arguments),
-        Command::Test(arguments) => commands::test::run(&arguments),
-        Command::Explore(arguments) => commands::explore::run(&arguments),
-        Command::Compare(arguments) => commands::compare::run(&arguments),
-        Command::Bisect(arguments) => commands::bisect::run(&arguments),
-        Command::Shrink(arguments) => commands::shrink_live::run(&arguments),
-        Command::Sim(arguments) => commands::sim::run(&arguments),
-        Command::Zoo(arguments) => commands::zoo::run(&arguments),
+        Command::Test(arguments) => commands::test::run(&arguments)?,
+        Command::Explore(arguments) => commands::explore::run(&arguments)?,
+        Command::Compare(arguments) => commands::compare::run(&arguments)?,
+        Command::Bisect(arguments) => commands::bisect::run(&arguments)?,
+        Command::Shrink(arguments) => commands::shrink_live::run(&arguments)?,
+        Command::Sim(arguments) => commands::sim::run(&arguments)?,
+        Command::Zoo(arguments) => commands::zoo::run(&arguments)?,
         Command::Maelstrom(arguments) => match arguments.command {
-            MaelstromCommand::Test(arguments) => commands::maelstrom::test(&arguments),
+            MaelstromCommand::Test(arguments) => commands::maelstrom::test(&arguments)?,
         },
         Command::Merge(arguments) => commands::merge::run(&arguments),
         Command::Check(arguments) => commands::check::run(&arguments),
@@ -83,5 +83,5 @@ fn dispatch(command: Command) -> Exit {
         Command::Heal(arguments) => commands::cluster::heal(&arguments),
         Command::Schema => commands::new::schema(),
         Command::Node(arguments) => commands::node::run(&arguments),
-    }
+    })
 }

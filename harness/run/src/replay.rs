@@ -44,7 +44,7 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
         fault.until = fault.until.map(|until| until.saturating_sub(start));
     }
     // Only scenarios inject faults after the time limit, and the plan repeats them by itself.
-    if !file.scenarios.is_empty() || file.failover == Some(true) || file.liveness == Some(true) {
+    if !file.scenarios.is_empty() {
         faults.retain(|fault| file.time_limit.is_none_or(|limit| fault.at <= limit));
     }
     Ok(PlanFile { nemesis: Some(Nemesis::Recorded(faults)), ..file })

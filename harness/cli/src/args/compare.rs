@@ -1,15 +1,13 @@
-//! The flags of comparisons, and the limits that `test` shares with them.
+//! The flags of comparisons.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_run::FabricKind;
-use rashomon_run::plan::Measure;
 
 use super::PlanArguments;
 
-/// Measure outages, recoveries, latencies and costs of systems under the same load and faults.
+/// Compare outages, latencies and costs of systems under the same load and faults.
 ///
 /// Each kind of fault in --nemesis is a trial on a new cluster: steady state, fault, heal, recovery. The default kinds are kill,
 /// partition and pause. A trial ends when the system has recovered, or at --time-limit. With --nemesis-interval, or the nemesis of a
@@ -45,11 +43,6 @@ pub(crate) struct CompareArguments {
     /// Repeat every trial with this many seeds, from --seed on, or else from 0. Five can tell a difference from noise.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(crate) seeds: u64,
-    #[command(flatten)]
-    pub(crate) limits: LimitArguments,
-    /// How the nodes are connected [default: as `rashomon test` does it; if that differs, `tun` for all].
-    #[arg(long, value_name = "FABRIC")]
-    pub(crate) fabric: Option<FabricKind>,
     /// The folder for the runs and the comparison.
     #[arg(long, value_name = "DIR", default_value = "runs")]
     pub(crate) out: PathBuf,
@@ -61,35 +54,4 @@ pub(crate) struct CompareArguments {
 fn variable(text: &str) -> Result<(String, Vec<String>), &'static str> {
     let (name, values) = text.split_once('=').ok_or("it takes a name and values, such as nodes=3,5,7")?;
     Ok((name.to_owned(), values.split(',').map(str::to_owned).collect()))
-}
-
-/// Limits above which a run is invalid.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct LimitArguments {
-    /// Fail if no operation succeeds for longer than this.
-    #[arg(long = "max-outage", value_name = "TIME", value_parser = humantime::parse_duration)]
-    outage: Option<Duration>,
-    /// Fail if service returns later than this after the end of a fault.
-    #[arg(long = "max-recovery", value_name = "TIME", value_parser = humantime::parse_duration)]
-    recovery: Option<Duration>,
-    /// Fail if more than 1% of the requests take longer than this, from when they were due.
-    #[arg(long = "max-p99", value_name = "TIME", value_parser = humantime::parse_duration)]
-    p99: Option<Duration>,
-}
-
-impl LimitArguments {
-    /// `None` without limits.
-    pub(crate) fn measure(&self) -> Option<Measure> {
-        let measure =
-            Measure { steady: None, max_outage: self.outage, max_recovery: self.recovery, max_p99: self.p99 };
-        measure.limits().next().map(|_| measure)
-    }
-
-    /// The flags as they were given, each after a space.
-    pub(crate) fn flags(&self) -> String {
-        let flag = |(name, _, limit)| {
-            format!(" --{name} {}", humantime::format_duration(limit).to_string().replace(' ', ""))
-        };
-        self.measure().unwrap_or_default().limits().map(flag).collect()
-    }
 }

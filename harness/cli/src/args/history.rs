@@ -30,7 +30,7 @@ pub(crate) enum EventOrder {
     Times,
 }
 
-/// Check recorded histories: Rashomon's JSON lines, Jepsen's EDN or JSON, and those of other tools.
+/// Check histories that Rashomon, Jepsen or another tool has recorded.
 ///
 /// Several files have a line each, and the worst decides the exit code: a file that cannot be read, then invalid, then
 /// unknown.
@@ -82,14 +82,14 @@ pub(crate) struct CheckArguments {
     /// The longest time for checking one file and drawing its report; after it the verdict is `unknown`. When little time is
     /// left, the report shows only the operations around anomalies.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = humantime::parse_duration)]
-    pub(crate) budget_time: Duration,
+    pub(crate) budget: Duration,
     /// The most memory for checking, such as `512MB` or `4GB`; beyond it the verdict is `unknown`. A bare number counts
     /// megabytes.
     #[arg(long, value_name = "SIZE", default_value = "2GB", value_parser = size)]
     pub(crate) budget_memory: usize,
     /// Write a report, with a drawing of the violation, to this HTML file. For several histories: a page each, into this
     /// folder.
-    #[arg(long, visible_alias = "html", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) report: Option<PathBuf>,
     /// Write the cycles among the anomalies to this file, as graphs in Graphviz's DOT. For several histories: a file each,
     /// into this folder.
@@ -148,7 +148,7 @@ pub(crate) struct ConvertArguments {
     /// The history; `-` is standard input. The folder of a run means its history.
     pub(crate) file: PathBuf,
     /// The format to write: jsonl, jepsen-edn, or plume for transactions over registers.
-    #[arg(long, short = 't', value_name = "FORMAT", value_parser = written_format)]
+    #[arg(long, value_name = "FORMAT", value_parser = written_format)]
     pub(crate) to: Format,
     /// The file to write [default: standard output].
     #[arg(long, short = 'o', value_name = "FILE")]
@@ -178,7 +178,7 @@ pub(crate) struct GenerateArguments {
     pub(crate) ops: u64,
     /// Clients at a time.
     #[arg(long, short = 'c', value_name = "C", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100_000))]
-    pub(crate) clients: u64,
+    pub(crate) concurrency: u64,
     /// The share of operations that never return, such as `1%` or `0.01`, in steps of 0.1%. Removals always return where
     /// no fast algorithm could check an open one, as in a stack.
     #[arg(long, value_name = "RATE", default_value = "0", value_parser = per_mille)]
@@ -187,7 +187,7 @@ pub(crate) struct GenerateArguments {
     #[arg(long, short = 's', default_value_t = 1)]
     pub(crate) seed: u64,
     /// The violation that one operation, at 95% of the length, shows; see `rashomon list generators`.
-    #[arg(long, alias = "plant", value_name = "VIOLATION")]
+    #[arg(long, value_name = "VIOLATION")]
     pub(crate) violation: Option<Violation>,
     /// How many operations show the violation, spread over the length. Only stale reads can be more than one.
     #[arg(long, value_name = "N", default_value_t = 1, requires = "violation", value_parser = clap::value_parser!(u64).range(1..))]

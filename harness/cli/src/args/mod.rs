@@ -1,21 +1,23 @@
 //! The command line as clap reads it; `commands` turns it into validated types.
 
 mod compare;
-mod headings;
+mod help;
 mod history;
 mod maelstrom;
+mod plan;
 mod programs;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
-use rashomon_checkers::isolation::Level;
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
 use rashomon_results::Shard;
-use rashomon_run::FabricKind;
 use rashomon_run::regression::FailureRate;
 
-pub(crate) use compare::{CompareArguments, LimitArguments};
+pub(crate) use compare::CompareArguments;
+pub(crate) use plan::PlanArguments;
 use history::per_mille;
 pub(crate) use history::{CheckArguments, ConvertArguments, EventOrder, GenerateArguments, Nil};
 pub(crate) use maelstrom::{
@@ -45,17 +47,38 @@ pub(crate) struct Arguments {
     pub(crate) command: Command,
 }
 
+/// Whether a command cannot use one of the fields of a plan. It then hides and refuses the flag.
+fn is_unusable(command: &str, flag: &clap::Arg) -> bool {
+    matches!((command, flag.get_long()), ("sim", Some("fabric")) | ("bisect", Some("bug" | "control" | "black-box")))
+}
+
 impl Arguments {
+    /// All commands and flags, with the short or the long form of the help.
+    pub(crate) fn definition(is_short: bool) -> clap::Command {
+        help::group_commands(Arguments::command()).mut_subcommands(|command| {
+            let name = command.get_name().to_owned();
+            help::group_flags(command, is_short).mut_args(|flag| {
+                let is_hidden = flag.is_hide_set() || is_unusable(&name, &flag);
+                // So `--rate -1` is a wrong number and not an unknown flag `-1`.
+                let takes_values = flag.get_action().takes_values();
+                flag.allow_negative_numbers(takes_values).hide(is_hidden)
+            })
+        })
+    }
+
     /// Parses the command line.
     pub(crate) fn read() -> Result<Arguments, clap::Error> {
-        // So `--rate -1` is a wrong number and not an unknown flag `-1`.
-        let command = Arguments::command().mut_subcommands(|command| {
-            headings::group(command).mut_args(|argument| {
-                let takes_values = argument.get_action().takes_values();
-                argument.allow_negative_numbers(takes_values)
-            })
-        });
-        Arguments::from_arg_matches(&command.try_get_matches()?)
+        let mut program = Arguments::definition(std::env::args_os().any(|word| word == "-h"));
+        let matches = program.try_get_matches_from_mut(std::env::args_os())?;
+        if let Some((name, given)) = matches.subcommand() {
+            for flag in program.find_subcommand(name).into_iter().flat_map(clap::Command::get_arguments) {
+                if is_unusable(name, flag) && given.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine) {
+                    let message = format!("`{name}` cannot use {flag}\n");
+                    return Err(clap::Error::raw(ErrorKind::UnknownArgument, message));
+                }
+            }
+        }
+        Arguments::from_arg_matches(&matches)
     }
 }
 
@@ -103,37 +126,26 @@ Examples:
 pub(crate) struct TestArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// How the nodes are connected: `loopback` needs no privileges; `tun` gives each node a network of its own, as root or
-    /// where users may create namespaces (see `rashomon doctor`) [default: loopback; for
-    /// programs of yours, `tun` as root].
-    #[arg(long, value_name = "FABRIC")]
-    pub(crate) fabric: Option<FabricKind>,
     /// Write every packet to `packets.pcapng` in the run's folder, with its fate as a comment, for Wireshark. Needs
     /// `--fabric tun`.
     #[arg(long)]
     pub(crate) pcap: bool,
     #[command(flatten)]
     pub(crate) after: AfterArguments,
-    #[command(flatten)]
-    pub(crate) limits: LimitArguments,
     /// Repeat this run: its plan, with the faults that were really injected. Flags override it.
     #[arg(long, value_name = "RUN", conflicts_with = "plan")]
     pub(crate) replay: Option<PathBuf>,
-    /// Inject the faults of a shrunk run at their times. The fates of single messages and the exact operations of such a
-    /// run exist in virtual time only: here the clients send requests at the rate of the run that was shrunk.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["plan", "replay", "seeds", "LimitArguments"])]
-    pub(crate) schedule: Option<PathBuf>,
     /// Run this many different seeds, from --seed on, or else from 0.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
     /// Run the one seed this many times.
     #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "seeds", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) times: u64,
-    /// Go on until the time limit, also after a violation.
+    /// Continue each run until its time limit, also after a violation.
     #[arg(long)]
-    pub(crate) keep_going: bool,
-    /// Run different seeds until it is this sure, such as `99%`, that a bug is fixed, or until it shows.
-    #[arg(long, value_name = "SURE", requires = "failed", conflicts_with_all = ["seeds", "times", "schedule"], value_parser = sureness)]
+    pub(crate) full_length: bool,
+    /// Confirm a fix with this confidence, such as `99%`. Stops early if the bug appears.
+    #[arg(long, value_name = "SURE", requires = "failed", conflicts_with_all = ["seeds", "times"], value_parser = sureness)]
     pub(crate) until_sure: Option<f64>,
     /// How often the bug showed before, such as `3/40` for 3 of 40 runs.
     #[arg(long, value_name = "K/N", requires = "until_sure", value_parser = failures)]
@@ -190,9 +202,9 @@ pub(crate) struct BisectArguments {
     /// The probability from which the answer counts as sure.
     #[arg(long, value_name = "SURE", default_value = "99%", value_parser = sureness)]
     pub(crate) until_sure: f64,
-    /// The most runs.
+    /// Run at most this many seeds, over all commits.
     #[arg(long, value_name = "N", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) runs: u64,
+    pub(crate) seeds: u64,
     /// The folder for the runs and the work tree.
     #[arg(long, value_name = "DIR", default_value = "runs")]
     pub(crate) out: PathBuf,
@@ -224,15 +236,12 @@ pub(crate) struct SimArguments {
     pub(crate) jobs: Option<u16>,
     #[command(flatten)]
     pub(crate) shard: ShardArguments,
-    /// Go on after the first failure.
+    /// Go on with other seeds after a failure.
     #[arg(long)]
     pub(crate) keep_going: bool,
-    /// Repeat a shrunk run bit for bit.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["plan", "seeds"])]
-    pub(crate) schedule: Option<PathBuf>,
-    /// The longest time for shrinking the first failure.
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = humantime::parse_duration)]
-    pub(crate) shrink_time: Duration,
+    /// The real time for running seeds and shrinking [default: all seeds, and 60s to shrink each failure].
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    pub(crate) budget: Option<Duration>,
     /// Do not shrink the first failure.
     #[arg(long)]
     pub(crate) no_shrink: bool,
@@ -254,18 +263,18 @@ Examples:
 pub(crate) struct ZooArguments {
     /// One system [default: all].
     pub(crate) system: Option<String>,
-    /// The most seeds of a search in virtual time.
+    /// The maximum number of seeds of a search in virtual time.
     #[arg(long, value_name = "N", default_value_t = 400, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: u64,
     /// The seeds of each correct system, and of allowed behaviour [default: as many as --seeds].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) correct_seeds: Option<u64>,
-    /// Searches for each bug, in virtual time and against real processes, each from another first seed.
-    #[arg(long, alias = "hunts", value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) searches: u64,
-    /// The most runs of a search against real processes; the first find ends it. 0: no such searches.
+    /// Repeat the search for each bug this many times, each from another first seed.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) times: u64,
+    /// The maximum number of seeds of a search against real processes; 0 disables these searches.
     #[arg(long, value_name = "N", default_value_t = 0)]
-    pub(crate) live: u64,
+    pub(crate) live_seeds: u64,
     /// Seeds, or runs against real processes, at a time [default: one seed per core, and one run].
     #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
@@ -282,7 +291,7 @@ pub(crate) struct ZooArguments {
     pub(crate) output: OutputArguments,
 }
 
-/// Join the results of shards: one folder with all runs, one verdict, and one file for each kind of reader.
+/// Join the results of shards into one folder with one verdict.
 ///
 /// The folder gets the runs, `suite.json`, `junit.xml`, `summary.md` and `index.html`. The verdict is the worst of all; it
 /// is unknown at best when a shard is missing.
@@ -330,14 +339,6 @@ pub(crate) struct OutputArguments {
     pub(crate) files: FileArguments,
 }
 
-impl OutputArguments {
-    /// The version for results: that of the flag, of an external program, or of Rashomon.
-    pub(crate) fn version(&self, program: Option<String>) -> String {
-        let given = self.system_version.clone().or(program);
-        given.unwrap_or_else(|| env!("CARGO_PKG_VERSION").to_owned())
-    }
-}
-
 /// Files for a CI system.
 #[derive(Debug, Args)]
 pub(crate) struct FileArguments {
@@ -347,74 +348,6 @@ pub(crate) struct FileArguments {
     /// Append the results to this file in Markdown, for the page of a CI job.
     #[arg(long, value_name = "FILE")]
     pub(crate) summary: Option<PathBuf>,
-}
-
-/// What a run does.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct PlanArguments {
-    /// The system under test; see `rashomon list systems`. A plan may name it instead.
-    pub(crate) system: Option<String>,
-    /// How many nodes [default: the system's own number; in sim, drawn for each seed].
-    #[arg(long, short = 'n')]
-    pub(crate) nodes: Option<u16>,
-    /// What clients request; see `rashomon list workloads` [default: the system's first].
-    #[arg(long, short = 'w')]
-    pub(crate) workload: Option<String>,
-    /// A text for the workload word-count, which this selects. The result is counts.txt in the folder of the run.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) input: Option<String>,
-    /// The isolation level that the system promises for transactions, such as snapshot-isolation or strong-snapshot-isolation
-    /// [default: the level that the system declares, or else strict-serializable].
-    #[arg(long, alias = "promised", value_name = "LEVEL")]
-    pub(crate) isolation: Option<Level>,
-    /// The faults to draw from, separated by commas; see `rashomon list faults`. Also `none`, `default`, `packet` (all
-    /// faults of single messages) and `all` [default: those of partition,kill,pause,power-off that fit into the time
-    /// limit; in sim, drawn for each seed].
-    #[arg(long, value_name = "KINDS")]
-    pub(crate) nemesis: Option<String>,
-    /// The mean time between faults, such as `500ms` [default: an eighth of the time limit, at most 1500ms; in sim, drawn
-    /// for each seed; for programs, faults wait until the system has reacted and recovered].
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
-    pub(crate) nemesis_interval: Option<Duration>,
-    /// How long clients send requests, such as `30s` [default: 15s; for programs, until each kind of fault has had its cycle].
-    #[arg(long, short = 't', value_name = "TIME", value_parser = humantime::parse_duration)]
-    pub(crate) time_limit: Option<Duration>,
-    /// Operations a second over all clients; 0: as many as possible [default: 500; in sim, drawn for each seed].
-    #[arg(long, short = 'r')]
-    pub(crate) rate: Option<u32>,
-    /// Clients at a time [default: two per node; in sim, drawn for each seed].
-    #[arg(long, short = 'c')]
-    pub(crate) concurrency: Option<usize>,
-    /// A scenario to run after the faults; may be given more than once. See `rashomon list scenarios`.
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    pub(crate) scenario: Vec<String>,
-    /// Run all scenarios of the system in which no node must be replaced [default: false; in sim, drawn for each seed].
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    pub(crate) liveness: Option<bool>,
-    /// Run the scenario `failover`; with --liveness, run all scenarios [default: false; in sim, drawn for each seed].
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    pub(crate) failover: Option<bool>,
-    /// The number that all random choices are derived from [default: a new one, which is printed].
-    #[arg(long, short = 's')]
-    pub(crate) seed: Option<u64>,
-    /// A seeded bug for the nodes to have; may be given more than once. See `rashomon list bugs`.
-    #[arg(long, value_name = "NAME")]
-    pub(crate) bug: Vec<String>,
-    /// Test a reference system like a foreign program: without probes, invariants and the plans of bugs.
-    #[arg(long, conflicts_with = "control")]
-    pub(crate) black_box: bool,
-    /// Use the plan that provokes allowed behaviour which looks like a bug. See `rashomon list controls`.
-    #[arg(long, value_name = "NAME")]
-    pub(crate) control: Option<String>,
-    /// An option of the system, such as `snapshot-every=50`; see `rashomon list systems NAME`.
-    #[arg(long = "option", short = 'o', value_name = "NAME=VALUE")]
-    pub(crate) options: Vec<String>,
-    /// Another value for one of the `[settings]` of a system file; may be given more than once.
-    #[arg(long, value_name = "NAME=VALUE")]
-    pub(crate) set: Vec<String>,
-    /// A plan file; see docs/reference/plans.md. Flags override it.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) plan: Option<PathBuf>,
 }
 
 /// List systems, bugs, faults, checkers and whatever else has a name.

@@ -7,7 +7,6 @@ use clap::Args;
 use rashomon_core::NodeId;
 use rashomon_results::Shard;
 use rashomon_run::Afterwards;
-use rashomon_run::FabricKind;
 
 use super::{OutputArguments, PlanArguments};
 
@@ -78,7 +77,7 @@ pub(crate) struct NodeArguments {
     pub(crate) config: PathBuf,
 }
 
-/// Search for bugs without a plan: many runs of real processes, each with its own workload, load and faults.
+/// Search for bugs in real processes: each seed draws its workload, load and faults.
 ///
 /// Faults target the leader, and last until the system has reacted. Flags, and the `[defaults]` of a system file, fix what they
 /// name. `rashomon shrink RUN` then makes a small plan of a failed run.
@@ -107,14 +106,11 @@ pub(crate) struct ExploreArguments {
     /// Run one of N equal parts of the seeds, such as 2/4.
     #[arg(long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true)]
     pub(crate) shard: Shard,
-    /// How the nodes are connected [default: as `rashomon test` does it].
-    #[arg(long, value_name = "FABRIC")]
-    pub(crate) fabric: Option<FabricKind>,
     #[command(flatten)]
     pub(crate) output: OutputArguments,
 }
 
-/// Reduce a failed run of real processes to a small plan, and measure how often that fails.
+/// Reduce a failed run of real processes to a small plan that still fails.
 ///
 /// This removes faults, time and clients while the same checker still finds the same kind of anomaly. Ctrl-C keeps the best plan
 /// so far. Exits 0 if the plan failed again in fresh runs, and 2 if not, or if the failure did not repeat.
@@ -135,7 +131,7 @@ pub(crate) struct ShrinkArguments {
     pub(crate) jobs: u16,
     /// Reject a set of faults after this many runs without the failure. A rare failure needs more.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..))]
-    pub(crate) tries: u16,
+    pub(crate) max_misses: u16,
     /// Measure the result on this many fresh runs.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) times: u16,

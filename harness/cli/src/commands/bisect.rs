@@ -4,7 +4,6 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::atomic::Ordering;
 
 use anyhow::{Context, Result, bail};
 use rashomon_core::Validity;
@@ -13,39 +12,30 @@ use rashomon_run::plan::Environment;
 use rashomon_run::registry::{self, Program};
 use rashomon_run::regression::Bisection;
 
-use super::plan::{self, Request};
-use super::results::interruption;
+use super::plan::Request;
+use super::driver::Driver;
 use crate::args::BisectArguments;
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit};
 
 /// A commit is given up after so many runs in a row without a verdict.
 const UNDECIDED_RUNS: u32 = 3;
 
-pub(crate) fn run(arguments: &BisectArguments) -> Exit {
-    // What is wrong with the flags is wrong for every commit.
-    let plan = match Request::read(&arguments.plan, None, Environment::Processes)
-        .and_then(|request| request.plan(None, request.seed().unwrap_or(0)))
-    {
-        Ok(plan) => plan,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
+pub(crate) fn run(arguments: &BisectArguments) -> Result<Exit, CommandError> {
+    // An error in the flags is an error for every commit.
+    let request = Request::read(&arguments.plan, None, Environment::Processes)?;
+    let plan = request.plan(None, request.seed().unwrap_or(0))?;
     let files = registry::program_of(&plan.system).map(Program::test_files).unwrap_or_default();
-    let tree = match WorkTree::add(arguments, &files) {
-        Ok(tree) => tree,
-        Err(error) => return fail(Exit::Usage, &format!("{error:#}")),
-    };
-    match search(arguments, &tree, plan.seed.0) {
-        Ok(exit) => exit,
-        Err(error) => fail(Exit::Harness, &format!("{error:#}")),
-    }
+    let tree = WorkTree::add(arguments, &files).map_err(|error| CommandError::usage(&error))?;
+    // Each run is a child process, which prepares its own fabric.
+    let driver = Driver::start(Environment::Processes, [], &arguments.out)?;
+    Ok(search(arguments, &tree, plan.seed.0, &driver))
 }
 
-fn search(arguments: &BisectArguments, tree: &WorkTree, seed: u64) -> Result<Exit> {
-    let interrupted = interruption()?;
+fn search(arguments: &BisectArguments, tree: &WorkTree, seed: u64, driver: &Driver) -> Exit {
     let mut bisection = Bisection::new(tree.commits.len());
     errln!("{} commits, each a suspect at first", tree.commits.len() - 1);
     let (mut runs, mut built, mut builds, mut undecided) = (0, None, 0, 0);
-    while runs < arguments.runs && bisection.suspects().1 < arguments.until_sure {
+    while runs < arguments.seeds && bisection.suspects().1 < arguments.until_sure {
         let Some(next) = bisection.next() else { break };
         let commit = &tree.commits[next];
         if built != Some(next) {
@@ -58,7 +48,7 @@ fn search(arguments: &BisectArguments, tree: &WorkTree, seed: u64) -> Result<Exi
             }
         }
         let shown = tree.test(arguments, seed.wrapping_add(runs));
-        if interrupted.load(Ordering::Relaxed) {
+        if driver.is_interrupted() {
             break;
         }
         runs += 1;
@@ -99,7 +89,7 @@ fn search(arguments: &BisectArguments, tree: &WorkTree, seed: u64) -> Result<Exi
         sureness * 100.0,
         bisection.rate() * 100.0
     );
-    Ok(if is_sure { Exit::Valid } else { Exit::Unknown })
+    if is_sure { Exit::Valid } else { Exit::Unknown }
 }
 
 /// The first characters of a commit's name.
@@ -135,7 +125,7 @@ impl WorkTree {
         if commits.len() < 2 {
             bail!("{range} has no commits");
         }
-        let system = arguments.plan.system.as_deref().context("name a system file, such as kv.toml")?;
+        let system = arguments.plan.fields.system.as_deref().context("name a system file, such as kv.toml")?;
         let (system, variant) = registry::split_variant(system);
         let variant = variant.map(|name| format!(":{name}")).unwrap_or_default();
         let system = fs::canonicalize(system).with_context(|| format!("{system} is not a system file"))?;
@@ -182,18 +172,10 @@ impl WorkTree {
 
     /// Tests the commit that was built. Returns the anomalies that count, or why there is no verdict.
     fn test(&self, arguments: &BisectArguments, seed: u64) -> Result<Vec<String>> {
-        let mut command = Command::new("/proc/self/exe");
-        command
-            .arg("test")
-            .arg(format!("{}{}", self.path.join(&self.system).display(), self.variant))
-            .args(["--json", "--seed", &seed.to_string()]);
-        command.arg("--out").arg(&arguments.out);
-        for (flag, value) in plan::flags(&arguments.plan) {
-            if flag != "--seed" {
-                command.args([flag, &value]);
-            }
-        }
-        let output = command.output()?;
+        let mut flags = arguments.plan.clone();
+        flags.fields.seed = Some(seed);
+        let system = format!("{}{}", self.path.join(&self.system).display(), self.variant);
+        let output = Command::new("/proc/self/exe").args(["test", &system, "--json", "--out"]).arg(&arguments.out).args(flags.words()).output()?;
         let Ok(verdict) = serde_json::from_slice::<RunVerdict>(&output.stdout) else {
             bail!("{}", last_line(&output));
         };

@@ -62,7 +62,7 @@ fn check(arguments: &GenerateArguments) -> Result<(), String> {
 fn write(arguments: &GenerateArguments, sink: impl Write) -> io::Result<bool> {
     let config = HistoryConfig {
         operations: arguments.ops,
-        clients: arguments.clients,
+        clients: arguments.concurrency,
         open_per_mille: arguments.info,
 
         seed: Seed(arguments.seed),

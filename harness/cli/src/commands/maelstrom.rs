@@ -6,16 +6,16 @@ use std::time::Duration;
 use rashomon_core::{Family, FaultKind, Map, Need, NodeId, Recovery, RunId, Seed, SystemInfo};
 use rashomon_live::FabricKind;
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
-use rashomon_run::check::Limits;
-use rashomon_run::plan::{self, Random, Simulation};
+use rashomon_run::plan::{self, Environment, Random, Simulation};
 use rashomon_run::registry::{self, unknown};
-use rashomon_run::{MaelstromTest, Nemesis, Plan, Settings};
+use rashomon_run::{MaelstromTest, Nemesis, Plan};
 use rashomon_workloads::{Contention, Register, Transactions, Workload};
 
 use super::plan::{fresh_seed, program, quoted};
-use super::results::{conclude, interruption};
+use super::results::conclude;
+use super::driver::Driver;
 use crate::args::{Distribution, MaelstromTestArguments, Shape};
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit};
 use crate::progress;
 
 /// How long a program may take to answer `init`.
@@ -56,30 +56,16 @@ const WORKLOADS: [Known; 10] = [
     known("unique-ids", "unique-ids"),
 ];
 
-pub(crate) fn test(arguments: &MaelstromTestArguments) -> Exit {
-    let test = match planned(arguments) {
-        Ok(test) => test,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
-    let interrupted = match interruption() {
-        Ok(interrupted) => interrupted,
-        Err(error) => return fail(Exit::Harness, &error),
-    };
-    let settings = Settings {
-        out: arguments.output.out.clone(),
-        executable: PathBuf::from("/proc/self/exe"),
-        command: command(test.plan.seed),
-        system_version: arguments.output.version(None),
-        keep_packets: false,
-        afterwards: rashomon_run::Afterwards::default(),
-        keep_going: true,
-        limits: Limits::default(),
-    };
+pub(crate) fn test(arguments: &MaelstromTestArguments) -> Result<Exit, CommandError> {
+    let test = planned(arguments).map_err(|error| CommandError::usage(&error))?;
+    let mut driver = Driver::for_plan(Environment::Processes, &test.plan, &arguments.output)?;
+    driver.shared.full_length = true;
+    let settings = driver.settings(&test.plan, &command(test.plan.seed));
     let name = format!("maelstrom test {}", test.plan.system.name);
     let mut observer = progress::observer(&test.plan);
-    let outcome = rashomon_run::maelstrom(test, &settings, observer.as_mut(), &interrupted);
+    let outcome = rashomon_run::maelstrom(test, &settings, observer.as_mut(), &driver.interrupted);
     drop(observer);
-    conclude(outcome, &name, &arguments.output)
+    Ok(conclude(outcome, &name, &arguments.output))
 }
 
 fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> {
@@ -125,6 +111,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         measure: None,
         input: None,
         scenarios: Vec::new(),
+        given: Box::default(),
         options: Map::new(),
         simulation: Simulation::default(),
         nemesis: Nemesis::Random(Random {

@@ -24,6 +24,7 @@ pub(crate) mod node;
 pub(crate) mod report;
 
 mod compressed;
+mod driver;
 mod history;
 mod output_file;
 mod plan;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rashomon_run::plan::{self, Environment, PlanError, PlanFile};
-use rashomon_run::{FabricKind, Plan, Schedule, registry};
+use rashomon_run::{Plan, Schedule, registry, schedule};
 
 use crate::args::PlanArguments;
 
@@ -25,67 +25,33 @@ impl Request {
         environment: Environment,
     ) -> Result<Request, PlanError> {
         let wrong = |flag: &str, reason: String| PlanError { origin: flag.to_owned(), line: None, reason };
-        let read = arguments.plan.as_ref().map(|path| plan::read(path)).transpose()?;
-        let replayed = replay.map(rashomon_run::replay).transpose()?.map(|file| (file, String::new()));
-        let origin =
-            arguments.plan.as_deref().or(replay).map(|path| path.display().to_string()).unwrap_or_default();
-        let setting = |text: &String| match text.split_once('=') {
-            Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-            None => Err(wrong("--set", format!("`{text}` is not NAME=VALUE"))),
-        };
-        let mut options = rashomon_core::Map::new();
-        for option in &arguments.options {
-            let Some((name, value)) = option.split_once('=') else {
-                return Err(wrong("--option", format!("`{option}` is not NAME=VALUE")));
-            };
-            options.insert(name.to_owned(), value.parse::<u64>().map_or_else(|_| value.into(), Into::into));
+        let path = arguments.plan.as_deref().map(Path::new);
+        if path.is_some_and(schedule::is_schedule) {
+            return Err(wrong("--plan", "only `sim` and `test` can repeat a shrunk simulation".to_owned()));
         }
-        let flags = PlanFile {
-            version: 1,
-            system: arguments.system.clone(),
-            nodes: arguments.nodes,
-            workload: arguments.workload.clone(),
-            input: arguments.input.clone(),
-            isolation: arguments.isolation.map(|level| level.to_string()),
-            time_limit: arguments.time_limit,
-            rate: arguments.rate,
-            concurrency: arguments.concurrency,
-            both_sides: None,
-            black_box: arguments.black_box,
-            keys: None,
-            measure: None,
-            seed: arguments.seed,
-            fabric: None,
-            bugs: arguments.bug.clone(),
-            control: arguments.control.clone(),
-            options,
-            settings: arguments.set.iter().map(setting).collect::<Result<_, _>>()?,
-            simulation: None,
-            nemesis: None,
-            scenarios: arguments.scenario.clone(),
-            liveness: arguments.liveness,
-            failover: arguments.failover,
-            command: None,
-        };
+        let read = path.map(plan::read).transpose()?;
+        let replayed = replay.map(rashomon_run::replay).transpose()?.map(|file| (file, String::new()));
+        let origin = path.or(replay).map(|path| path.display().to_string()).unwrap_or_default();
         let file = read.or(replayed).map(|(file, text)| (file, origin, text));
+        let mut flags = arguments.fields.clone();
+        let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
+        let is_program = system.is_some_and(registry::is_program);
+        for text in &arguments.set {
+            let (name, value) = text.split_once('=').ok_or_else(|| wrong("--set", format!("`{text}` is not NAME=VALUE")))?;
+            if is_program {
+                flags.settings.insert(name.to_owned(), value.to_owned());
+            } else {
+                flags.options.insert(name.to_owned(), value.parse::<u64>().map_or_else(|_| value.into(), Into::into));
+            }
+        }
         let program = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
         let custom = program.map(registry::Program::custom_faults).unwrap_or_default();
         let kinds = arguments.nemesis.as_ref().map(|text| plan::parse_kinds(text, &custom));
-        let kinds = kinds.transpose().map_err(|reason| wrong("--nemesis", reason))?;
+        let kinds = kinds.transpose().map_err(|error| wrong("--nemesis", error.to_string()))?;
         let default_seed = program
             .and_then(|program| program.defaults.iter().find(|field| field.name == "seed")?.value.as_u64());
         let faults = plan::Faults { kinds, interval: arguments.nemesis_interval, environment };
         Ok(Request { flags, file, faults, default_seed })
-    }
-
-    /// The same request for this fabric, if the flags name one.
-    pub(super) fn on(self, fabric: Option<FabricKind>) -> Request {
-        Request { flags: PlanFile { fabric, ..self.flags }, ..self }
-    }
-
-    /// The same request with these measurements and limits.
-    pub(super) fn measuring(self, measure: Option<plan::Measure>) -> Request {
-        Request { flags: PlanFile { measure, ..self.flags }, ..self }
     }
 
     /// The same request with this nemesis, whatever flags and file say.
@@ -140,20 +106,23 @@ fn named_program(
     Ok(registry::read_program(name, &settings)?.program)
 }
 
-/// Checks that the flags contradict no schedule: they may name its system, and nothing else that it contains.
-pub(super) fn check_schedule(
-    arguments: &PlanArguments,
-    file: &Path,
-    schedule: &Schedule,
-) -> Result<(), PlanError> {
-    let wrong = |reason: String| PlanError { origin: "command line".to_owned(), line: None, reason };
-    let system = schedule.plan.system.name;
-    if arguments.system.as_ref().is_some_and(|named| named != system) {
-        return Err(wrong(format!("{} is a schedule for {system}", file.display())));
+/// Reads the file of `--plan` if it is the schedule of a shrunk simulation.
+///
+/// Flags may name its system and a fabric. The schedule defines everything else, including the seed.
+pub(super) fn read_schedule(arguments: &PlanArguments, has_many_seeds: bool) -> Result<Option<Schedule>, PlanError> {
+    let Some(file) = arguments.plan.as_deref().filter(|file| schedule::is_schedule(file.as_ref())) else {
+        return Ok(None);
+    };
+    let schedule = schedule::read(file.as_ref())?;
+    let system = schedule.plan.system.argument();
+    if arguments.fields.system.as_ref().is_some_and(|named| named != system) {
+        return Err(PlanError::of_flags(format!("{file} is a schedule for {system}")));
     }
-    match flags(arguments).first() {
-        Some((flag, _)) => Err(wrong(format!("{flag} cannot be used with --schedule, which defines it"))),
-        None => Ok(()),
+    let mut others = PlanArguments { plan: None, ..arguments.clone() };
+    others.fields.fabric = None;
+    match others.words().first().map(String::as_str).or(has_many_seeds.then_some("--seeds or --until-sure")) {
+        Some(flag) => Err(PlanError::of_flags(format!("{flag} cannot be used with the schedule {file}"))),
+        None => Ok(Some(schedule)),
     }
 }
 
@@ -171,57 +140,19 @@ pub(super) fn program() -> String {
     name.unwrap_or_else(|| "rashomon".to_owned())
 }
 
-/// The command that runs `system` again with the flags as they were given, except for the seed.
-///
-/// `verb` is `test` or `sim`; `more` comes last.
-pub(super) fn command(
-    verb: &str,
-    system: &str,
-    arguments: &PlanArguments,
-    replay: Option<&Path>,
-    more: &str,
-) -> String {
-    let mut words = vec![program(), verb.to_owned(), system.to_owned()];
-    if let Some(run) = replay {
-        words.push(format!("--replay {}", quoted(&resolved(run).display().to_string())));
-    }
-    let flags = flags(arguments).into_iter().filter(|(flag, _)| *flag != "--seed");
-    words.extend(flags.map(|(flag, value)| {
-        if value.is_empty() { flag.to_owned() } else { format!("{flag} {}", quoted(&value)) }
-    }));
-    words.push(more.to_owned());
-    words.join(" ")
+/// The command that runs `plan` again: the flags as they were given, and its seed.
+pub(super) fn command(verb: &str, plan: &Plan, arguments: &PlanArguments) -> String {
+    let mut arguments = arguments.clone();
+    arguments.fields.seed = None;
+    format!("{} --seed {}", command_as_given(verb, plan, &arguments), plan.seed)
 }
 
-/// The flags that were given, except for the system.
-pub(super) fn flags(arguments: &PlanArguments) -> Vec<(&'static str, String)> {
-    let PlanArguments { system: _, nodes, workload, nemesis, nemesis_interval, time_limit, .. } = arguments;
-    let PlanArguments { isolation, rate, concurrency, seed, bug, control, options, plan, .. } = arguments;
-    let time = |time: &Option<Duration>| {
-        time.map(|time| humantime::format_duration(time).to_string().replace(' ', ""))
-    };
-    let single = [
-        ("--plan", plan.as_ref().map(|file| resolved(file).display().to_string())),
-        ("--black-box", arguments.black_box.then(String::new)),
-        ("--control", control.clone()),
-        ("--nodes", nodes.map(|nodes| nodes.to_string())),
-        ("--workload", workload.clone()),
-        ("--input", arguments.input.clone()),
-        ("--isolation", isolation.map(|level| level.to_string())),
-        ("--nemesis", nemesis.clone()),
-        ("--nemesis-interval", time(nemesis_interval)),
-        ("--time-limit", time(time_limit)),
-        ("--rate", rate.map(|rate| rate.to_string())),
-        ("--concurrency", concurrency.map(|clients| clients.to_string())),
-        ("--scenario", (!arguments.scenario.is_empty()).then(|| arguments.scenario.join(","))),
-        ("--liveness", arguments.liveness.map(|liveness| liveness.to_string())),
-        ("--failover", arguments.failover.map(|failover| failover.to_string())),
-        ("--seed", seed.map(|seed| seed.to_string())),
-    ];
-    let bugs = bug.iter().map(|bug| ("--bug", bug.clone()));
-    let options = options.iter().map(|option| ("--option", option.clone()));
-    let options = options.chain(arguments.set.iter().map(|setting| ("--set", setting.clone())));
-    bugs.chain(single.into_iter().filter_map(|(flag, value)| Some((flag, value?)))).chain(options).collect()
+/// The command for the system of `plan` with exactly these flags.
+pub(super) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArguments) -> String {
+    let file = arguments.plan.as_ref().map(|file| resolved(file.as_ref()).display().to_string());
+    let mut words = vec![program(), verb.to_owned(), plan.system.argument().to_owned()];
+    words.extend(PlanArguments { plan: file, ..arguments.clone() }.words());
+    words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// A word that a shell reads as it stands.

@@ -3,8 +3,6 @@
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_core::Validity;
 use rashomon_results::terminal::{Shown, render, wrap};
@@ -18,18 +16,6 @@ use crate::terminal;
 
 /// How many failed cases of a suite are listed on the terminal.
 const FAILURES: usize = 10;
-
-/// A flag that the first Ctrl-C sets, so that the run ends in order. The second Ctrl-C ends the program.
-pub(super) fn interruption() -> Result<Arc<AtomicBool>, ctrlc::Error> {
-    let interrupted = Arc::new(AtomicBool::new(false));
-    let flag = Arc::clone(&interrupted);
-    ctrlc::set_handler(move || {
-        if flag.swap(true, Ordering::Relaxed) {
-            std::process::exit(255);
-        }
-    })?;
-    Ok(interrupted)
-}
 
 /// Prints the verdict on a run for people.
 pub(super) fn print(outcome: &Outcome) {

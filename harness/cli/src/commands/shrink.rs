@@ -2,12 +2,14 @@
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use rashomon_results::{Shrunk, Size};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::shrink::{Effort, Progress, shrink, trace};
-use rashomon_run::{Outcome, Plan, RunError, Settings};
+use rashomon_run::{Outcome, Plan, RunError};
 
+use super::driver::Driver;
 use super::plan::{program, quoted};
 use crate::args::SimArguments;
 use crate::progress;
@@ -23,38 +25,33 @@ pub(super) struct Kept {
     pub(super) text: String,
 }
 
-/// How many seeds, or attempts to shrink, at a time.
-pub(super) fn jobs(arguments: &SimArguments) -> usize {
-    arguments.jobs.map_or_else(|| std::thread::available_parallelism().map_or(1, usize::from), usize::from)
-}
-
-/// The command that repeats a schedule.
-pub(super) fn command(file: &Path) -> String {
-    format!("{} sim --schedule {}", program(), quoted(&file.display().to_string()))
-}
+/// The time for shrinking one run if there is no `--budget`.
+const DEFAULT_TIME: Duration = Duration::from_mins(1);
 
 /// Shrinks an invalid run, unless that is not wanted. The folder of the shrunk run contains that of the original.
 pub(super) fn shrink_and_keep(
     arguments: &SimArguments,
     plan: &Plan,
     original: Outcome,
-    settings: &Settings,
-    interrupted: &AtomicBool,
+    command: &str,
+    driver: &Driver,
 ) -> Result<Kept, RunError> {
+    let interrupted = &driver.interrupted;
+    let time = arguments.budget.map_or(DEFAULT_TIME, |budget| budget.saturating_sub(driver.elapsed()));
     if arguments.no_shrink {
         trace(plan, &original, interrupted)?;
         return Ok(Kept { outcome: original, shrunk: None, text: String::new() });
     }
     if !is_terminal(&std::io::stderr()) {
-        errln!("shrinking, for {} at most", humantime::format_duration(arguments.shrink_time));
+        errln!("shrinking, for {:.0} s at most", time.as_secs_f64());
     }
     let bar = progress::spinner("{spinner} shrinking  {msg}");
     let watch = |progress: &Progress| {
         let Progress { step, attempts, faults, ops } = progress;
         bar.set_message(format!("{faults} faults, {ops} ops  trying fewer {step}, run {attempts}"));
     };
-    let effort = Effort { jobs: jobs(arguments), time: arguments.shrink_time };
-    let schedule = shrink(plan, &settings.command, &effort, interrupted, &watch);
+    let effort = Effort { jobs: driver.jobs(), time };
+    let schedule = shrink(plan, command, &effort, interrupted, &watch);
     bar.finish_and_clear();
     let schedule = match schedule {
         Ok(schedule) => schedule,
@@ -64,9 +61,10 @@ pub(super) fn shrink_and_keep(
             return Ok(Kept { outcome: original, shrunk: None, text });
         }
     };
-    let folder = rashomon_results::RunFolder::create_fresh(&settings.out, plan.system.name)?;
+    let folder = rashomon_results::RunFolder::create_fresh(&driver.shared.out, plan.system.name)?;
     let original = folder.adopt(&original.folder)?;
-    let settings = Settings { command: command(&folder.shrunk_file()), ..settings.clone() };
+    let file = quoted(&folder.shrunk_file().to_string_lossy());
+    let settings = driver.settings(plan, &format!("{} sim --plan {file}", program()));
     // Ctrl-C ends the shrinking; what is left is kept all the same.
     let never = AtomicBool::new(false);
     let outcome = rashomon_run::scheduled_in(folder, &schedule, &settings, &mut NoObserver, &never)?;

@@ -1,96 +1,51 @@
 //! `rashomon sim`: runs a plan in virtual time, for one seed or for many.
 
-use std::path::{Path, PathBuf};
-use std::sync::Mutex;
-use std::sync::atomic::AtomicBool;
-use std::time::Instant;
-
 use rashomon_core::Validity;
-use rashomon_results::{RunInfo, Suite};
-use rashomon_run::check::Limits;
+use rashomon_results::Suite;
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::sweep::{check, describe, sweep};
-use rashomon_run::{Plan, RunError, Settings, schedule};
+use rashomon_run::sweep::{check, describe};
+use rashomon_run::{Plan, RunError};
 use serde_json::json;
 
+use super::driver::{Driver, stop_if};
 use super::plan::{self, Request};
-use super::results::{conclude, conclude_suite, interruption, print, swept_case};
+use super::results::{conclude, conclude_suite, print, swept_case};
 use super::shrink::{self, Kept};
 use crate::args::SimArguments;
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit, fail};
 use crate::progress;
 
-pub(crate) fn run(arguments: &SimArguments) -> Exit {
-    let interrupted = match interruption() {
-        Ok(interrupted) => interrupted,
-        Err(error) => return fail(Exit::Harness, &error),
-    };
-    if let Some(file) = &arguments.schedule {
-        return scheduled(arguments, file, &interrupted);
+pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
+    if let Some(schedule) = plan::read_schedule(&arguments.plan, arguments.seeds.is_some())? {
+        let plan = &schedule.plan;
+        let driver = Driver::for_plan(Environment::Simulation, plan, &arguments.output)?;
+        let settings = driver.settings(plan, &plan::command_as_given("sim", plan, &arguments.plan));
+        let outcome = rashomon_run::scheduled(&schedule, &settings, progress::observer(plan).as_mut(), &driver.interrupted);
+        return Ok(conclude(outcome, &format!("sim {}", plan.system.name), &arguments.output));
     }
-    let request = match Request::read(&arguments.plan, None, Environment::Simulation) {
-        Ok(request) => request,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
+    let request = Request::read(&arguments.plan, None, Environment::Simulation)?;
     let first =
         request.seed().unwrap_or_else(|| if arguments.seeds.is_some() { 0 } else { plan::fresh_seed() });
-    // What is wrong with the plan is wrong for every seed.
-    let plan = match request.drawn(first) {
-        Ok(plan) => plan,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
-    match arguments.seeds {
-        None => one(arguments, &plan, &interrupted),
-        Some(count) => many(arguments, &request, &plan, count, &interrupted),
-    }
-}
-
-fn settings(arguments: &SimArguments, command: String) -> Settings {
-    Settings {
-        out: arguments.output.out.clone(),
-        executable: PathBuf::new(),
-        command,
-        system_version: arguments.output.version(None),
-        keep_packets: false,
-        afterwards: rashomon_run::Afterwards::default(),
-        keep_going: true,
-        limits: Limits::default(),
-    }
-}
-
-/// The command that repeats a seed.
-fn command(arguments: &SimArguments, plan: &Plan, seed: u64) -> String {
-    plan::command("sim", plan.system.name, &arguments.plan, None, &format!("--seed {seed}"))
-}
-
-/// Repeats a run from its schedule.
-fn scheduled(arguments: &SimArguments, file: &Path, interrupted: &AtomicBool) -> Exit {
-    let schedule = match schedule::read(file) {
-        Ok(schedule) => schedule,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
-    if let Err(error) = plan::check_schedule(&arguments.plan, file, &schedule) {
-        return fail(Exit::Usage, &error);
-    }
-    let settings = settings(arguments, shrink::command(&plan::resolved(file)));
-    let mut observer = progress::observer(&schedule.plan);
-    let outcome = rashomon_run::scheduled(&schedule, &settings, observer.as_mut(), interrupted);
-    drop(observer);
-    conclude(outcome, &format!("sim {}", schedule.plan.system.name), &arguments.output)
+    // An error in this plan is an error for every seed.
+    let plan = request.drawn(first)?;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let driver = Driver::for_plan(Environment::Simulation, &plan, &arguments.output)?.with_jobs(arguments.jobs.map_or(cores, usize::from));
+    Ok(match arguments.seeds {
+        None => one(arguments, &plan, &driver),
+        Some(count) => many(arguments, &request, &plan, count, &driver),
+    })
 }
 
 /// Runs one seed, with all its files.
-fn one(arguments: &SimArguments, plan: &Plan, interrupted: &AtomicBool) -> Exit {
+fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
     errln!("seed {}: {}", plan.seed.0, describe(plan));
-    let settings = settings(arguments, command(arguments, plan, plan.seed.0));
-    let mut observer = progress::observer(plan);
-    let outcome = rashomon_run::simulated(plan, &settings, observer.as_mut(), interrupted);
-    drop(observer);
+    let command = plan::command("sim", plan, &arguments.plan);
+    let outcome = driver.run(plan, &command, progress::observer(plan).as_mut());
     let mut text = String::new();
     let outcome = match outcome {
         Ok(outcome) if outcome.verdict.valid == Validity::Invalid => {
-            let kept = shrink::shrink_and_keep(arguments, plan, outcome, &settings, interrupted);
+            let kept = shrink::shrink_and_keep(arguments, plan, outcome, &command, driver);
             kept.map(|kept| {
                 text = kept.text;
                 kept.outcome
@@ -116,61 +71,45 @@ fn many(
     request: &Request,
     plan: &Plan,
     count: u64,
-    interrupted: &AtomicBool,
+    driver: &Driver,
 ) -> Exit {
     let (first, shard) = (plan.seed.0, arguments.shard.shard);
     let expected = shard.count(count);
     let bar = progress::counter(expected, "{spinner} {pos}/{len} seeds, {eta} left  {wide_msg}");
-    let begun = Instant::now();
-    let cases = Mutex::new(Vec::new());
-    let swept = sweep(
-        shard.positions(count).map(|position| first.saturating_add(position)),
-        shrink::jobs(arguments),
-        |_| !arguments.keep_going,
-        interrupted,
-        |seed| {
-            let plan = request.drawn(seed).expect("what is right for one seed is right for all");
-            let verdict = check(&plan);
-            bar.inc(1);
-            if verdict.valid == Validity::Invalid {
-                bar.set_message(format!("seed {seed}: {}", verdict.summary));
-            }
-            let mut case = swept_case(&plan, &verdict);
-            case.info.command = Some(command(arguments, &plan, seed));
-            case.info.system_version = Some(arguments.output.version(None));
-            cases.lock().expect("no thread panics while it adds").push(case);
-            verdict
-        },
-    );
+    let seeds = shard.positions(count).map(|position| first.saturating_add(position));
+    let execute = |seed| {
+        let plan = request.drawn(seed).expect("what is right for one seed is right for all");
+        let mut case = swept_case(&plan, &check(&plan));
+        case.info.command = Some(plan::command("sim", &plan, &arguments.plan));
+        case.info.system_version = Some(driver.version(&plan));
+        case
+    };
+    let mut cases = Vec::new();
+    let mut is_done = false;
+    driver.for_each(seeds, execute, |case| {
+        bar.inc(1);
+        if case.valid == Validity::Invalid {
+            bar.set_message(format!("{}: {}", case.name, case.summary));
+        }
+        is_done |= case.valid != Validity::Valid && !case.vacuous && !arguments.keep_going;
+        is_done |= arguments.budget.is_some_and(|budget| driver.elapsed() >= budget);
+        cases.push(case);
+        stop_if(is_done)
+    });
     bar.finish_and_clear();
-    let elapsed = begun.elapsed();
-    let mut cases = cases.into_inner().expect("no thread panicked while it added");
     cases.sort_by_key(|case| case.info.seed);
 
-    // A sweep that ends with its first failure is complete.
-    let expected =
-        if arguments.keep_going || swept.failures.is_empty() { expected } else { cases.len() as u64 };
-    let info = RunInfo {
-        run: Some(arguments.output.out.display().to_string()),
-        command: Some(plan::command(
-            "sim",
-            plan.system.name,
-            &arguments.plan,
-            None,
-            &format!("--seed {first} --seeds {count}"),
-        )),
-        system_version: Some(arguments.output.version(None)),
-        ..rashomon_run::info(plan)
-    };
-    let mut suite =
-        Suite::new(format!("sim {}", plan.system.name), info.timed(elapsed), expected, cases, Vec::new());
+    // A sweep that ends with its first failure or with its budget is complete.
+    let expected = if is_done { cases.len() as u64 } else { expected };
+    let info = driver.suite_info(plan, format!("{} --seeds {count}", plan::command("sim", plan, &arguments.plan)));
+    let mut suite = Suite::new(format!("sim {}", plan.system.name), info, expected, cases, Vec::new());
     suite.shard = shard.part();
     // One run of each violation is kept.
     let violations = suite.findings().into_iter().filter(|(_, cases)| cases[0].valid == Validity::Invalid);
     let simplest = violations.take(KEPT).filter_map(|(_, cases)| cases[0].info.seed);
     let mut kept = Vec::new();
     for seed in simplest.collect::<Vec<_>>() {
-        match keep(arguments, request, seed, interrupted) {
+        match keep(arguments, request, seed, driver) {
             Ok(run) => {
                 let case = suite.cases.iter_mut().find(|case| case.info.seed == Some(seed));
                 let case = case.expect("the finding has this case");
@@ -198,10 +137,10 @@ fn keep(
     arguments: &SimArguments,
     request: &Request,
     seed: u64,
-    interrupted: &AtomicBool,
+    driver: &Driver,
 ) -> Result<Kept, RunError> {
     let plan = request.drawn(seed).expect("what is right for one seed is right for all");
-    let settings = settings(arguments, command(arguments, &plan, seed));
-    let outcome = rashomon_run::simulated(&plan, &settings, &mut NoObserver, interrupted)?;
-    shrink::shrink_and_keep(arguments, &plan, outcome, &settings, interrupted)
+    let command = plan::command("sim", &plan, &arguments.plan);
+    let outcome = driver.run(&plan, &command, &mut NoObserver)?;
+    shrink::shrink_and_keep(arguments, &plan, outcome, &command, driver)
 }

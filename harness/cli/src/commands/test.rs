@@ -1,24 +1,20 @@
 //! `rashomon test`: runs a plan against real processes.
 
 use std::ops::ControlFlow;
-use std::path::PathBuf;
-use std::sync::Mutex;
-use std::sync::atomic::AtomicBool;
-use std::time::Instant;
 
 use indicatif::ProgressBar;
 use rashomon_core::Validity;
-use rashomon_results::{Case, RunInfo, Suite};
-use rashomon_run::check::Limits;
+use rashomon_results::{Case, Suite, counted};
 use rashomon_run::plan::{Environment, PlanError};
 use rashomon_run::progress::{NoObserver, Observer};
 use rashomon_run::regression::FailureRate;
-use rashomon_run::{FabricKind, Plan, Settings, acquire_tun, registry, schedule, side_by_side};
+use rashomon_run::{FabricKind, Plan, Schedule};
 
+use super::driver::{Driver, stop_if};
 use super::plan::{self, Request};
-use super::results::{conclude, conclude_suite, interruption, print, print_paragraph, seed_name};
+use super::results::{conclude, conclude_suite, print, print_paragraph, seed_name};
 use crate::args::TestArguments;
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit};
 use crate::progress;
 
 /// What the arguments ask for.
@@ -38,47 +34,24 @@ struct Run {
     command: String,
 }
 
-pub(crate) fn run(arguments: &TestArguments) -> Exit {
-    let work = match planned(arguments) {
-        Ok(work) => work,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
+pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
+    let work = planned(arguments)?;
     if arguments.pcap && work.plan.fabric != FabricKind::Tun {
-        return fail(Exit::Usage, &"--pcap needs packets, which only `--fabric tun` has");
+        return Err(CommandError::usage(&"--pcap needs packets, which only `--fabric tun` has"));
     }
     if arguments.pcap && rashomon_live::program::secrets::exist() {
-        return fail(
-            Exit::Usage,
-            &"--pcap would record the secrets that the system file takes from {env.NAME}",
-        );
+        return Err(CommandError::usage(&"--pcap would record the secrets that the system file takes from {env.NAME}"));
     }
-    // This must come before anything that starts a thread.
-    if work.plan.fabric == FabricKind::Tun
-        && let Err(error) = acquire_tun()
-    {
-        return fail(Exit::Harness, &format!("--fabric tun does not work here: {error}"));
-    }
-    let interrupted = match interruption() {
-        Ok(interrupted) => interrupted,
-        Err(error) => return fail(Exit::Harness, &error),
-    };
-    let settings = |run: &Run| Settings {
-        out: arguments.output.out.clone(),
-        executable: PathBuf::from("/proc/self/exe"),
-        command: run.command.clone(),
-        system_version: arguments.output.version(registry::version(&run.plan.system)),
-        keep_packets: arguments.pcap,
-        afterwards: arguments.after.choice(),
-        keep_going: arguments.keep_going,
-        limits: Limits::default(),
-    };
+    let mut driver = Driver::for_plan(Environment::Processes, &work.plan, &arguments.output)?.with_jobs(arguments.jobs.into());
+    driver.shared.keep_packets = arguments.pcap;
+    driver.shared.afterwards = arguments.after.choice();
+    driver.shared.full_length = arguments.full_length;
     if let ([run], None, None) = (&work.runs[..], arguments.seeds, arguments.until_sure) {
-        return run_once(run, &settings(run), arguments, &interrupted);
+        return Ok(run_once(run, arguments, &driver));
     }
 
-    let begun = Instant::now();
     // A single run at a time has a line of its own.
-    let bar = match arguments.jobs {
+    let bar = match driver.jobs() {
         1 => ProgressBar::hidden(),
         _ => progress::counter(work.runs.len() as u64, "{spinner} {pos}/{len} runs  {elapsed}"),
     };
@@ -90,34 +63,33 @@ pub(crate) fn run(arguments: &TestArguments) -> Exit {
             rate.next() * 100.0
         );
     }
-    let results = Mutex::new((Vec::new(), Vec::new(), None));
-    side_by_side(work.runs.iter(), arguments.jobs.into(), &interrupted, |run| {
-        // The lines of runs side by side would mix.
+    let (mut cases, mut problems, mut usage) = (Vec::new(), Vec::new(), None);
+    let execute = |run: &Run| {
+        // The lines of parallel runs would mix.
         let mut observer: Box<dyn Observer> =
-            if arguments.jobs == 1 { progress::observer(&run.plan) } else { Box::new(NoObserver) };
-        let outcome = rashomon_run::live(&run.plan, &settings(run), observer.as_mut(), &interrupted);
-        drop(observer);
-        let mut results = results.lock().expect("no thread panics while it prints");
-        let (cases, problems, usage) = &mut *results;
+            if driver.jobs() == 1 { progress::observer(&run.plan) } else { Box::new(NoObserver) };
+        (run.name.clone(), driver.run(&run.plan, &run.command, observer.as_mut()))
+    };
+    driver.for_each(work.runs.iter(), execute, |(name, outcome)| {
         match outcome {
             Ok(outcome) => {
-                problems.extend(outcome.failure.as_ref().map(|error| format!("{}: {error}", run.name)));
+                problems.extend(outcome.failure.as_ref().map(|error| format!("{name}: {error}")));
                 bar.suspend(|| match outcome.verdict.valid {
                     _ if arguments.output.json => {}
                     Validity::Valid => {
-                        outln!("VALID  {}, {}", run.name, outcome.folder.path().display());
+                        outln!("VALID  {name}, {}", outcome.folder.path().display());
                         outcome.verdict.notes.iter().for_each(|note| print_paragraph("note: ", &note.text));
                     }
                     Validity::Unknown | Validity::Invalid => print(&outcome),
                 });
-                cases.push(Case::new(&run.name, &outcome.verdict));
+                cases.push(Case::new(&name, &outcome.verdict));
             }
             // What is wrong with the description is wrong for every seed.
             Err(error) if error.is_usage() && cases.is_empty() => {
-                *usage = Some(error);
+                usage = Some(error);
                 return ControlFlow::Break(());
             }
-            Err(error) => problems.push(format!("{}: {error}", run.name)),
+            Err(error) => problems.push(format!("{name}: {error}")),
         }
         bar.inc(1);
         let is_valid = |case: &&Case| case.valid == Validity::Valid;
@@ -125,16 +97,19 @@ pub(crate) fn run(arguments: &TestArguments) -> Exit {
             cases.iter().any(|case| case.valid == Validity::Invalid)
                 || cases.iter().filter(is_valid).count() as u64 >= needed
         });
-        if is_decided { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        stop_if(is_decided)
     });
     bar.finish_and_clear();
-    let (mut cases, problems, usage) = results.into_inner().expect("no thread panicked while it printed");
     if let Some(error) = usage {
-        return fail(Exit::Usage, &error);
+        return Err(CommandError::usage(&error));
     }
     cases.sort_by_key(|case: &Case| case.info.seed);
     let failed = if problems.is_empty() { Exit::Valid } else { Exit::Harness };
-    let suite = suite(arguments, &work, cases, problems, begun);
+    // A search for a fixed bug ends early.
+    let expected = if needed.is_some() { cases.len() } else { work.runs.len() };
+    let info = driver.suite_info(&work.plan, work.command);
+    let mut suite = Suite::new(format!("test {}", work.plan.system.name), info, expected as u64, cases, problems);
+    suite.shard = arguments.shard.shard.part();
     let exit = conclude_suite(&suite, &arguments.output).max(failed);
     if let (Some((rate, _)), false) = (needed, arguments.output.json) {
         let valid = suite.cases.iter().filter(|case| case.valid == Validity::Valid).count() as u64;
@@ -143,21 +118,19 @@ pub(crate) fn run(arguments: &TestArguments) -> Exit {
             _ => outln!("  {:.1}% sure that it is fixed; valid runs: {valid}", rate.sureness(valid) * 100.0),
         }
     }
-    exit
+    Ok(exit)
 }
 
 /// A single run, whose nodes may be held.
-fn run_once(run: &Run, settings: &Settings, arguments: &TestArguments, interrupted: &AtomicBool) -> Exit {
-    let mut observer = progress::observer(&run.plan);
-    let mut outcome = rashomon_run::live(&run.plan, settings, observer.as_mut(), interrupted);
-    drop(observer);
+fn run_once(run: &Run, arguments: &TestArguments, driver: &Driver) -> Exit {
+    let mut outcome = driver.run(&run.plan, &run.command, progress::observer(&run.plan).as_mut());
     let held = outcome
         .as_mut()
         .ok()
         .and_then(|outcome| Some((outcome.held.take()?, outcome.folder.path().to_owned())));
     let exit = conclude(outcome, &format!("test {}", run.plan.system.name), &arguments.output);
     if let Some((world, run)) = held {
-        super::cluster::hold(world, &run, interrupted);
+        super::cluster::hold(world, &run, &driver.interrupted);
     }
     exit
 }
@@ -168,64 +141,32 @@ fn valid_runs_needed(arguments: &TestArguments) -> Option<(FailureRate, u64)> {
     Some((rate, rate.runs_until(sureness).unwrap_or(u64::MAX)))
 }
 
-fn suite(
-    arguments: &TestArguments,
-    work: &Work,
-    cases: Vec<Case>,
-    problems: Vec<String>,
-    begun: Instant,
-) -> Suite {
-    let info = RunInfo {
-        run: Some(arguments.output.out.display().to_string()),
-        command: Some(work.command.clone()),
-        system_version: Some(arguments.output.version(registry::version(&work.plan.system))),
-        ..rashomon_run::info(&work.plan)
-    };
-    let name = format!("test {}", work.plan.system.name);
-    let shard = arguments.shard.shard.part();
-    // A search for a fixed bug ends early.
-    let expected = match valid_runs_needed(arguments) {
-        Some(_) => cases.len(),
-        None => work.runs.len(),
-    };
-    Suite { shard, ..Suite::new(name, info.timed(begun.elapsed()), expected as u64, cases, problems) }
-}
-
 fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
-    let fabric = arguments.fabric.map(|fabric| format!(" --fabric {fabric}")).unwrap_or_default();
-    if let Some(file) = &arguments.schedule {
-        let plan = scheduled(arguments, file)?;
-        let plan = Plan { fabric: arguments.fabric.unwrap_or(plan.fabric), ..plan };
-        let file = plan::quoted(&plan::resolved(file).display().to_string());
-        return Ok(repeated(arguments, plan, &format!("{} test --schedule {file}{fabric}", plan::program())));
+    let flags = &arguments.plan;
+    if let Some(schedule) = plan::read_schedule(flags, arguments.seeds.is_some() || arguments.until_sure.is_some())? {
+        let mut plan = scheduled(&schedule);
+        plan.fabric = flags.fields.fabric.unwrap_or(plan.fabric);
+        let command = plan::command_as_given("test", &plan, flags);
+        return Ok(repeated(arguments, plan, &command));
     }
-    let request = Request::read(&arguments.plan, arguments.replay.as_deref(), Environment::Processes)?
-        .on(arguments.fabric)
-        .measuring(arguments.limits.measure());
-    let command = |plan: &Plan, more: &str| {
-        let replay = arguments.replay.as_deref();
-        plan::command(
-            "test",
-            plan.system.argument(),
-            &arguments.plan,
-            replay,
-            &format!("--seed {}{fabric}{}{more}", plan.seed, arguments.limits.flags()),
-        )
-    };
+    let replay = arguments.replay.as_deref();
+    let request = Request::read(flags, replay, Environment::Processes)?;
+    let replay = replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
+    let command = |plan: &Plan| plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default();
     // Some runs may be without a verdict.
     let until_sure = valid_runs_needed(arguments).map(|(_, needed)| needed.saturating_mul(2));
     let Some(seeds) = arguments.seeds.or(until_sure) else {
         let plan = request.plan(None, request.seed().unwrap_or_else(plan::fresh_seed))?;
-        let command = command(&plan, "");
+        let command = command(&plan);
         return Ok(repeated(arguments, plan, &command));
     };
     let plan = request.plan(None, request.seed().unwrap_or(0))?;
     let run = |position| {
         let plan = request.plan(None, plan.seed.0.saturating_add(position))?;
-        Ok(Run { name: seed_name(plan.seed.0), command: command(&plan, ""), plan })
+        Ok(Run { name: seed_name(plan.seed.0), command: command(&plan), plan })
     };
     let runs = arguments.shard.shard.positions(seeds).map(run).collect::<Result<_, PlanError>>()?;
-    Ok(Work { runs, command: command(&plan, &format!(" --seeds {seeds}")), plan })
+    Ok(Work { runs, command: format!("{} --seeds {seeds}", command(&plan)), plan })
 }
 
 /// The same run as often as the arguments say.
@@ -241,17 +182,14 @@ fn repeated(arguments: &TestArguments, plan: Plan, command: &str) -> Work {
 }
 
 /// The plan that injects the faults of a schedule.
-fn scheduled(arguments: &TestArguments, file: &std::path::Path) -> Result<Plan, PlanError> {
-    let schedule = schedule::read(file)?;
-    plan::check_schedule(&arguments.plan, file, &schedule)?;
-    let count = |number: usize, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
-    errln!("{}: {} injected at the recorded times.", file.display(), count(schedule.faults().len(), "fault"));
+fn scheduled(schedule: &Schedule) -> Plan {
+    errln!("Injecting {} at the recorded times.", counted(schedule.faults().len() as u64, "fault", "faults"));
     errln!(
         "  Not repeated, since only virtual time can: {}, the fates of {}, and all latencies.\n  \
          Clients send {} requests a second, as in the run that was shrunk.",
-        count(schedule.ops.len(), "operation"),
-        count(schedule.messages.len(), "message"),
+        counted(schedule.ops.len() as u64, "operation", "operations"),
+        counted(schedule.messages.len() as u64, "message", "messages"),
         schedule.plan.rate,
     );
-    Ok(schedule.live())
+    schedule.live()
 }

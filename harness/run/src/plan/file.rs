@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use humantime::parse_duration;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{Disruption, Fault, FaultKind, Map, NodeId, Value};
 use rashomon_live::FabricKind;
@@ -12,84 +13,129 @@ use rashomon_sim::Timing;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// A plan file as written. Everything is optional, and only the types are checked.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// The options of a run, from flags, a plan file or the `[defaults]` of a system file.
+///
+/// Everything is optional, and only the types are checked. A field is also a flag unless it has `arg(skip)`,
+/// and its comment is the help text. A field that is not set must not be serialized.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, clap::Args)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct PlanFile {
     /// The version of the format: 1.
+    #[arg(skip)]
     pub version: u32,
-    /// The system under test.
+    /// A system file, or a name from `rashomon list systems`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<String>,
-    /// How many nodes.
+    /// The number of nodes.
+    ///
+    /// Default: the system's own number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, short, help_heading = "System")]
     pub nodes: Option<u16>,
-    /// What clients ask.
+    /// What clients request; see `rashomon list workloads`.
+    ///
+    /// Default: the system's first workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, short, value_name = "NAME", help_heading = "Workload")]
     pub workload: Option<String>,
-    /// The file with the text for the workload.
+    /// A text for the workload word-count, which this selects. The result is counts.txt in the run's folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "FILE", help_heading = "Workload")]
     pub input: Option<String>,
-    /// The isolation level that the system promises, instead of the one that it declares.
+    /// The isolation level that the system promises for transactions, such as snapshot-isolation.
+    ///
+    /// Default: the level that the system declares, or else strict-serializable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(alias = "promised")]
+    #[arg(long, value_name = "LEVEL", help_heading = "Workload")]
     pub isolation: Option<String>,
-    /// How long clients run.
+    /// How long clients send requests, such as `30s`.
+    ///
+    /// Default: 15s; for programs, until each kind of fault has had its cycle.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[arg(long, short, value_name = "TIME", value_parser = parse_duration, help_heading = "Workload")]
     pub time_limit: Option<Duration>,
-    /// Operations per second on average; 0 means as many as the clients can do.
+    /// Operations per second over all clients; 0 is unlimited.
+    ///
+    /// Default: 500.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, short, help_heading = "Workload")]
     pub rate: Option<u32>,
     /// The number of concurrent clients.
+    ///
+    /// Default: two per node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, short, help_heading = "Workload")]
     pub concurrency: Option<usize>,
     /// Whether half of the clients stay on their side of a fault, and one more for each node only reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(skip)]
     pub both_sides: Option<bool>,
-    /// Whether a reference system is tested like a foreign program: without probes, invariants and plans of its own.
+    /// Test a reference system like a foreign program: without probes, invariants and the plans of bugs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[arg(long, conflicts_with = "control", help_heading = "System")]
     pub black_box: bool,
     /// The sizes of the workload's keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(skip)]
     pub keys: Option<KeySizes>,
     /// What is measured, and its limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[command(flatten)]
     pub measure: Option<super::Measure>,
-    /// The seed of all random decisions.
+    /// The seed of all random choices.
+    ///
+    /// Default: a new one, which is printed; 0 for the first of many seeds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, short, help_heading = "Repeating a run")]
     pub seed: Option<u64>,
-    /// How real processes are connected.
+    /// How real nodes are connected: `loopback` or `tun`.
+    ///
+    /// `tun` gives each node its own network, and needs root or user namespaces; see `rashomon doctor`.
+    /// Default: `tun` for programs if it works, or else `loopback`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, help_heading = "Faults")]
     pub fabric: Option<FabricKind>,
-    /// The seeded bugs to make.
+    /// Enable a seeded bug; see `rashomon list bugs`.
+    ///
+    /// May be given more than once.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[arg(long = "bug", value_name = "NAME", help_heading = "System")]
     pub bugs: Vec<String>,
-    /// The control (allowed behaviour that looks like a bug) whose plan to use.
+    /// Use the plan that provokes allowed behaviour which looks like a bug; see `rashomon list controls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "NAME", help_heading = "System")]
     pub control: Option<String>,
     /// The system's options.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
+    #[arg(skip)]
     pub options: Map<String, Value>,
     /// Other values for the `[settings]` of a system file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[arg(skip)]
     pub settings: BTreeMap<String, String>,
     /// How fast machines and network are in simulation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(skip)]
     pub simulation: Option<Simulation>,
     /// Which faults, and when.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(skip)]
     pub nemesis: Option<Nemesis>,
-    /// The names of the scenarios that follow the faults.
+    /// The scenarios to run after the faults, or `all` or `none`; see `rashomon list scenarios`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[arg(long = "scenario", value_name = "NAMES", value_delimiter = ',', help_heading = "Faults")]
     pub scenarios: Vec<String>,
-    /// Adds all scenarios in which no node must be replaced. With `failover`, adds all.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Whether the scenarios without a failover are added. A seed draws this, and `all` or `none` sets it.
+    #[serde(skip)]
+    #[arg(skip)]
     pub liveness: Option<bool>,
-    /// Adds the scenario `failover`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Whether the scenario `failover` is added if possible. With `liveness`, all scenarios are added.
+    #[serde(skip)]
+    #[arg(skip)]
     pub failover: Option<bool>,
     /// The command that repeats the run. It is for people and ignored when the file is read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(skip)]
     pub command: Option<String>,
 }
 
@@ -106,7 +152,7 @@ pub struct Simulation {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub small_limits: bool,
     /// Whether a duplicate between nodes is the copy of an older message of the same kind.
-    #[serde(skip_serializing_if = "std::ops::Not::not", alias = "old-copies")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stale_duplicates: bool,
 }
 
@@ -199,11 +245,11 @@ struct NemesisFile {
     clients: bool,
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     late: Option<Duration>,
-    #[serde(skip_serializing_if = "std::ops::Not::not", alias = "aimed")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     triggered: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     at_once: Option<u8>,
-    #[serde(skip_serializing_if = "std::ops::Not::not", alias = "stragglers")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     delayed_messages: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     retries: bool,
@@ -336,7 +382,7 @@ pub struct PlanError {
 
 impl PlanError {
     /// An error in the flags.
-    pub(super) fn of_flags(reason: String) -> PlanError {
+    pub fn of_flags(reason: String) -> PlanError {
         PlanError { origin: "command line".to_owned(), line: None, reason }
     }
 }

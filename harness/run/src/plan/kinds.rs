@@ -41,6 +41,17 @@ pub struct KindList {
     pub implied: Vec<FaultKind>,
 }
 
+/// Why a list of faults cannot be parsed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum KindListError {
+    /// A name is unknown. The message suggests the nearest one.
+    #[error("{0}")]
+    Unknown(String),
+    /// The list contains `none` and a fault.
+    #[error("`none` cannot be combined with other faults")]
+    NoneWithOthers,
+}
+
 impl KindList {
     /// Removes the implied kinds that this cluster or its world does not support.
     pub(super) fn restrict(&mut self, system: &SystemInfo, nodes: u16, world: &Capabilities) {
@@ -54,7 +65,7 @@ impl KindList {
 
 /// Parses a list like `partition,kill` for a system with these `custom` faults. `none` means no faults, `default`
 /// the default ones, `packet` the faults of single messages, and `all` every kind that is not operational.
-pub fn parse_kinds(text: &str, custom: &[FaultKind]) -> Result<KindList, String> {
+pub fn parse_kinds(text: &str, custom: &[FaultKind]) -> Result<KindList, KindListError> {
     let mut implied = Vec::new();
     let mut kinds = Vec::new();
     for name in text.split(',').map(str::trim) {
@@ -77,14 +88,14 @@ pub fn parse_kinds(text: &str, custom: &[FaultKind]) -> Result<KindList, String>
                     .map(FaultKind::name)
                     .chain(custom.iter().map(|kind| kind.name()))
                     .chain(words);
-                registry::unknown("fault", name, known)
+                KindListError::Unknown(registry::unknown("fault", name, known))
             })?),
         }
     }
     implied.retain(|kind| !kinds.contains(kind));
     kinds.extend(&implied);
     if text.split(',').any(|name| name.trim() == "none") && !kinds.is_empty() {
-        return Err("`none` goes with no other fault".to_owned());
+        return Err(KindListError::NoneWithOthers);
     }
     kinds.sort_unstable();
     kinds.dedup();

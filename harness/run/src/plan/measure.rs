@@ -6,35 +6,28 @@ use rashomon_results::measurement::Metric;
 use serde::{Deserialize, Serialize};
 
 /// The field `measure` of a plan.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Measure {
     /// Makes the run a trial. It begins with a steady state of this length, and ends when it has recovered from its faults.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[arg(skip)]
     pub steady: Option<Duration>,
-    /// The limit of the longest outage.
+    /// Fail if no operation succeeds for longer than this.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
     pub max_outage: Option<Duration>,
-    /// The limit of every recovery.
+    /// Fail if service returns later than this after the end of a fault.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
     pub max_recovery: Option<Duration>,
-    /// The limit of the 99th percentile of the latency, from when requests were due.
+    /// Fail if more than 1% of the requests take longer than this, from when they were due.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
     pub max_p99: Option<Duration>,
 }
 
 impl Measure {
-    /// The same, with what it leaves open from `base`.
-    pub(super) fn or(self, base: Option<Measure>) -> Measure {
-        let base = base.unwrap_or_default();
-        Measure {
-            steady: self.steady.or(base.steady),
-            max_outage: self.max_outage.or(base.max_outage),
-            max_recovery: self.max_recovery.or(base.max_recovery),
-            max_p99: self.max_p99.or(base.max_p99),
-        }
-    }
-
     /// The limits that are set, each with its name and what it limits.
     pub fn limits(self) -> impl Iterator<Item = (&'static str, Metric, Duration)> {
         let all = [

@@ -40,7 +40,7 @@ pub use file::{
 pub(crate) use file::{line_of, plain};
 pub use input::Input;
 use kinds::default_kinds;
-pub use kinds::{KindList, parse_kinds};
+pub use kinds::{KindList, KindListError, parse_kinds};
 pub(crate) use kinds::{is_applicable, is_possible};
 pub use measure::Measure;
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
@@ -49,8 +49,6 @@ pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
 pub const DEFAULT_KINDS: [FaultKind; 4] =
     [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::PowerOff];
 const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(15);
-/// A run of at most this length has no time to wait for a program.
-const TOO_SHORT_TO_WAIT: Duration = Duration::from_secs(10);
 const DEFAULT_RATE: u32 = 500;
 const MAX_NODES: u16 = 32;
 const MAX_CONCURRENCY: usize = 1000;
@@ -120,7 +118,6 @@ impl Faults {
         let has_options = random != Random { kinds: random.kinds.clone(), ..Random::default() };
         if system.recovery.black_box
             && !has_options
-            && time_limit.is_none_or(|limit| limit > TOO_SHORT_TO_WAIT)
         {
             random.closed_loop = true;
         }
@@ -202,42 +199,32 @@ pub struct Plan {
     pub nemesis: Nemesis,
     /// The scenarios that follow the faults, in the order in which they run.
     pub scenarios: Vec<Scenario>,
+    /// The merged options that this plan was made from. Use it for those that have no field above.
+    pub given: Box<PlanFile>,
 }
 
-/// Overrides the fields of `base` with those of `over`.
-fn overlay(base: PlanFile, over: PlanFile) -> PlanFile {
-    let mut options = base.options;
-    options.extend(over.options);
-    PlanFile {
-        version: 1,
-        system: over.system.or(base.system),
-        nodes: over.nodes.or(base.nodes),
-        workload: over
-            .workload
-            .or(over.input.as_ref().map(|_| input::DEFAULT_WORKLOAD.to_owned()))
-            .or(base.workload),
-        input: over.input.or(base.input),
-        isolation: over.isolation.or(base.isolation),
-        time_limit: over.time_limit.or(base.time_limit),
-        rate: over.rate.or(base.rate),
-        concurrency: over.concurrency.or(base.concurrency),
-        both_sides: over.both_sides.or(base.both_sides),
-        black_box: over.black_box || base.black_box,
-        keys: over.keys.or(base.keys),
-        measure: over.measure.map(|over| over.or(base.measure)).or(base.measure),
-        seed: over.seed.or(base.seed),
-        fabric: over.fabric.or(base.fabric),
-        bugs: if over.bugs.is_empty() { base.bugs } else { over.bugs },
-        control: over.control.or(base.control),
-        options,
-        settings: base.settings.into_iter().chain(over.settings).collect(),
-        simulation: over.simulation.or(base.simulation),
-        nemesis: over.nemesis.or(base.nemesis),
-        scenarios: if over.scenarios.is_empty() { base.scenarios } else { over.scenarios },
-        liveness: over.liveness.or(base.liveness),
-        failover: over.failover.or(base.failover),
-        command: None,
+/// Overrides the fields of `base` with those that `over` sets. Maps, such as `options`, are merged by key.
+fn overlay(mut base: PlanFile, mut over: PlanFile) -> PlanFile {
+    if over.input.is_some() {
+        over.workload.get_or_insert_with(|| input::DEFAULT_WORKLOAD.to_owned());
     }
+    // These fields are replaced as a whole.
+    let nemesis = over.nemesis.take().or(base.nemesis.take());
+    let simulation = over.simulation.take().or(base.simulation.take());
+    let keys = over.keys.take().or(base.keys.take());
+    let liveness = over.liveness.or(base.liveness);
+    let failover = over.failover.or(base.failover);
+
+    let mut fields = serde_json::json!(base);
+    let Value::Object(over) = serde_json::json!(over) else { unreachable!("a plan is a JSON object") };
+    for (name, value) in over {
+        match (&mut fields[name], value) {
+            (Value::Object(map), Value::Object(entries)) => map.extend(entries),
+            (field, value) => *field = value,
+        }
+    }
+    let merged = serde_json::from_value(fields).expect("each field comes from a plan");
+    PlanFile { version: 1, keys, simulation, nemesis, liveness, failover, command: None, ..merged }
 }
 
 /// Fills in what a plan leaves open from what a seed has drawn.
@@ -374,7 +361,7 @@ impl Plan {
             Some((file, ..)) => overlay(file, flags),
             None => overlay(PlanFile::default(), flags),
         };
-        let (needs_failover, needs_keys) = (asked.failover == Some(true), asked.keys.is_some());
+        let needs_keys = asked.keys.is_some();
         let Some(name) = asked.system.clone() else {
             let names = registry::names().join(", ");
             return Err(wrong("{", format!("no system is named; there are: {names}")));
@@ -386,6 +373,7 @@ impl Plan {
         let wrong = |token: &str, reason| programs::locate(wrong(token, reason), token, &system, &given);
         asked = programs::complete(asked, &system, &mut faults)?;
         asked = onto_own_plans(asked, &system, base.is_some(), wrong)?;
+        crate::scenarios::expand_groups(&mut asked);
         let bugs: BTreeSet<&String> = asked.bugs.iter().collect();
         if bugs.len() < asked.bugs.len() {
             return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
@@ -446,8 +434,9 @@ impl Plan {
             simulation,
             nemesis,
             scenarios: Vec::new(),
+            given: Box::new(asked),
         };
-        let scenarios = crate::scenarios::select(&plan, &asked, needs_failover)
+        let scenarios = crate::scenarios::select(&plan)
             .map_err(|(name, reason)| wrong(&format!("\"{name}\""), reason))?;
         Ok(Plan { scenarios, ..plan })
     }
@@ -505,15 +494,12 @@ impl Plan {
             bugs: self.bugs.clone(),
             control: self.control.clone(),
             options: self.options.clone(),
-            settings: registry::program_of(&self.system)
-                .map(|program| program.selection.settings.clone())
-                .unwrap_or_default(),
             simulation: Some(self.simulation).filter(|simulation| *simulation != Simulation::default()),
             nemesis: Some(self.nemesis.clone()),
             scenarios: self.scenario_names().into_iter().map(str::to_owned).collect(),
             liveness: None,
             failover: None,
-            command: None,
+            ..PlanFile::clone(&self.given)
         }
     }
 }

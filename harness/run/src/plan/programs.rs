@@ -34,7 +34,7 @@ pub(super) fn complete(
         return if asked.settings.is_empty() {
             Ok(asked)
         } else {
-            refuse("has no system file for --set; see --option")
+            refuse("has no system file with `settings`; its plan takes `options`")
         };
     };
     let (custom, mut interval) = (program.custom_faults(), None);
@@ -49,7 +49,7 @@ pub(super) fn complete(
                 continue;
             }
             ("nemesis", Value::String(kinds)) => {
-                let list = parse_kinds(kinds, &custom).map_err(wrong)?;
+                let list = parse_kinds(kinds, &custom).map_err(|error| wrong(error.to_string()))?;
                 let nemesis = json!({ "kinds": list.kinds });
                 if asked.nemesis.is_none() {
                     faults.kinds.get_or_insert(list);

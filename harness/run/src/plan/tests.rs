@@ -194,7 +194,7 @@ fn kinds_are_a_list_of_names() {
     assert_eq!(parse_kinds("kill,partition"), Ok(vec![FaultKind::Partition, FaultKind::Kill]));
     assert_eq!(parse_kinds("none"), Ok(vec![]));
     assert_eq!(parse_kinds("packet,loss").unwrap().len(), 6);
-    assert_eq!(parse_kinds("partitoin").unwrap_err(), "unknown fault `partitoin`; did you mean `partition`?");
+    assert_eq!(parse_kinds("partitoin").unwrap_err().to_string(), "unknown fault `partitoin`; did you mean `partition`?");
     assert!(parse_kinds("none,kill").is_err());
 }
 
@@ -245,14 +245,23 @@ fn a_promised_isolation_level_is_for_transactions() {
 }
 
 #[test]
-fn renamed_fields_are_still_read() {
-    const FORMER_NAMES: [&str; 3] = ["aimed", "stragglers", "old-copies"];
-    let read = |[a, b, c]: [&str; 3]| {
-        let nemesis = serde_json::json!({"kinds": ["kill"], a: true, b: true});
-        let plan = serde_json::json!({"version": 1, "nemesis": nemesis, "simulation": {c: true}});
-        serde_json::json!(serde_json::from_value::<PlanFile>(plan).unwrap())
+fn the_time_limit_does_not_select_the_nemesis() {
+    for limit in ["2s", "10s", "11s"] {
+        let text = format!(r#"{{"version":1,"system":"raft","black-box":true,"time-limit":"{limit}"}}"#);
+        assert!(assemble(&text).unwrap().nemesis.closed_loop().is_some(), "{limit}");
+    }
+}
+
+#[test]
+fn all_and_none_select_groups_of_scenarios() {
+    let names = |nodes: u16, group: &str| {
+        let text = format!(r#"{{"version":1,"system":"raft","nodes":{nodes},"scenarios":["{group}"]}}"#);
+        let seed = Profile::seeds("liveness").next().unwrap();
+        crate::sweep::plan_of(seed, &parse("plan", &text).unwrap()).unwrap().scenario_names()
     };
-    assert_eq!(read(FORMER_NAMES), read(["triggered", "delayed-messages", "stale-duplicates"]));
+    assert!(names(5, "none").is_empty());
+    assert!(names(5, "all").contains(&"failover"));
+    assert!(names(2, "all").contains(&"liveness") && !names(2, "all").contains(&"failover"));
 }
 
 #[test]

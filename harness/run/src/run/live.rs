@@ -41,7 +41,7 @@ pub(super) fn run(
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     let subject = Subject { repeats, ..subject };
     let mut follower;
-    let observer = if settings.keep_going {
+    let observer = if settings.full_length {
         observer
     } else {
         follower = Follower::new(observer, subject.checkers, plan.isolation);

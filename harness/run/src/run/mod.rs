@@ -51,7 +51,7 @@ pub struct Settings {
     /// Whether every packet on the `tun` fabric is written to `packets.pcapng`.
     pub keep_packets: bool,
     /// Whether a run against real processes goes on after its first violation.
-    pub keep_going: bool,
+    pub full_length: bool,
     /// Limits on the checkers' time and memory.
     pub limits: Limits,
     /// What becomes of real nodes after the verdict.

@@ -194,7 +194,7 @@ mod tests {
             command: String::new(),
             system_version: String::new(),
             keep_packets: false,
-            keep_going: true,
+            full_length: true,
             limits: Limits { in_memory, ..Limits::default() },
         };
         let outcome = simulated(&plan, &settings, &mut NoObserver, &AtomicBool::new(false)).unwrap();

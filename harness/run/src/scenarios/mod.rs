@@ -73,13 +73,20 @@ pub fn supported(system: &SystemInfo) -> Vec<Scenario> {
     all
 }
 
-/// The scenarios that a plan file asks for: by name, and with `liveness` and `failover`. An error has the wrong name and the
-/// reason. A failover that is not possible is left out, unless it `is_required`.
-pub(crate) fn select(
-    plan: &Plan,
-    asked: &PlanFile,
-    is_required: bool,
-) -> Result<Vec<Scenario>, (String, String)> {
+/// Replaces a list of scenarios that is just `all` or `none` with the groups that it selects.
+pub(crate) fn expand_groups(asked: &mut PlanFile) {
+    let is_all = asked.scenarios == ["all"];
+    if is_all || asked.scenarios == ["none"] {
+        asked.scenarios.clear();
+        asked.liveness = Some(is_all);
+        asked.failover = Some(is_all);
+    }
+}
+
+/// The scenarios that a plan asks for, by name or in groups. A group leaves out the impossible ones.
+/// An error has the wrong name and the reason.
+pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
+    let asked = &plan.given;
     let (system, mut scenarios) = (plan.system.name, supported(&plan.system));
     let impossible = |name: &str| {
         let reason = format!(
@@ -89,9 +96,6 @@ pub(crate) fn select(
         Err((name.to_owned(), reason))
     };
     let can_fail = plan.can_fail_over();
-    if is_required && !can_fail {
-        return impossible("failover");
-    }
     for name in &asked.scenarios {
         match scenarios.iter().find(|scenario| scenario.name() == name) {
             Some(scenario) if needs_failover(*scenario) && !can_fail => return impossible(name),

@@ -139,7 +139,7 @@ fn a_failover_under_load_cuts_links_while_nodes_are_down() {
 fn scenarios_that_cannot_run_are_refused() {
     for (system, fields, reason) in [
         ("raft", r#""nodes": 2, "scenarios": ["failover"]"#, "promises no failover"),
-        ("two_phase_commit", r#""failover": true"#, "promises no failover"),
+        ("two_phase_commit", r#""scenarios": ["failover"]"#, "promises no failover"),
         ("raft", r#""scenarios": ["slow-disk"]"#, "did you mean `slow-disks`"),
     ] {
         assert!(try_plan(system, fields).unwrap_err().reason.contains(reason), "{fields}");
@@ -149,7 +149,7 @@ fn scenarios_that_cannot_run_are_refused() {
 #[test]
 fn a_liveness_violation_is_shrunk_and_its_file_repeats_it() {
     // Clients wait so long for the lock that many give up.
-    let plan = try_plan("lock", r#""options": {"work": 100}, "liveness": true"#).unwrap();
+    let plan = try_plan("lock", r#""options": {"work": 100}, "scenarios": ["repeated-faults", "liveness"]"#).unwrap();
     let effort = Effort { jobs: 1, time: Duration::from_hours(1) };
     let schedule = shrink(&plan, "", &effort, &AtomicBool::new(false), &|_| {}).unwrap();
     assert_eq!((schedule.plan.scenarios.len(), schedule.plan.kinds().len()), (1, 0));

@@ -19,7 +19,7 @@ use rashomon_workloads::Workload;
 use crate::plan::{Nemesis, Plan, RecordedFault};
 use crate::replay::recorded;
 pub(crate) use clients::ScheduledClients;
-pub use file::{parse, read};
+pub use file::{is_schedule, parse, read};
 
 /// How long a repeated run continues after its last event.
 const MARGIN: Duration = Duration::from_millis(1);

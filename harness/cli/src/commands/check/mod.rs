@@ -174,7 +174,7 @@ fn check(
     let started = Instant::now();
     let mut checked = Content::open(source, &bar).and_then(|content| {
         let opening = started.elapsed();
-        let timer = Timer::start(arguments.budget_time);
+        let timer = Timer::start(arguments.budget);
         let has_report = arguments.report.is_some();
         let large = timer.with_budget(arguments.budget_memory, |budget| {
             if arguments.model_command.is_some() {
@@ -213,7 +213,7 @@ fn checked_recording(
     mut recording: Recording,
     reading: Duration,
 ) -> Result<Checked, Failure> {
-    let timer = Timer::start(arguments.budget_time);
+    let timer = Timer::start(arguments.budget);
     let verdict = timer.with_budget(arguments.budget_memory, |budget| {
         check_in_order(&mut recording, arguments, question, budget)
     })?;
@@ -250,7 +250,7 @@ fn check_in_order(
     let check = |recording: &Recording| match &model {
         Some(model) => Ok(custom::check_model(
             model,
-            custom::ANSWER_TIMEOUT.min(arguments.budget_time),
+            custom::ANSWER_TIMEOUT.min(arguments.budget),
             &[],
             &recording.history,
             budget,

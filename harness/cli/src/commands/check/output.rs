@@ -140,7 +140,7 @@ impl<'a> Output<'a> {
     fn advice(&self, exhausted: Exhausted) -> String {
         match exhausted {
             Exhausted::Time => {
-                let budget = self.arguments.budget_time;
+                let budget = self.arguments.budget;
                 let more = (budget * 10).max(Duration::from_secs(10));
                 let [budget, more] = [budget, more].map(|time| humantime::format_duration(time).to_string());
                 format!("the time budget of {budget} ran out; `--budget-time {more}` gives more")

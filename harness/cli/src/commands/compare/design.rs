@@ -3,7 +3,7 @@
 use rashomon_core::{NodeId, Roles};
 use rashomon_results::comparison::Condition;
 use rashomon_results::{counted, untested};
-use rashomon_run::plan::{Environment, Measure};
+use rashomon_run::plan::Environment;
 use rashomon_run::{FabricKind, Plan, PlanError};
 
 use super::faults::{DEFAULT_KINDS, Treatment, time, treatments};
@@ -30,7 +30,7 @@ pub(super) struct Planned {
 
 impl Design {
     pub(super) fn new(arguments: &CompareArguments) -> Result<Design, PlanError> {
-        let systems: Vec<&String> = arguments.plan.system.iter().chain(&arguments.others).collect();
+        let systems: Vec<&String> = arguments.plan.fields.system.iter().chain(&arguments.others).collect();
         let first = systems.first().ok_or_else(|| {
             wrong("command line", "name the systems, such as `rashomon compare raft paxos`")
         })?;
@@ -57,9 +57,12 @@ impl Design {
     }
 }
 
+pub(super) fn environment(arguments: &CompareArguments) -> Environment {
+    if arguments.sim { Environment::Simulation } else { Environment::Processes }
+}
+
 fn read(arguments: &CompareArguments, flags: &PlanArguments) -> Result<Request, PlanError> {
-    let environment = if arguments.sim { Environment::Simulation } else { Environment::Processes };
-    Ok(Request::read(flags, None, environment)?.on(arguments.fabric))
+    Request::read(flags, None, environment(arguments))
 }
 
 /// Gives all systems the load of the first, one fabric, and if possible one size. Returns the plans that `test` would then run.
@@ -71,14 +74,14 @@ fn equalize(variant: &mut Variant, systems: &[&String], request: &Request) -> Re
         let plan = |system: &&String| {
             let mut flags = variant.flags(system);
             // A short run has only some of the default faults, but here each has its own run.
-            flags.time_limit = flags.time_limit.filter(|_| request.times_faults());
+            flags.fields.time_limit = flags.fields.time_limit.filter(|_| request.times_faults());
             flags.nemesis = if has_faults { flags.nemesis } else { Some("none".to_owned()) };
             read(&variant.arguments, &flags)?.plan(None, seed)
         };
         systems.iter().map(plan).collect()
     };
     let first = &plans(variant, &systems[..1], false)?[0];
-    let flags = &mut variant.arguments.plan;
+    let flags = &mut variant.arguments.plan.fields;
     flags.workload = Some(first.workload.to_owned());
     (flags.rate, flags.concurrency) = (Some(first.rate), Some(first.concurrency));
     let usual = plans(variant, systems, false)?;
@@ -94,7 +97,7 @@ fn equalize(variant: &mut Variant, systems: &[&String], request: &Request) -> Re
             ));
         }
         if plan.fabric == FabricKind::Tun {
-            variant.arguments.fabric = Some(FabricKind::Tun);
+            variant.arguments.plan.fields.fabric = Some(FabricKind::Tun);
         }
     }
     plans(variant, systems, true)
@@ -108,22 +111,16 @@ impl Planned {
         first: &Plan,
     ) -> Result<Planned, PlanError> {
         let arguments = &variant.arguments;
-        let flags = PlanArguments {
-            time_limit: Some(treatment.time_limit),
-            nemesis: treatment.kinds.clone(),
-            ..variant.flags(system)
-        };
-        let measure = Measure { steady: treatment.steady, ..arguments.limits.measure().unwrap_or_default() };
-        let plan = read(arguments, &flags)?
-            .under(treatment.nemesis.clone())
-            .measuring(Some(measure))
-            .plan(None, first.seed.0)?;
-        let (world, flag) = if arguments.sim {
-            ("simulated".to_owned(), "--sim".to_owned())
-        } else {
-            (format!("fabric {}", plan.fabric), format!("--fabric {}", plan.fabric))
-        };
-        let more = [&treatment.flags[..], &[flag]].concat().join(" ") + &arguments.limits.flags();
+        let mut flags = PlanArguments { nemesis: treatment.kinds.clone(), ..variant.flags(system) };
+        flags.fields.seed = None;
+        flags.fields.time_limit = Some(treatment.time_limit);
+        flags.fields.measure.get_or_insert_default().steady = treatment.steady;
+        let plan = read(arguments, &flags)?.under(treatment.nemesis.clone()).plan(None, first.seed.0)?;
+        let world = if arguments.sim { "simulated".to_owned() } else { format!("fabric {}", plan.fabric) };
+        flags.fields.fabric = (!arguments.sim).then_some(plan.fabric);
+        let mut command = vec![plan::command_as_given("compare", &plan, &flags)];
+        command.extend_from_slice(&treatment.flags);
+        command.extend(arguments.sim.then(|| "--sim".to_owned()));
         let mut facts = vec![
             format!("Workload {}", plan.workload),
             sizes(variant, plan.nodes),
@@ -144,7 +141,7 @@ impl Planned {
                 fault: treatment.name.clone(),
                 rate: plan.rate,
             },
-            command: plan::command("compare", plan.system.argument(), &flags, None, &more),
+            command: command.join(" "),
             plan,
             facts,
         })

@@ -4,40 +4,27 @@ mod design;
 mod faults;
 mod vary;
 
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::ops::ControlFlow;
 
 use rashomon_core::{Seed, Validity};
 use rashomon_results::RunVerdict;
 use rashomon_results::comparison::{Comparison, Trial};
 use rashomon_results::measurement::Metric;
-use rashomon_run::check::Limits;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::{FabricKind, Plan, PlanError, RunError, Settings, acquire_tun, registry};
+use rashomon_run::{Plan, PlanError, RunError};
 
 use super::plan;
-use super::results::interruption;
+use super::driver::Driver;
 use crate::args::CompareArguments;
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit, fail};
 use crate::{progress, terminal};
-use design::{Design, Planned};
+use design::{Design, Planned, environment};
 
-pub(crate) fn run(arguments: &CompareArguments) -> Exit {
-    let design = match Design::new(arguments) {
-        Ok(design) => design,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
-    // This must come before anything that starts a thread.
-    if !arguments.sim
-        && design.trials[0].plan.fabric == FabricKind::Tun
-        && let Err(error) = acquire_tun()
-    {
-        return fail(Exit::Harness, &format!("--fabric tun does not work here: {error}"));
-    }
-    let interrupted = match interruption() {
-        Ok(interrupted) => interrupted,
-        Err(error) => return fail(Exit::Harness, &error),
-    };
+pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
+    let design = Design::new(arguments)?;
+    let plans = design.trials.iter().map(|trial| &trial.plan);
+    let mut driver = Driver::start(environment(arguments), plans, &arguments.out)?;
+    driver.shared.full_length = true;
     let words = std::env::args_os().skip(1).map(|word| plan::quoted(&word.to_string_lossy()));
     let mut comparison = Comparison {
         version: 1,
@@ -48,23 +35,20 @@ pub(crate) fn run(arguments: &CompareArguments) -> Exit {
         trials: Vec::new(),
     };
     let exit =
-        run_trials(&design.trials, arguments, &mut comparison, &interrupted).max(comparison.valid().into());
-    if interrupted.load(Ordering::Relaxed) {
+        run_trials(&design.trials, arguments, &mut comparison, &driver).max(comparison.valid().into());
+    if driver.is_interrupted() {
         errln!("interrupted after {} of {} trials", comparison.trials.len(), comparison.planned);
     }
     if comparison.trials.is_empty() {
-        return exit;
+        return Ok(exit);
     }
-    let page = match comparison.write(&arguments.out) {
-        Ok(page) => page,
-        Err(error) => return fail(Exit::Harness, &error),
-    };
+    let page = comparison.write(&arguments.out).map_err(|error| CommandError::harness(&error))?;
     if arguments.json {
         outln!("{}", serde_json::to_string_pretty(&comparison).expect("a comparison is plain data"));
     } else {
         outln!("{}\n\n  report  {}", comparison.for_terminal(terminal::width()), page.display());
     }
-    exit
+    Ok(exit)
 }
 
 /// Runs all trials of one seed before the next, so that a change in the load of the machine affects all systems.
@@ -73,40 +57,31 @@ fn run_trials(
     trials: &[Planned],
     arguments: &CompareArguments,
     comparison: &mut Comparison,
-    interrupted: &AtomicBool,
+    driver: &Driver,
 ) -> Exit {
     let bar = progress::counter(comparison.planned, "{spinner} {pos}/{len} trials  {elapsed}");
     let mut exit = Exit::Valid;
-    for (round, planned) in
-        (0..arguments.seeds).flat_map(|round| trials.iter().map(move |trial| (round, trial)))
-    {
-        if interrupted.load(Ordering::Relaxed) {
-            break;
-        }
+    let rounds = (0..arguments.seeds).flat_map(|round| (0..trials.len()).map(move |trial| (round, trial)));
+    let execute = |(round, trial): (u64, usize)| {
+        let planned = &trials[trial];
         let plan = Plan { seed: Seed(planned.plan.seed.0.wrapping_add(round)), ..planned.plan.clone() };
+        let command = format!("{} --seed {}", planned.command, plan.seed);
+        let verdict = run_trial(&plan, &command, arguments.sim, round, driver);
+        (planned, plan, verdict)
+    };
+    driver.for_each(rounds, execute, |(planned, plan, verdict)| {
         let name = format!(
             "{}, {}, seed {}",
             comparison.subject(&planned.condition),
             planned.condition.fault,
             plan.seed
         );
-        let settings = Settings {
-            out: arguments.out.clone(),
-            executable: PathBuf::from("/proc/self/exe"),
-            command: format!("{} --seed {}", planned.command, plan.seed),
-            system_version: registry::version(&plan.system)
-                .unwrap_or_else(|| env!("CARGO_PKG_VERSION").to_owned()),
-            keep_packets: false,
-            afterwards: rashomon_run::Afterwards::default(),
-            keep_going: true,
-            limits: Limits::default(),
-        };
-        let verdict = match run_trial(&plan, &settings, arguments.sim, round, interrupted) {
+        let verdict = match verdict {
             Ok(verdict) => verdict,
-            Err(_) if interrupted.load(Ordering::Relaxed) => break,
+            Err(_) if driver.is_interrupted() => return ControlFlow::Break(()),
             Err(error) => {
                 exit = bar.suspend(|| fail((&error).into(), &format!("{name}: {error}")));
-                break;
+                return ControlFlow::Break(());
             }
         };
         if verdict.ended == rashomon_results::Ended::Failed {
@@ -125,11 +100,12 @@ fn run_trials(
         }
         comparison.trials.push(Trial::new(
             planned.condition.clone(),
-            settings.system_version,
+            driver.version(&plan),
             plan.seed.0,
             verdict,
         ));
-    }
+        ControlFlow::Continue(())
+    });
     bar.finish_and_clear();
     exit
 }
@@ -137,20 +113,19 @@ fn run_trials(
 /// A simulated trial has a folder only in the first round, or if it is invalid: any other can be repeated exactly.
 fn run_trial(
     plan: &Plan,
-    settings: &Settings,
+    command: &str,
     is_simulated: bool,
     round: u64,
-    interrupted: &AtomicBool,
+    driver: &Driver,
 ) -> Result<RunVerdict, RunError> {
     if is_simulated
         && round > 0
-        && let Ok(verdict) = rashomon_run::in_memory(plan, settings.limits, interrupted)
-        && (verdict.valid != Validity::Invalid || interrupted.load(Ordering::Relaxed))
+        && let Ok(verdict) = rashomon_run::in_memory(plan, driver.shared.limits, &driver.interrupted)
+        && (verdict.valid != Validity::Invalid || driver.is_interrupted())
     {
         return Ok(verdict);
     }
-    let run = if is_simulated { rashomon_run::simulated } else { rashomon_run::live };
-    Ok(run(plan, settings, &mut NoObserver, interrupted)?.verdict)
+    Ok(driver.run(plan, command, &mut NoObserver)?.verdict)
 }
 
 fn wrong(flag: &str, reason: impl Into<String>) -> PlanError {

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use rashomon_core::{Map, Value};
-use rashomon_run::{PlanError, registry};
+use rashomon_run::PlanError;
 
 use super::wrong;
 use crate::args::{CompareArguments, PlanArguments};
@@ -19,8 +19,6 @@ pub(super) struct Variant {
     pub(super) parameters: Map<String, Value>,
     /// The number of nodes of each system, once it is chosen.
     pub(super) nodes: BTreeMap<String, u16>,
-    /// Options or settings, as `NAME=VALUE`.
-    own: Vec<String>,
 }
 
 impl Variant {
@@ -39,7 +37,6 @@ impl Variant {
                 arguments: arguments.clone(),
                 parameters: Map::new(),
                 nodes: BTreeMap::new(),
-                own: Vec::new(),
             };
             arguments.vary.iter().try_for_each(|(name, values)| variant.set(name, &values[position]))?;
             Ok(variant)
@@ -49,9 +46,9 @@ impl Variant {
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), PlanError> {
         match name {
-            "nodes" => self.arguments.plan.nodes = Some(parse(name, value)?),
-            "rate" => self.arguments.plan.rate = Some(parse(name, value)?),
-            "concurrency" => self.arguments.plan.concurrency = Some(parse(name, value)?),
+            "nodes" => self.arguments.plan.fields.nodes = Some(parse(name, value)?),
+            "rate" => self.arguments.plan.fields.rate = Some(parse(name, value)?),
+            "concurrency" => self.arguments.plan.fields.concurrency = Some(parse(name, value)?),
             "fault-time" => {
                 self.arguments.fault_time = Some(parse::<humantime::Duration>(name, value)?.into());
             }
@@ -59,17 +56,16 @@ impl Variant {
                 self.parameters
                     .insert(field.to_owned(), serde_json::from_str(value).unwrap_or_else(|_| value.into()));
             }
-            _ => self.own.push(format!("{name}={value}")),
+            _ => self.arguments.plan.set.push(format!("{name}={value}")),
         }
         Ok(())
     }
 
     /// The flags of the plan of one system.
     pub(super) fn flags(&self, system: &str) -> PlanArguments {
-        let mut flags = PlanArguments { system: Some(system.to_owned()), ..self.arguments.plan.clone() };
-        flags.nodes = self.nodes.get(system).copied().or(flags.nodes);
-        let own = if registry::is_program(system) { &mut flags.set } else { &mut flags.options };
-        own.extend_from_slice(&self.own);
+        let mut flags = self.arguments.plan.clone();
+        flags.fields.system = Some(system.to_owned());
+        flags.fields.nodes = self.nodes.get(system).copied().or(flags.fields.nodes);
         flags
     }
 }

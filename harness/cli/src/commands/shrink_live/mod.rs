@@ -7,54 +7,29 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rashomon_results::counted;
-use rashomon_run::check::Limits;
+use rashomon_run::plan::Environment;
 use rashomon_run::shrink::live::{Budget, Original, Reduction, Runner, sentence, shrink};
-use rashomon_run::{Afterwards, FabricKind, Nemesis, Plan, Settings, acquire_tun, registry};
+use rashomon_run::{Nemesis, Plan};
 use serde_json::{Value, json};
 
 use super::plan::{program, quoted, resolved};
-use super::results::{interruption, print_paragraph};
+use super::results::print_paragraph;
+use super::driver::Driver;
 use crate::args::ShrinkArguments;
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit};
 use runner::LiveRunner;
 
-pub(crate) fn run(arguments: &ShrinkArguments) -> Exit {
+pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let run = resolved(&arguments.run);
-    let original = match Original::read(&run) {
-        Ok(original) => original,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
+    let original = Original::read(&run)?;
     let system = &original.plan.system;
-    // This must come before anything that starts a thread.
-    if original.plan.fabric == FabricKind::Tun
-        && let Err(error) = acquire_tun()
-    {
-        return fail(
-            Exit::Harness,
-            &format!("the run needs the tun fabric, which does not work here: {error}"),
-        );
-    }
-    let interrupted = match interruption() {
-        Ok(interrupted) => interrupted,
-        Err(error) => return fail(Exit::Harness, &error),
-    };
     let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
     let file = out.join("shrunk-plan.json");
-    let settings = Settings {
-        out,
-        executable: PathBuf::from("/proc/self/exe"),
-        command: command(&file),
-        system_version: registry::version(system).unwrap_or_else(|| env!("CARGO_PKG_VERSION").to_owned()),
-        keep_packets: false,
-        keep_going: false,
-        limits: Limits::default(),
-        afterwards: Afterwards::CleanUp,
-    };
+    let driver = Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
     let budget = Budget {
         time: arguments.budget,
-        // Runs that wait for their turn would overrun the budget.
-        jobs: if original.plan.is_exclusive() { 1 } else { arguments.jobs.into() },
-        tries: arguments.tries.into(),
+        jobs: driver.jobs(),
+        tries: arguments.max_misses.into(),
         times: arguments.times.into(),
     };
     let before =
@@ -66,7 +41,7 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Exit {
         original.finding
     );
 
-    let mut runner = LiveRunner::new(&original, settings, &file, &interrupted);
+    let mut runner = LiveRunner::new(&original, &driver, &file);
     let reduction = shrink(&original, budget, &mut runner);
     let took = runner.elapsed();
     let (example, error) = runner.finish();
@@ -79,9 +54,9 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Exit {
         summary.print_not_repeated();
     }
     match error {
-        Some(error) => fail(Exit::Harness, &error),
-        None if summary.reduction.measured.failed > 0 => Exit::Valid,
-        None => Exit::Unknown,
+        Some(error) => Err(CommandError::harness(&error)),
+        None if summary.reduction.measured.failed > 0 => Ok(Exit::Valid),
+        None => Ok(Exit::Unknown),
     }
 }
 
@@ -171,7 +146,7 @@ impl Summary {
         let advice = if unfinished {
             "The search ended early; see --budget"
         } else {
-            "A rare failure needs more --tries"
+            "A rare failure needs a higher --max-misses"
         };
         print_paragraph(
             "note: ",

@@ -1,24 +1,26 @@
 //! Runs candidates against real processes, shows progress, and deletes their folders.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::ops::ControlFlow;
+use std::time::Duration;
 
 use indicatif::ProgressBar;
 use rashomon_results::{RunFolder, RunVerdict, index};
 use rashomon_run::interpreter::InterpreterError;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::shrink::live::{Original, Runner, Trial, sentence};
-use rashomon_run::{Outcome, Plan, RunError, Settings};
+use rashomon_run::{Outcome, Plan, RunError};
 
-use super::Size;
+use super::{Size, command};
+use crate::commands::driver::Driver;
 
 /// So many runs in a row that do not start end the search. A single one may be due to a busy machine.
 const MAX_FAILED_STARTS: usize = 3;
 
-/// The parts of an [`Outcome`] that leave the thread of its run.
-struct Finished {
+/// The parts of a [`Outcome`] that leave the thread of its run.
+struct RunSummary {
     folder: RunFolder,
     verdict: RunVerdict,
     failure: Option<InterpreterError>,
@@ -26,10 +28,8 @@ struct Finished {
 
 pub(super) struct LiveRunner<'a> {
     original: &'a Original,
-    settings: Settings,
+    driver: &'a Driver,
     file: &'a Path,
-    interrupted: &'a AtomicBool,
-    begun: Instant,
     bar: ProgressBar,
     runs: usize,
     failed_starts: usize,
@@ -43,17 +43,14 @@ pub(super) struct LiveRunner<'a> {
 impl<'a> LiveRunner<'a> {
     pub(super) fn new(
         original: &'a Original,
-        settings: Settings,
+        driver: &'a Driver,
         file: &'a Path,
-        interrupted: &'a AtomicBool,
     ) -> Self {
         let bar = crate::progress::spinner("{spinner} {elapsed}  {wide_msg}");
         LiveRunner {
             original,
-            settings,
+            driver,
             file,
-            interrupted,
-            begun: Instant::now(),
             bar,
             runs: 0,
             failed_starts: 0,
@@ -67,17 +64,17 @@ impl<'a> LiveRunner<'a> {
     pub(super) fn finish(self) -> (Option<PathBuf>, Option<String>) {
         self.bar.finish_and_clear();
         // Link and index name deleted runs. The result does not depend on them.
-        let latest = self.settings.out.join("latest");
+        let latest = self.driver.shared.out.join("latest");
         let _ = fs::remove_file(&latest);
         if let Some(example) = &self.example {
             let _ = std::os::unix::fs::symlink(example.id(), latest);
         }
-        let _ = index::write(&self.settings.out);
+        let _ = index::write(&self.driver.shared.out);
         (self.example.map(|run| run.path().to_owned()), self.error)
     }
 
     /// Classifies a run, and deletes it unless it is the example or explains an error.
-    fn conclude(&mut self, plan: &Plan, outcome: Result<Finished, RunError>) -> (Trial, String) {
+    fn conclude(&mut self, plan: &Plan, outcome: Result<RunSummary, RunError>) -> (Trial, String) {
         let outcome = match outcome {
             Ok(outcome) => outcome,
             Err(error) => {
@@ -85,7 +82,7 @@ impl<'a> LiveRunner<'a> {
                 match &error {
                     RunError::Start { folder, .. } | RunError::NoService { folder, .. }
                         if self.failed_starts != MAX_FAILED_STARTS
-                            || self.interrupted.load(Ordering::Relaxed) =>
+                            || self.driver.is_interrupted() =>
                     {
                         delete(folder);
                     }
@@ -115,7 +112,7 @@ impl<'a> LiveRunner<'a> {
     }
 
     fn is_stopped(&self) -> bool {
-        self.error.is_some() || self.interrupted.load(Ordering::Relaxed)
+        self.error.is_some() || self.driver.is_interrupted()
     }
 }
 
@@ -125,16 +122,15 @@ impl Runner for LiveRunner<'_> {
             return None;
         }
         self.bar.set_message(format!("run {}, {phase}: {}", self.runs + 1, sentence(plans.first()?)));
-        let run = |plan| {
-            rashomon_run::live(plan, &self.settings, &mut NoObserver, self.interrupted)
-                .map(|Outcome { folder, verdict, failure, .. }| Finished { folder, verdict, failure })
-        };
-        let outcomes: Vec<_> = std::thread::scope(|scope| {
-            let threads: Vec<_> = plans.iter().map(|plan| scope.spawn(move || run(plan))).collect();
-            threads.into_iter().map(|thread| thread.join().expect("a run does not panic")).collect()
+        let execute = |(position, plan)| (position, self.driver.run(plan, &command(self.file), &mut NoObserver));
+        let mut outcomes = BTreeMap::new();
+        self.driver.for_each(plans.iter().enumerate(), execute, |(position, outcome)| {
+            let outcome = outcome.map(|Outcome { folder, verdict, failure, .. }| RunSummary { folder, verdict, failure });
+            outcomes.insert(position, outcome);
+            ControlFlow::Continue(())
         });
         let mut trials = Vec::new();
-        for (plan, outcome) in plans.iter().zip(outcomes) {
+        for (plan, outcome) in plans.iter().zip(outcomes.into_values()) {
             let (trial, result) = self.conclude(plan, outcome);
             trials.push(trial);
             self.runs += 1;
@@ -152,7 +148,7 @@ impl Runner for LiveRunner<'_> {
     }
 
     fn elapsed(&self) -> Duration {
-        self.begun.elapsed()
+        self.driver.elapsed()
     }
 
     fn improved(&mut self, plan: &Plan) {

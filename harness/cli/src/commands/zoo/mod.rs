@@ -3,21 +3,19 @@
 mod page;
 mod table;
 
-use std::ops::ControlFlow;
-use std::path::PathBuf;
-use std::sync::Mutex;
 use std::time::Instant;
 
 use rashomon_core::Map;
 use rashomon_results::{Case, RunInfo, Suite, index};
-use rashomon_run::check::Limits;
+use rashomon_run::plan::Environment;
 use rashomon_run::zoo::{Effort, Examination, Outcome, Search, Subject, Variant};
-use rashomon_run::{Settings, registry, side_by_side};
+use rashomon_run::registry;
 
 use super::plan::program;
-use super::results::{interruption, print_paragraph, write_files};
+use super::driver::{Driver, stop_if};
+use super::results::{print_paragraph, write_files};
 use crate::args::ZooArguments;
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit, fail};
 use crate::terminal;
 
 /// What is known of a subject so far.
@@ -28,93 +26,73 @@ struct Progress {
     info: RunInfo,
 }
 
-pub(crate) fn run(arguments: &ZooArguments) -> Exit {
+pub(crate) fn run(arguments: &ZooArguments) -> Result<Exit, CommandError> {
     let systems = match &arguments.system {
         None => registry::systems(),
-        Some(name) => match registry::system(name) {
-            Ok(entry) => vec![entry],
-            Err(error) => return fail(Exit::Usage, &error),
-        },
-    };
-    // This must come before anything that starts a thread.
-    if arguments.black_box
-        && arguments.live > 0
-        && rashomon_run::check_tun(false).is_ok()
-        && let Err(error) = rashomon_run::acquire_tun()
-    {
-        return fail(Exit::Harness, &error);
-    }
-    let interrupted = match interruption() {
-        Ok(interrupted) => interrupted,
-        Err(error) => return fail(Exit::Harness, &error),
+        Some(name) => vec![registry::system(name).map_err(|error| CommandError::usage(&error))?],
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let effort = Effort {
         seeds: arguments.seeds,
         correct_seeds: arguments.correct_seeds.unwrap_or(arguments.seeds),
-        searches: arguments.searches,
+        searches: arguments.times,
         jobs: arguments.jobs.map_or(cores, usize::from).min(cores),
-        live: arguments.live,
-    };
-    let settings = Settings {
-        out: arguments.output.out.clone(),
-        executable: PathBuf::from("/proc/self/exe"),
-        command: format!("{} zoo --live {}", program(), effort.live),
-        system_version: arguments.output.version(None),
-        keep_packets: false,
-        afterwards: rashomon_run::Afterwards::default(),
-        keep_going: false,
-        limits: Limits::default(),
+        live: arguments.live_seeds,
     };
     let mut subjects = Subject::all(systems.iter().map(|entry| entry.info));
     // Only probes show allowed behaviour.
     subjects.retain(|subject| !arguments.black_box || !matches!(subject.variant, Variant::Control { .. }));
     let mut progress = Vec::new();
+    let mut live_plans = Vec::new();
     for position in arguments.shard.positions(subjects.len() as u64) {
         let subject = Subject { black_box: arguments.black_box, ..subjects[position as usize] };
-        let info = match subject.plan(0) {
-            Ok(plan) => rashomon_run::info(&plan),
-            Err(error) => return fail(Exit::Harness, &error),
-        };
-        progress.push(Mutex::new(Progress { subject, sim: None, live: None, info }));
+        let plan = subject.plan(0).map_err(|error| CommandError::harness(&error))?;
+        if effort.live > 0 && arguments.black_box {
+            live_plans.push(subject.explored_plan(0).map_err(|error| CommandError::harness(&error))?);
+        }
+        progress.push(Progress { subject, sim: None, live: None, info: rashomon_run::info(&plan) });
     }
-    let begun = Instant::now();
+    let mut driver = Driver::start(Environment::Processes, &live_plans, &arguments.output.out)?;
+    driver.shared.command = format!("{} zoo --live {}", program(), effort.live);
+    if let Some(version) = &arguments.output.system_version {
+        driver.shared.system_version.clone_from(version);
+    }
     // Each search in virtual time uses all jobs, while one against real processes mostly waits.
-    let failure = Mutex::new(None);
-    let examine = |jobs: usize, is_live: bool| {
-        side_by_side(progress.iter(), jobs, &interrupted, |progress| {
-            let mut progress = progress.lock().expect("no thread panics while it searches");
-            let (subject, begun) = (progress.subject, Instant::now());
-            let searched = if is_live {
-                subject.run_live(&effort, &settings, &interrupted).map(|found| progress.live = found)
-            } else {
-                subject.simulate(&effort, &interrupted).map(|found| progress.sim = Some(found))
-            };
-            progress.info.seconds += begun.elapsed().as_millis() as f64 / 1000.0;
-            if let Err(error) = searched {
-                failure.lock().expect("no thread panics here").get_or_insert(error);
-                return ControlFlow::Break(());
-            }
-            let done = Examination::new(&subject, progress.sim.clone(), progress.live.clone());
-            let world = if is_live { " against real processes" } else { "" };
-            errln!("{} {}{world}: {}", done.system, table::name(&done), table::state(&done));
-            ControlFlow::Continue(())
-        });
-    };
-    examine(1, false);
+    examine(&mut progress, &effort, &driver, false)?;
     if effort.live > 0 {
-        examine(arguments.jobs.unwrap_or(1).into(), true);
+        driver = driver.with_jobs(arguments.jobs.unwrap_or(1).into());
+        examine(&mut progress, &effort, &driver, true)?;
     }
-    if let Some(error) = failure.into_inner().expect("no thread panicked") {
-        return fail(Exit::Harness, &error);
-    }
-    let progress = progress.into_iter().map(|progress| progress.into_inner().expect("no thread panicked"));
-    let examined: Vec<(Examination, RunInfo)> = progress
+    let examined: Vec<(Examination, RunInfo)> = progress.into_iter()
         .map(|progress| (Examination::new(&progress.subject, progress.sim, progress.live), progress.info))
         .collect();
-    let suite = suite(arguments, &effort, &examined, begun);
+    let suite = suite(arguments, &effort, &examined, &driver);
     let examinations: Vec<Examination> = examined.into_iter().map(|(examination, _)| examination).collect();
-    conclude(arguments, &effort, &suite, &examinations)
+    Ok(conclude(arguments, &effort, &suite, &examinations))
+}
+
+/// Searches in all subjects, against real processes or in virtual time.
+fn examine(all: &mut [Progress], effort: &Effort, driver: &Driver, is_live: bool) -> Result<(), CommandError> {
+    let search = |Progress { subject, sim, live, info }: &mut Progress| {
+        let begun = Instant::now();
+        let searched = if is_live {
+            subject.run_live(effort, &driver.shared, &driver.interrupted).map(|found| *live = found)
+        } else {
+            subject.simulate(effort, &driver.interrupted).map(|found| *sim = Some(found))
+        };
+        info.seconds += begun.elapsed().as_millis() as f64 / 1000.0;
+        searched.map(|()| Examination::new(subject, sim.clone(), live.clone()))
+    };
+    let world = if is_live { " against real processes" } else { "" };
+    let mut result = Ok(());
+    driver.for_each(all.iter_mut(), search, |searched| {
+        match searched {
+            Ok(done) => errln!("{} {}{world}: {}", done.system, table::name(&done), table::state(&done)),
+            Err(error) => result = Err(CommandError::harness(&error)),
+        }
+        stop_if(result.is_err())
+    });
+    result
 }
 
 /// The flags that ask for this effort.
@@ -147,9 +125,9 @@ fn suite(
     arguments: &ZooArguments,
     effort: &Effort,
     examined: &[(Examination, RunInfo)],
-    begun: Instant,
+    driver: &Driver,
 ) -> Suite {
-    let system_version = Some(arguments.output.version(None));
+    let system_version = Some(driver.shared.system_version.clone());
     let black_box = if arguments.black_box { " --black-box" } else { "" };
     let cases = examined.iter().filter(|(examination, _)| examination.outcome != Outcome::NotRun);
     let cases = cases.map(|(examination, info)| {
@@ -212,6 +190,6 @@ fn suite(
         ..RunInfo::default()
     };
     let expected = examined.len() as u64;
-    let suite = Suite::new(format!("zoo{of}"), info.timed(begun.elapsed()), expected, cases, problems);
+    let suite = Suite::new(format!("zoo{of}"), info.timed(driver.elapsed()), expected, cases, problems);
     Suite { shard: arguments.shard.part(), ..suite }
 }

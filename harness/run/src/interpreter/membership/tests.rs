@@ -152,7 +152,7 @@ fn a_node_that_a_late_request_removes_is_added_again() {
     // The second fault's request to leave arrives after 5 s: during the run, or after its time limit.
     for time_limit in ["8s", "4s"] {
         let text = r#"{
-            "version": 1, "system": "raft", "nodes": 3, "rate": 50, "time-limit": "LIMIT", "seed": 1, "failover": true,
+            "version": 1, "system": "raft", "nodes": 3, "rate": 50, "time-limit": "LIMIT", "seed": 1, "scenarios": ["failover"],
             "nemesis": { "script": [
                 { "at": "1s", "do": { "fault": "membership" }, "for": "200ms" },
                 { "at": "2s", "do": { "fault": "delay", "target": "clients", "by": "3s" }, "for": "1200ms" },

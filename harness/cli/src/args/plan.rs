@@ -1,0 +1,92 @@
+//! The flags that define a plan, and their conversion back to a command line.
+
+use std::time::Duration;
+
+use clap::{Arg, Args, Command};
+use rashomon_run::plan::PlanFile;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// The fields of a plan file, and the flags whose meaning depends on the system.
+#[derive(Clone, Debug, Args, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct PlanArguments {
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub(crate) fields: PlanFile,
+    /// Change an option or a setting of the system.
+    ///
+    /// See `rashomon list systems NAME`, or the `[settings]` of a system file. May be given more than once.
+    #[arg(long, value_name = "NAME=VALUE", help_heading = "System")]
+    pub(crate) set: Vec<String>,
+    /// The faults, such as partition,kill; see `rashomon list faults`.
+    ///
+    /// Also `none`, `default`, `packet` (all faults of single messages) and `all`. Default: those of
+    /// partition,kill,pause,power-off that fit into the time limit.
+    #[arg(long, value_name = "KINDS", help_heading = "Faults")]
+    pub(crate) nemesis: Option<String>,
+    /// The mean time between faults, such as `500ms`.
+    ///
+    /// Default: an eighth of the time limit, at most 1500ms. For programs, each fault by default waits until
+    /// the system has reacted and recovered.
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Faults")]
+    #[serde(with = "humantime_serde")]
+    pub(crate) nemesis_interval: Option<Duration>,
+    /// A plan file. Flags override it.
+    ///
+    /// See docs/reference/plans.md. This can also be the `shrunk.json` of a simulation: `sim` repeats it
+    /// exactly, and `test` injects its faults at the recorded times.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) plan: Option<String>,
+}
+
+impl PlanArguments {
+    fn definition() -> Command {
+        PlanArguments::augment_args(Command::new("plan"))
+    }
+
+    /// The words of a command line with these flags. The system is not among them.
+    pub(crate) fn words(&self) -> Vec<String> {
+        let fields = json!(self);
+        let mut words = Vec::new();
+        for flag in PlanArguments::definition().get_arguments() {
+            let name = flag.get_id().as_str().replace('_', "-");
+            push_words(flag, fields.get(&name).unwrap_or(&fields["measure"][&name]), &mut words);
+        }
+        words
+    }
+}
+
+fn push_words(flag: &Arg, value: &Value, words: &mut Vec<String>) {
+    let Some(name) = flag.get_long().map(|name| format!("--{name}")) else { return };
+    let is_time = flag.get_value_names().is_some_and(|names| names[0] == "TIME");
+    match value {
+        Value::Null => {}
+        Value::Bool(is_set) if !flag.get_action().takes_values() => words.extend(is_set.then_some(name)),
+        Value::Array(values) => values.iter().for_each(|value| push_words(flag, value, words)),
+        Value::String(time) if is_time => words.extend([name, time.replace(' ', "")]),
+        Value::String(text) => words.extend([name, text.clone()]),
+        other => words.extend([name, other.to_string()]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches;
+
+    use super::*;
+
+    #[test]
+    fn every_flag_appears_in_the_command_that_repeats_a_run() {
+        let command = PlanArguments::definition().no_binary_name(true);
+        for name in command.get_arguments().filter_map(Arg::get_long) {
+            let flag = format!("--{name}");
+            let parsed = [None, Some("1s500ms"), Some("3"), Some("tun")].into_iter().find_map(|value| {
+                let words: Vec<&str> = [flag.as_str()].into_iter().chain(value).collect();
+                Some((command.clone().try_get_matches_from(&words).ok()?, words))
+            });
+            let (matches, words) = parsed.unwrap_or_else(|| panic!("add a sample value for {flag}"));
+            assert_eq!(PlanArguments::from_arg_matches(&matches).unwrap().words(), words);
+        }
+    }
+}

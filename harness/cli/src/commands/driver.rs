@@ -1,0 +1,139 @@
+//! Runs plans for every command: prepares the process, builds the settings, and schedules the runs.
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use rashomon_results::RunInfo;
+use rashomon_run::check::Limits;
+use rashomon_run::plan::Environment;
+use rashomon_run::progress::Observer;
+use rashomon_run::{Afterwards, FabricKind, Outcome, Plan, RunError, Settings, registry, side_by_side};
+
+use crate::args::OutputArguments;
+use crate::exit::CommandError;
+
+pub(super) struct Driver {
+    /// The settings that all runs share.
+    pub(super) shared: Settings,
+    /// The first Ctrl-C sets this flag, so that runs end in order. The second one ends the program.
+    pub(super) interrupted: Arc<AtomicBool>,
+    environment: Environment,
+    system_version: Option<String>,
+    jobs: usize,
+    is_exclusive: bool,
+    begun: Instant,
+}
+
+impl Driver {
+    /// Prepares this process for runs like `plans`, one at a time.
+    ///
+    /// Call it once, before any thread starts: the `tun` fabric may need to enter a user namespace.
+    pub(super) fn start<'a>(
+        environment: Environment,
+        plans: impl IntoIterator<Item = &'a Plan>,
+        out: &Path,
+    ) -> Result<Driver, CommandError> {
+        let plans: Vec<&Plan> = plans.into_iter().collect();
+        if environment == Environment::Processes && plans.iter().any(|plan| plan.fabric == FabricKind::Tun) {
+            rashomon_run::acquire_tun()
+                .map_err(|error| CommandError::harness(&format!("--fabric tun does not work here: {error}")))?;
+        }
+        let interrupted = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&interrupted);
+        ctrlc::set_handler(move || {
+            if flag.swap(true, Ordering::Relaxed) {
+                std::process::exit(255);
+            }
+        })
+        .map_err(|error| CommandError::harness(&error))?;
+        let shared = Settings {
+            out: out.to_owned(),
+            executable: PathBuf::from("/proc/self/exe"),
+            command: String::new(),
+            system_version: env!("CARGO_PKG_VERSION").to_owned(),
+            keep_packets: false,
+            full_length: false,
+            limits: Limits::default(),
+            afterwards: Afterwards::default(),
+        };
+        let is_exclusive = plans.iter().any(|plan| plan.is_exclusive());
+        Ok(Driver { shared, interrupted, environment, system_version: None, jobs: 1, is_exclusive, begun: Instant::now() })
+    }
+
+    /// Like [`Driver::start`], for a command that has the usual output flags and tests one system.
+    pub(super) fn for_plan(environment: Environment, plan: &Plan, output: &OutputArguments) -> Result<Driver, CommandError> {
+        let driver = Driver::start(environment, [plan], &output.out)?;
+        Ok(Driver { system_version: output.system_version.clone(), ..driver })
+    }
+
+    /// Allows this many runs at a time, unless all runs use the same cluster.
+    pub(super) fn with_jobs(self, jobs: usize) -> Driver {
+        Driver { jobs: if self.is_exclusive { 1 } else { jobs }, ..self }
+    }
+
+    pub(super) fn jobs(&self) -> usize {
+        self.jobs
+    }
+
+    pub(super) fn elapsed(&self) -> Duration {
+        self.begun.elapsed()
+    }
+
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.interrupted.load(Ordering::Relaxed)
+    }
+
+    /// The version for results: that of `--system-version`, of the program under test, or of Rashomon.
+    pub(super) fn version(&self, plan: &Plan) -> String {
+        let version = self.system_version.clone().or_else(|| registry::version(&plan.system));
+        version.unwrap_or_else(|| self.shared.system_version.clone())
+    }
+
+    /// The settings of the run that `command` repeats.
+    pub(super) fn settings(&self, plan: &Plan, command: &str) -> Settings {
+        Settings { command: command.to_owned(), system_version: self.version(plan), ..self.shared.clone() }
+    }
+
+    /// Runs one plan, and writes its folder.
+    pub(super) fn run(&self, plan: &Plan, command: &str, observer: &mut dyn Observer) -> Result<Outcome, RunError> {
+        let run = match self.environment {
+            Environment::Simulation => rashomon_run::simulated,
+            Environment::Processes => rashomon_run::live,
+        };
+        run(plan, &self.settings(plan, command), observer, &self.interrupted)
+    }
+
+    /// Calls `work` for the items in parallel, and `collect` for one result at a time.
+    ///
+    /// No item starts after Ctrl-C, or after `collect` breaks. Items in progress are still collected.
+    pub(super) fn for_each<T, R>(
+        &self,
+        items: impl Iterator<Item = T> + Send,
+        work: impl Fn(T) -> R + Sync,
+        collect: impl FnMut(R) -> ControlFlow<()> + Send,
+    ) {
+        let collect = Mutex::new(collect);
+        side_by_side(items, self.jobs, &self.interrupted, |item| {
+            let result = work(item);
+            collect.lock().expect("collecting a result does not panic")(result)
+        });
+    }
+
+    /// Describes all runs so far. `command` repeats them.
+    pub(super) fn suite_info(&self, first: &Plan, command: String) -> RunInfo {
+        RunInfo {
+            run: Some(self.shared.out.display().to_string()),
+            command: Some(command),
+            system_version: Some(self.version(first)),
+            ..rashomon_run::info(first).timed(self.elapsed())
+        }
+    }
+}
+
+/// The result of a `collect` function that starts no further run if `condition` holds.
+pub(super) fn stop_if(condition: bool) -> ControlFlow<()> {
+    if condition { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+}
