@@ -152,7 +152,7 @@ fn several(
     let run = |seed: u64| {
         let out = tempfile::tempdir()?;
         let mut words: Vec<String> = test.split(' ').map(str::to_owned).collect();
-        words.extend(["--keep-going".to_owned(), "--seed".to_owned(), seed.to_string()]);
+        words.extend(["--full-length".to_owned(), "--seed".to_owned(), seed.to_string()]);
         let run = runs::test(binary, &words, out.path())?;
         eprintln!(
             "{test} --seed {seed}: exit {}, {}, {}",

@@ -22,9 +22,6 @@ pub(crate) struct Arguments {
     /// How many seeds, or attempts to shrink, run at a time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// The longest time for shrinking one run.
-    #[arg(long, default_value = "60s")]
-    shrink_time: String,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
@@ -45,7 +42,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         }
         let out = tempfile::tempdir()?;
         let output = Command::new(&binary)
-            .args(["sim", system, "--bug", name, "--json", "--shrink-time", &arguments.shrink_time])
+            .args(["sim", system, "--bug", name, "--json"])
             .args(["--seeds", &arguments.seeds.to_string(), "--jobs", &arguments.jobs.to_string()])
             .arg("--out")
             .arg(out.path())

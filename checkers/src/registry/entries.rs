@@ -131,10 +131,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     // Agreement.
     CheckerEntry::new("consensus", |_| Box::new(Consensus)),
     CheckerEntry::new("lookup-agreement", |_| Box::new(LookupAgreement)),
-    CheckerEntry {
-        aliases: &["sections"],
-        ..CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections))
-    },
+    CheckerEntry { ..CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections)) },
     // Transactions.
     CheckerEntry {
         has_levels: true,

@@ -38,7 +38,10 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
         return fail(Exit::Usage, &error).into();
     }
     let exit = match Arguments::read() {
-        Ok(arguments) => std::panic::catch_unwind(|| dispatch(arguments.command).unwrap_or_else(|error| error.report())).unwrap_or(Exit::Harness),
+        Ok(arguments) => {
+            std::panic::catch_unwind(|| dispatch(arguments.command).unwrap_or_else(|error| error.report()))
+                .unwrap_or(Exit::Harness)
+        }
         Err(error) => {
             // Nothing can be done about a closed terminal.
             let _ = error.print();

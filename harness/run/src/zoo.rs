@@ -258,6 +258,16 @@ impl Subject {
         plan_of(seed, &self.flags())
     }
 
+    /// The plan of a seed against real processes.
+    pub fn live_plan(&self, seed: u64) -> Result<Plan, PlanError> {
+        let flags = PlanFile { seed: Some(seed), ..self.flags() };
+        if self.black_box {
+            plan_in(Environment::Processes, seed, &flags)
+        } else {
+            Plan::assemble(flags, None, None, Faults::default(), seed)
+        }
+    }
+
     /// Searches in virtual time. Where no violation is expected, one search runs all its seeds.
     pub fn simulate(&self, effort: &Effort, interrupted: &AtomicBool) -> Result<Search, PlanError> {
         // What is wrong with the plan is wrong for every seed.
@@ -323,12 +333,7 @@ impl Subject {
                     return Ok(Some(search.with_medians(runs, times)));
                 }
                 let seed = number * effort.live + run;
-                let flags = PlanFile { seed: Some(seed), ..self.flags() };
-                let plan = if self.black_box {
-                    plan_in(Environment::Processes, seed, &flags)?
-                } else {
-                    Plan::assemble(flags, None, None, Faults::default(), seed)?
-                };
+                let plan = self.live_plan(seed)?;
                 search.runs += 1;
                 let outcome = match live(&plan, settings, &mut NoObserver, interrupted) {
                     Ok(outcome) => outcome,

@@ -72,7 +72,6 @@ pub struct Size {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Shrunk {
     /// What both runs fail with.
-    #[serde(alias = "accusation")]
     pub finding: Finding,
     /// The seed of the run that was shrunk.
     pub seed: u64,
@@ -144,16 +143,5 @@ mod tests {
         };
         assert_eq!((found("register", "stale-read"), found("register", "lost-write")), (1, 1));
         assert_eq!((found("set", "stale-read"), found("register", "lost-element")), (0, 0));
-    }
-
-    #[test]
-    fn files_of_earlier_versions_are_read() {
-        let size = r#"{"faults":0,"nodes":0,"clients":0,"ops":0,"messages":0,"touched":0,"lasts":"1s"}"#;
-        let text = format!(
-            r#"{{"accusation":{{"checker":"set","anomaly":"lost-element"}},"seed":1,"command":"","before":{size},
-            "after":{size},"attempts":1,"took-ms":1,"unfinished":false}}"#
-        );
-        let shrunk: Shrunk = serde_json::from_str(&text).unwrap();
-        assert_eq!(shrunk.finding.anomaly, "lost-element");
     }
 }

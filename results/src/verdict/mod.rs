@@ -46,7 +46,7 @@ pub struct RunVerdict {
     #[serde(default)]
     pub errors: Vec<ErrorCount>,
     /// Allowed behaviour that looks like a bug and occurred.
-    #[serde(default, alias = "weaknesses", skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub controls: Vec<SeenControl>,
     /// What became of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -143,7 +143,7 @@ impl Bench<'_> {
         let file = self.folder.join(format!("history.{format}"));
         let status = Command::new(self.binary)
             .args(["generate", row.kind, "--format", format, "--ops", &row.ops.to_string()])
-            .args(["--clients", &row.clients.to_string()])
+            .args(["--concurrency", &row.clients.to_string()])
             .args(row.more)
             .arg("--out")
             .arg(&file)

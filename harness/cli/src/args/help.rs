@@ -19,14 +19,38 @@ const HEADINGS: [(&str, &[&str]); 4] = [
     ("Repeating a run", &["plan", "replay"]),
     (
         "How much to run",
-        &["budget", "seeds", "times", "keep-going", "full-length", "no-shrink", "until-sure", "failed", "jobs", "shard"],
+        &[
+            "budget",
+            "seeds",
+            "times",
+            "keep-going",
+            "full-length",
+            "no-shrink",
+            "until-sure",
+            "failed",
+            "jobs",
+            "shard",
+        ],
     ),
     ("Output", &["out", "json", "junit", "summary", "pcap", "hold", "keep-data", "system-version"]),
 ];
 
 /// The flags that `-h` shows for a command that takes a plan.
 const COMMON: [&str; 14] = [
-    "nodes", "bug", "set", "workload", "time-limit", "rate", "nemesis", "seed", "plan", "seeds", "budget", "vary", "sim", "anomaly",
+    "nodes",
+    "bug",
+    "set",
+    "workload",
+    "time-limit",
+    "rate",
+    "nemesis",
+    "seed",
+    "plan",
+    "seeds",
+    "budget",
+    "vary",
+    "sim",
+    "anomaly",
 ];
 
 /// Lists the commands by task.
@@ -60,7 +84,11 @@ pub(super) fn group_flags(command: Command, is_short: bool) -> Command {
             None => flag,
         }
     });
-    if is_short { command.after_help("--help shows all flags, their defaults, and examples.") } else { command }
+    if is_short {
+        command.after_help("--help shows all flags, their defaults, and examples.")
+    } else {
+        command
+    }
 }
 
 #[cfg(test)]

@@ -168,7 +168,7 @@ Kinds and the violations of each: rashomon list generators
 
 Examples:
   rashomon generate register --ops 1000 --violation stale-read --info 1% | rashomon check -
-  rashomon generate list-append --ops 1000000 --clients 20 --format jepsen-edn --out history.edn")]
+  rashomon generate list-append --ops 1000000 --concurrency 20 --format jepsen-edn --out history.edn")]
 pub(crate) struct GenerateArguments {
     /// The object that clients use: register, cas-register, queue, stack, priority-queue, set, counter, bank, list-append or
     /// rw-register.

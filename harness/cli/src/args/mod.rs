@@ -10,19 +10,19 @@ mod programs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use rashomon_results::Shard;
 use rashomon_run::regression::FailureRate;
 
 pub(crate) use compare::CompareArguments;
-pub(crate) use plan::PlanArguments;
 use history::per_mille;
 pub(crate) use history::{CheckArguments, ConvertArguments, EventOrder, GenerateArguments, Nil};
 pub(crate) use maelstrom::{
     Distribution, MaelstromArguments, MaelstromCommand, MaelstromTestArguments, Shape,
 };
+pub(crate) use plan::PlanArguments;
 pub(crate) use programs::{
     AfterArguments, ExecArguments, ExploreArguments, HealArguments, NewArguments, NodeArguments,
     ShrinkArguments,
@@ -49,7 +49,10 @@ pub(crate) struct Arguments {
 
 /// Whether a command cannot use one of the fields of a plan. It then hides and refuses the flag.
 fn is_unusable(command: &str, flag: &clap::Arg) -> bool {
-    matches!((command, flag.get_long()), ("sim", Some("fabric")) | ("bisect", Some("bug" | "control" | "black-box")))
+    matches!(
+        (command, flag.get_long()),
+        ("sim", Some("fabric")) | ("bisect", Some("bug" | "control" | "black-box"))
+    )
 }
 
 impl Arguments {
@@ -72,7 +75,9 @@ impl Arguments {
         let matches = program.try_get_matches_from_mut(std::env::args_os())?;
         if let Some((name, given)) = matches.subcommand() {
             for flag in program.find_subcommand(name).into_iter().flat_map(clap::Command::get_arguments) {
-                if is_unusable(name, flag) && given.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine) {
+                if is_unusable(name, flag)
+                    && given.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine)
+                {
                     let message = format!("`{name}` cannot use {flag}\n");
                     return Err(clap::Error::raw(ErrorKind::UnknownArgument, message));
                 }
@@ -121,7 +126,7 @@ Examples:
   rashomon test raft --seeds 20 --shard 1/4 --junit junit.xml
   rashomon test --plan runs/latest/plan.json
   rashomon test --replay runs/latest --times 5
-  rashomon test --schedule runs/latest/shrunk.json --times 10
+  rashomon test --plan runs/latest/shrunk.json --times 10
   rashomon test kv.toml --until-sure 99% --failed 3/40")]
 pub(crate) struct TestArguments {
     #[command(flatten)]
@@ -224,7 +229,7 @@ Examples:
   rashomon sim raft --seeds 1000 --shard 1/4 --junit junit.xml
   rashomon sim raft --seeds 2000 --bug vote-not-persisted
   rashomon sim raft --seed 42
-  rashomon sim --schedule runs/latest/shrunk.json")]
+  rashomon sim --plan runs/latest/shrunk.json")]
 pub(crate) struct SimArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
@@ -257,8 +262,8 @@ pub(crate) struct SimArguments {
 #[command(after_help = "\
 Examples:
   rashomon zoo
-  rashomon zoo raft --searches 5 --seeds 2000
-  rashomon zoo raft --live 5 --jobs 2
+  rashomon zoo raft --times 5 --seeds 2000
+  rashomon zoo raft --live-seeds 5 --jobs 2
   rashomon zoo --shard 1/4 --junit junit.xml")]
 pub(crate) struct ZooArguments {
     /// One system [default: all].

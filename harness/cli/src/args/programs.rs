@@ -118,7 +118,7 @@ pub(crate) struct ExploreArguments {
 #[command(after_help = "\
 Examples:
   rashomon shrink runs/latest
-  rashomon shrink runs/latest --budget 30m --jobs 2 --tries 5")]
+  rashomon shrink runs/latest --budget 30m --jobs 2 --max-misses 5")]
 pub(crate) struct ShrinkArguments {
     /// The folder of an invalid run.
     #[arg(default_value = "runs/latest")]

@@ -12,8 +12,8 @@ use rashomon_run::plan::Environment;
 use rashomon_run::registry::{self, Program};
 use rashomon_run::regression::Bisection;
 
-use super::plan::Request;
 use super::driver::Driver;
+use super::plan::Request;
 use crate::args::BisectArguments;
 use crate::exit::{CommandError, Exit};
 
@@ -125,7 +125,8 @@ impl WorkTree {
         if commits.len() < 2 {
             bail!("{range} has no commits");
         }
-        let system = arguments.plan.fields.system.as_deref().context("name a system file, such as kv.toml")?;
+        let system =
+            arguments.plan.fields.system.as_deref().context("name a system file, such as kv.toml")?;
         let (system, variant) = registry::split_variant(system);
         let variant = variant.map(|name| format!(":{name}")).unwrap_or_default();
         let system = fs::canonicalize(system).with_context(|| format!("{system} is not a system file"))?;
@@ -175,7 +176,11 @@ impl WorkTree {
         let mut flags = arguments.plan.clone();
         flags.fields.seed = Some(seed);
         let system = format!("{}{}", self.path.join(&self.system).display(), self.variant);
-        let output = Command::new("/proc/self/exe").args(["test", &system, "--json", "--out"]).arg(&arguments.out).args(flags.words()).output()?;
+        let output = Command::new("/proc/self/exe")
+            .args(["test", &system, "--json", "--out"])
+            .arg(&arguments.out)
+            .args(flags.words())
+            .output()?;
         let Ok(verdict) = serde_json::from_slice::<RunVerdict>(&output.stdout) else {
             bail!("{}", last_line(&output));
         };

@@ -38,8 +38,9 @@ impl Driver {
     ) -> Result<Driver, CommandError> {
         let plans: Vec<&Plan> = plans.into_iter().collect();
         if environment == Environment::Processes && plans.iter().any(|plan| plan.fabric == FabricKind::Tun) {
-            rashomon_run::acquire_tun()
-                .map_err(|error| CommandError::harness(&format!("--fabric tun does not work here: {error}")))?;
+            rashomon_run::acquire_tun().map_err(|error| {
+                CommandError::harness(&format!("--fabric tun does not work here: {error}"))
+            })?;
         }
         let interrupted = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&interrupted);
@@ -60,11 +61,23 @@ impl Driver {
             afterwards: Afterwards::default(),
         };
         let is_exclusive = plans.iter().any(|plan| plan.is_exclusive());
-        Ok(Driver { shared, interrupted, environment, system_version: None, jobs: 1, is_exclusive, begun: Instant::now() })
+        Ok(Driver {
+            shared,
+            interrupted,
+            environment,
+            system_version: None,
+            jobs: 1,
+            is_exclusive,
+            begun: Instant::now(),
+        })
     }
 
     /// Like [`Driver::start`], for a command that has the usual output flags and tests one system.
-    pub(super) fn for_plan(environment: Environment, plan: &Plan, output: &OutputArguments) -> Result<Driver, CommandError> {
+    pub(super) fn for_plan(
+        environment: Environment,
+        plan: &Plan,
+        output: &OutputArguments,
+    ) -> Result<Driver, CommandError> {
         let driver = Driver::start(environment, [plan], &output.out)?;
         Ok(Driver { system_version: output.system_version.clone(), ..driver })
     }
@@ -98,7 +111,12 @@ impl Driver {
     }
 
     /// Runs one plan, and writes its folder.
-    pub(super) fn run(&self, plan: &Plan, command: &str, observer: &mut dyn Observer) -> Result<Outcome, RunError> {
+    pub(super) fn run(
+        &self,
+        plan: &Plan,
+        command: &str,
+        observer: &mut dyn Observer,
+    ) -> Result<Outcome, RunError> {
         let run = match self.environment {
             Environment::Simulation => rashomon_run::simulated,
             Environment::Processes => rashomon_run::live,

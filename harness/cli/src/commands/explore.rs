@@ -41,7 +41,8 @@ struct Results {
 pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let request = Request::read(&arguments.plan, None, Environment::Processes)?;
     let first = request.drawn(request.seed().unwrap_or(0))?;
-    let driver = Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(arguments.jobs.into());
+    let driver =
+        Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(arguments.jobs.into());
     let budget = humantime::format_duration(arguments.budget).to_string().replace(' ', "");
     let is_limited = first.fabric == FabricKind::Loopback && first.system.file.is_some();
     let limits = if is_limited { " (without network faults)" } else { "" };
@@ -118,18 +119,14 @@ impl Exploration<'_> {
         cases.sort_by_key(|case| case.info.seed);
         let mut problems: Vec<String> = error.into_iter().map(|(_, text)| text).collect();
         problems.extend(
-            self.driver.is_interrupted()
-                .then(|| "interrupted before the end of the budget".to_owned()),
+            self.driver.is_interrupted().then(|| "interrupted before the end of the budget".to_owned()),
         );
         let seeds = seeds.map(|seeds| format!(" --seeds {seeds}")).unwrap_or_default();
         let command = format!("{} --budget {budget}{seeds}", plan::command("explore", first, flags));
         let mut info = self.driver.suite_info(first, command);
         info.workload.clone_from(&flags.fields.workload);
         let (name, count) = (format!("explore {}", first.system.name), cases.len().max(1) as u64);
-        let suite = Suite {
-            shard: shard.part(),
-            ..Suite::new(name, info, count, cases, problems)
-        };
+        let suite = Suite { shard: shard.part(), ..Suite::new(name, info, count, cases, problems) };
         let exit = conclude_suite(&suite, output);
         if !output.json {
             let kinds: Vec<&str> = kinds.into_iter().map(FaultKind::name).collect();

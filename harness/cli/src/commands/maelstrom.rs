@@ -11,9 +11,9 @@ use rashomon_run::registry::{self, unknown};
 use rashomon_run::{MaelstromTest, Nemesis, Plan};
 use rashomon_workloads::{Contention, Register, Transactions, Workload};
 
+use super::driver::Driver;
 use super::plan::{fresh_seed, program, quoted};
 use super::results::conclude;
-use super::driver::Driver;
 use crate::args::{Distribution, MaelstromTestArguments, Shape};
 use crate::exit::{CommandError, Exit};
 use crate::progress;

@@ -37,11 +37,14 @@ impl Request {
         let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
         let is_program = system.is_some_and(registry::is_program);
         for text in &arguments.set {
-            let (name, value) = text.split_once('=').ok_or_else(|| wrong("--set", format!("`{text}` is not NAME=VALUE")))?;
+            let (name, value) =
+                text.split_once('=').ok_or_else(|| wrong("--set", format!("`{text}` is not NAME=VALUE")))?;
             if is_program {
                 flags.settings.insert(name.to_owned(), value.to_owned());
             } else {
-                flags.options.insert(name.to_owned(), value.parse::<u64>().map_or_else(|_| value.into(), Into::into));
+                flags
+                    .options
+                    .insert(name.to_owned(), value.parse::<u64>().map_or_else(|_| value.into(), Into::into));
             }
         }
         let program = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
@@ -109,7 +112,10 @@ fn named_program(
 /// Reads the file of `--plan` if it is the schedule of a shrunk simulation.
 ///
 /// Flags may name its system and a fabric. The schedule defines everything else, including the seed.
-pub(super) fn read_schedule(arguments: &PlanArguments, has_many_seeds: bool) -> Result<Option<Schedule>, PlanError> {
+pub(super) fn read_schedule(
+    arguments: &PlanArguments,
+    has_many_seeds: bool,
+) -> Result<Option<Schedule>, PlanError> {
     let Some(file) = arguments.plan.as_deref().filter(|file| schedule::is_schedule(file.as_ref())) else {
         return Ok(None);
     };

@@ -87,7 +87,7 @@ fn text(shrunk: &Shrunk, outcome: &Outcome, original: &Path) -> String {
         "  shrunk  {faults}, {nodes}, {clients}, {ops}\n          \
          {messages}, {touched}\n          \
          in {attempts} runs and {seconds:.1} s{more}\n  \
-         live    {} test --schedule {schedule} --times 10\n  \
+         live    {} test --plan {schedule} --times 10\n  \
          from    {}\n          \
          kept in {}\n",
         program(),

@@ -21,7 +21,12 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
         let plan = &schedule.plan;
         let driver = Driver::for_plan(Environment::Simulation, plan, &arguments.output)?;
         let settings = driver.settings(plan, &plan::command_as_given("sim", plan, &arguments.plan));
-        let outcome = rashomon_run::scheduled(&schedule, &settings, progress::observer(plan).as_mut(), &driver.interrupted);
+        let outcome = rashomon_run::scheduled(
+            &schedule,
+            &settings,
+            progress::observer(plan).as_mut(),
+            &driver.interrupted,
+        );
         return Ok(conclude(outcome, &format!("sim {}", plan.system.name), &arguments.output));
     }
     let request = Request::read(&arguments.plan, None, Environment::Simulation)?;
@@ -30,7 +35,8 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     // An error in this plan is an error for every seed.
     let plan = request.drawn(first)?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let driver = Driver::for_plan(Environment::Simulation, &plan, &arguments.output)?.with_jobs(arguments.jobs.map_or(cores, usize::from));
+    let driver = Driver::for_plan(Environment::Simulation, &plan, &arguments.output)?
+        .with_jobs(arguments.jobs.map_or(cores, usize::from));
     Ok(match arguments.seeds {
         None => one(arguments, &plan, &driver),
         Some(count) => many(arguments, &request, &plan, count, &driver),
@@ -66,13 +72,7 @@ fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
 const KEPT: usize = 5;
 
 /// Runs many seeds, and keeps the simplest invalid run of each finding.
-fn many(
-    arguments: &SimArguments,
-    request: &Request,
-    plan: &Plan,
-    count: u64,
-    driver: &Driver,
-) -> Exit {
+fn many(arguments: &SimArguments, request: &Request, plan: &Plan, count: u64, driver: &Driver) -> Exit {
     let (first, shard) = (plan.seed.0, arguments.shard.shard);
     let expected = shard.count(count);
     let bar = progress::counter(expected, "{spinner} {pos}/{len} seeds, {eta} left  {wide_msg}");
@@ -101,7 +101,8 @@ fn many(
 
     // A sweep that ends with its first failure or with its budget is complete.
     let expected = if is_done { cases.len() as u64 } else { expected };
-    let info = driver.suite_info(plan, format!("{} --seeds {count}", plan::command("sim", plan, &arguments.plan)));
+    let info =
+        driver.suite_info(plan, format!("{} --seeds {count}", plan::command("sim", plan, &arguments.plan)));
     let mut suite = Suite::new(format!("sim {}", plan.system.name), info, expected, cases, Vec::new());
     suite.shard = shard.part();
     // One run of each violation is kept.
@@ -133,12 +134,7 @@ fn many(
 }
 
 /// Runs the seed again, with all its files, and shrinks it.
-fn keep(
-    arguments: &SimArguments,
-    request: &Request,
-    seed: u64,
-    driver: &Driver,
-) -> Result<Kept, RunError> {
+fn keep(arguments: &SimArguments, request: &Request, seed: u64, driver: &Driver) -> Result<Kept, RunError> {
     let plan = request.drawn(seed).expect("what is right for one seed is right for all");
     let command = plan::command("sim", &plan, &arguments.plan);
     let outcome = driver.run(&plan, &command, &mut NoObserver)?;

@@ -40,9 +40,12 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         return Err(CommandError::usage(&"--pcap needs packets, which only `--fabric tun` has"));
     }
     if arguments.pcap && rashomon_live::program::secrets::exist() {
-        return Err(CommandError::usage(&"--pcap would record the secrets that the system file takes from {env.NAME}"));
+        return Err(CommandError::usage(
+            &"--pcap would record the secrets that the system file takes from {env.NAME}",
+        ));
     }
-    let mut driver = Driver::for_plan(Environment::Processes, &work.plan, &arguments.output)?.with_jobs(arguments.jobs.into());
+    let mut driver = Driver::for_plan(Environment::Processes, &work.plan, &arguments.output)?
+        .with_jobs(arguments.jobs.into());
     driver.shared.keep_packets = arguments.pcap;
     driver.shared.afterwards = arguments.after.choice();
     driver.shared.full_length = arguments.full_length;
@@ -108,7 +111,8 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     // A search for a fixed bug ends early.
     let expected = if needed.is_some() { cases.len() } else { work.runs.len() };
     let info = driver.suite_info(&work.plan, work.command);
-    let mut suite = Suite::new(format!("test {}", work.plan.system.name), info, expected as u64, cases, problems);
+    let mut suite =
+        Suite::new(format!("test {}", work.plan.system.name), info, expected as u64, cases, problems);
     suite.shard = arguments.shard.shard.part();
     let exit = conclude_suite(&suite, &arguments.output).max(failed);
     if let (Some((rate, _)), false) = (needed, arguments.output.json) {
@@ -143,7 +147,9 @@ fn valid_runs_needed(arguments: &TestArguments) -> Option<(FailureRate, u64)> {
 
 fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let flags = &arguments.plan;
-    if let Some(schedule) = plan::read_schedule(flags, arguments.seeds.is_some() || arguments.until_sure.is_some())? {
+    if let Some(schedule) =
+        plan::read_schedule(flags, arguments.seeds.is_some() || arguments.until_sure.is_some())?
+    {
         let mut plan = scheduled(&schedule);
         plan.fabric = flags.fields.fabric.unwrap_or(plan.fabric);
         let command = plan::command_as_given("test", &plan, flags);
@@ -151,7 +157,8 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     }
     let replay = arguments.replay.as_deref();
     let request = Request::read(flags, replay, Environment::Processes)?;
-    let replay = replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
+    let replay =
+        replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
     let command = |plan: &Plan| plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default();
     // Some runs may be without a verdict.
     let until_sure = valid_runs_needed(arguments).map(|(_, needed)| needed.saturating_mul(2));

@@ -98,14 +98,14 @@ fn an_unknown_says_which_budget_ran_out_and_how_to_raise_it() {
     let read = "{:process 9999 :type :invoke :f :read}\n{:process 9999 :type :ok :f :read :value 3}\n";
     let ops = format!("{}{}{}", write("invoke"), read.repeat(2000), write("ok"));
     std::fs::write(folder.path().join("hard.edn"), ops).unwrap();
-    run(&folder, "check hard.edn --budget-time 0s")
+    run(&folder, "check hard.edn --budget 0s")
         .exits(2)
         .prints("the time budget of 0s ran out")
-        .prints("`--budget-time 10s` gives more");
+        .prints("`--budget 10s` gives more");
     std::fs::write(folder.path().join("a-valid.edn"), VALID.replace('}', " :time 9}")).unwrap();
     // There is no time left to draw the whole history.
     for (budget, has_curves) in [("0s", false), ("10m", true)] {
-        let arguments = format!("check a-valid.edn --budget-time {budget} --html page.html");
+        let arguments = format!("check a-valid.edn --budget {budget} --report page.html");
         run(&folder, &arguments);
         let page = std::fs::read_to_string(folder.path().join("page.html")).unwrap();
         assert_eq!(page.contains("id=\"latency\""), has_curves, "{budget}");
@@ -118,11 +118,11 @@ fn an_unknown_says_which_budget_ran_out_and_how_to_raise_it() {
 fn several_histories_have_a_report_each() {
     let folder = folder();
     std::fs::create_dir(folder.path().join("pages")).unwrap();
-    run(&folder, "check a-valid.edn b-invalid.edn --html pages").exits(1);
+    run(&folder, "check a-valid.edn b-invalid.edn --report pages").exits(1);
     for page in ["a-valid.edn.html", "b-invalid.edn.html"] {
         assert!(folder.path().join("pages").join(page).exists(), "{page}");
     }
-    run(&folder, "check a-valid.edn b-invalid.edn --html page.html")
+    run(&folder, "check a-valid.edn b-invalid.edn --report page.html")
         .exits(254)
         .logs("--report: several histories need an existing folder");
 }
@@ -136,7 +136,7 @@ fn a_cycle_is_written_as_a_graph() {
         {:process 1 :type :ok :f :txn :value [[:r 9 []] [:append 8 1]]}]";
     let check = |arguments: &str| feed(&folder, &format!("check {arguments}"), skew);
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
-    check("- --dot skew.dot --html skew.html").exits(1);
+    check("- --dot skew.dot --report skew.html").exits(1);
     let graph = read("skew.dot");
     assert!(graph.starts_with("// G2-item, found by list-append\ndigraph {"), "{graph}");
     assert!(graph.contains("\"rw 8\"") && graph.contains("\"rw 9\""), "{graph}");
@@ -193,7 +193,7 @@ fn a_generated_history_has_the_requested_violation() {
 #[test]
 fn a_large_file_is_checked_while_it_is_read() {
     let folder = tempfile::tempdir().unwrap();
-    let large = "generate register --ops 60000 --clients 7 --info 1%";
+    let large = "generate register --ops 60000 --concurrency 7 --info 1%";
     let violation = "--violation stale-read --out large.jsonl";
     run(&folder, &format!("{large} {violation}"));
     let path = folder.path().join("large.jsonl");
@@ -289,7 +289,7 @@ fn a_folder_of_runs_means_its_runs() {
 fn output_that_cannot_be_written_fails_without_a_panic() {
     let folder = folder();
     for arguments in [
-        "check b-invalid.edn --html /dev/full",
+        "check b-invalid.edn --report /dev/full",
         "check b-invalid.edn --dot /dev/full",
         "convert a-valid.edn --to jsonl --out /dev/full",
         "generate register --out /dev/full",
@@ -299,7 +299,7 @@ fn output_that_cannot_be_written_fails_without_a_panic() {
         assert!(errors.contains("cannot write ") && !errors.contains("panicked"), "{errors}");
     }
     // The verdict is printed all the same.
-    let checked = run(&folder, "check b-invalid.edn --html /dev/full");
+    let checked = run(&folder, "check b-invalid.edn --report /dev/full");
     assert!(checked.stdout.starts_with("INVALID"), "{}", checked.stdout);
 }
 

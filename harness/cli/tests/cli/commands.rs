@@ -143,18 +143,20 @@ fn bad_input_exits_254_and_names_file_line_and_reason() {
     written(&folder, "plan.json", "{\"version\":1,\n\"system\":\"raft\",\n\"workload\":\"registr\"}");
     written(&folder, "torn.jsonl", "{\"rashomon\":\"history\",\"version\":1}\n{\"index\":0}\n");
     std::fs::write(folder.path().join("binary"), [0xff, 0xfe, 0x00]).unwrap();
-    let cases: [(&str, &str); 17] = [
+    let cases: [(&str, &str); 19] = [
         ("test rafft", "unknown system `rafft`; did you mean `raft`?"),
         ("test raft --bug local-raed", "did you mean `local-read`?"),
         ("test raft --nemesis partitoin", "--nemesis: unknown fault `partitoin`; did you mean `partition`?"),
         ("test raft --workload sett", "did you mean `set`?"),
         ("test raft --nodes 0", "0 nodes"),
         ("test raft --time-limit soon", "soon"),
-        ("test raft --option snapshot-every", "is not NAME=VALUE"),
+        ("test raft --set snapshot-every", "is not NAME=VALUE"),
         ("test --plan plan.json", "plan.json:3: unknown workload `registr` of raft"),
         ("test --plan nowhere.json", "nowhere.json"),
         ("check torn.jsonl", "torn.jsonl:2: missing field"),
         ("check binary", "binary:1: this is not a history in a known format"),
+        ("sim raft --fabric tun", "`sim` cannot use --fabric"),
+        ("bisect a..b kv.toml --black-box -- true", "`bisect` cannot use --black-box"),
         ("chekc", "check"),
         ("test raft --rate -1", "invalid value '-1' for '--rate <RATE>'"),
         ("sim raft --seeds -1", "invalid value '-1' for '--seeds <N>'"),
@@ -190,8 +192,8 @@ fn help_and_version_exit_0() {
 
 #[test]
 fn every_flag_of_test_has_a_heading() {
-    let help = run(folder(), "test -h").stdout;
-    let others = help.split("\n\n").find(|section| section.starts_with("Options:")).unwrap();
+    let help = run(folder(), "test --help").stdout;
+    let others = help.split_once("\nOptions:\n").unwrap().1.split_once(":\n").unwrap().0;
     assert_eq!(others.matches(" --").count(), 2, "only --help and --version belong here:\n{others}");
 }
 
@@ -351,7 +353,7 @@ const FAILING: &str = "sim raft --seeds 200 --bug leader-counts-twice --time-lim
 fn a_failing_seed_is_shrunk_and_its_schedule_repeats_the_run() {
     let folder = folder();
     let stdout = run(&folder, FAILING).exits(1).stdout;
-    assert!(stdout.contains("shrunk  faults") && stdout.contains("--schedule"), "{stdout}");
+    assert!(stdout.contains("shrunk  faults") && stdout.contains("--plan"), "{stdout}");
     let latest = std::fs::canonicalize(folder.path().join("runs/latest")).unwrap();
     for file in ["shrunk.json", "trace.json", "report.html", "original/history.jsonl", "original/report.html"]
     {
@@ -360,16 +362,22 @@ fn a_failing_seed_is_shrunk_and_its_schedule_repeats_the_run() {
     let schedule = latest.join("shrunk.json");
     let history = std::fs::read(latest.join("history.jsonl")).unwrap();
     for _ in 0..2 {
-        run(&folder, &format!("sim raft --schedule {}", schedule.display())).exits(1);
+        run(&folder, &format!("sim raft --plan {}", schedule.display())).exits(1);
         let latest = folder.path().join("runs/latest");
         assert_eq!(std::fs::read(latest.join("history.jsonl")).unwrap(), history);
         assert_eq!(std::fs::read(latest.join("shrunk.json")).unwrap(), std::fs::read(&schedule).unwrap());
     }
     // Against processes its faults are injected at their times, and a message names what cannot be repeated.
-    let live = run(&folder, &format!("test --schedule {} --times 2", schedule.display()));
+    let live = run(&folder, &format!("test --plan {} --times 2", schedule.display()));
     assert!(matches!(live.code, Some(0..=2)), "{}{}", live.stdout, live.stderr);
     assert!(live.stderr.contains("only virtual time can"), "{}", live.stderr);
     assert!(live.stdout.contains("2 cases: "), "{}", live.stdout);
+}
+
+#[test]
+fn a_sweep_starts_no_seed_after_its_budget() {
+    let suite: Value = run(folder(), "sim echo --seeds 50 --budget 0s --jobs 1 --json").json();
+    assert_eq!(suite["cases"].as_array().unwrap().len(), 1);
 }
 
 #[test]
@@ -389,15 +397,15 @@ fn a_bad_schedule_exits_254_and_names_file_line_and_reason() {
     let folder = folder();
     let plan = r#""plan":{"version":1,"system":"raft"}"#;
     written(&folder, "ops.json", &format!("{{\"version\":1,\n{plan},\n\"ops\":[\n{{\"at\":\"1s\"}}]}}"));
-    written(&folder, "version.json", "{\n\"version\": 9,\n\"stanzas\": []}");
+    written(&folder, "version.json", "{\n\"version\": 9,\n\"plan\": {}, \"stanzas\": []}");
     written(&folder, "good.json", &format!("{{\"version\":1,{plan}}}"));
     let cases: [(&str, &str); 6] = [
-        ("sim --schedule ops.json", "ops.json:4: missing field `process`"),
-        ("test --schedule version.json", "version.json:2: version 9 of the schedule format"),
-        ("sim --schedule nowhere.json", "nowhere.json"),
-        ("sim paxos --schedule good.json", "good.json is a schedule for raft"),
-        ("sim --schedule good.json --nodes 3", "--nodes cannot be used with --schedule"),
-        ("sim --schedule good.json --seeds 3", "--seeds"),
+        ("sim --plan ops.json", "ops.json:4: missing field `process`"),
+        ("test --plan version.json", "version.json:2: version 9 of the schedule format"),
+        ("sim --plan nowhere.json", "nowhere.json"),
+        ("sim paxos --plan good.json", "good.json is a schedule for raft"),
+        ("sim --plan good.json --nodes 3", "--nodes cannot be used with the schedule"),
+        ("sim --plan good.json --seeds 3", "--seeds"),
     ];
     for (arguments, expected) in cases {
         run(&folder, arguments).exits(254).logs(expected);

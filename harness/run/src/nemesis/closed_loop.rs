@@ -126,7 +126,7 @@ impl ClosedLoop {
             pending,
             again: Vec::new(),
             mixed: 0,
-            steps: [Step::Sleep((CALM * 3).min(timeouts.run / 6))].into(),
+            steps: [Step::Sleep((CALM * 3).min(timeouts.run / 3))].into(),
             since: Time::ZERO,
             has_acted: false,
             wake: Some(Time::ZERO),

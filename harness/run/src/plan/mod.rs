@@ -116,9 +116,7 @@ impl Faults {
             return Err("`at-least` is for a `closed-loop`");
         }
         let has_options = random != Random { kinds: random.kinds.clone(), ..Random::default() };
-        if system.recovery.black_box
-            && !has_options
-        {
+        if system.recovery.black_box && !has_options {
             random.closed_loop = true;
         }
         if interval.is_some() || random.kinds.is_empty() {

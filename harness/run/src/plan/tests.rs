@@ -194,7 +194,10 @@ fn kinds_are_a_list_of_names() {
     assert_eq!(parse_kinds("kill,partition"), Ok(vec![FaultKind::Partition, FaultKind::Kill]));
     assert_eq!(parse_kinds("none"), Ok(vec![]));
     assert_eq!(parse_kinds("packet,loss").unwrap().len(), 6);
-    assert_eq!(parse_kinds("partitoin").unwrap_err().to_string(), "unknown fault `partitoin`; did you mean `partition`?");
+    assert_eq!(
+        parse_kinds("partitoin").unwrap_err().to_string(),
+        "unknown fault `partitoin`; did you mean `partition`?"
+    );
     assert!(parse_kinds("none,kill").is_err());
 }
 

@@ -149,7 +149,8 @@ fn scenarios_that_cannot_run_are_refused() {
 #[test]
 fn a_liveness_violation_is_shrunk_and_its_file_repeats_it() {
     // Clients wait so long for the lock that many give up.
-    let plan = try_plan("lock", r#""options": {"work": 100}, "scenarios": ["repeated-faults", "liveness"]"#).unwrap();
+    let plan = try_plan("lock", r#""options": {"work": 100}, "scenarios": ["repeated-faults", "liveness"]"#)
+        .unwrap();
     let effort = Effort { jobs: 1, time: Duration::from_hours(1) };
     let schedule = shrink(&plan, "", &effort, &AtomicBool::new(false), &|_| {}).unwrap();
     assert_eq!((schedule.plan.scenarios.len(), schedule.plan.kinds().len()), (1, 0));

@@ -76,10 +76,11 @@ struct MessageLine {
 /// Whether a file is a schedule, which contains a plan, and not a plan itself.
 pub fn is_schedule(path: &Path) -> bool {
     // A pipe can be read only once.
-    path.is_file() && std::fs::read_to_string(path).is_ok_and(|text| {
-        serde_json::from_str::<BTreeMap<String, &RawValue>>(&text)
-            .map_or_else(|_| text.contains("\"plan\":"), |fields| fields.contains_key("plan"))
-    })
+    path.is_file()
+        && std::fs::read_to_string(path).is_ok_and(|text| {
+            serde_json::from_str::<BTreeMap<String, &RawValue>>(&text)
+                .map_or_else(|_| text.contains("\"plan\":"), |fields| fields.contains_key("plan"))
+        })
 }
 
 /// Reads a schedule.

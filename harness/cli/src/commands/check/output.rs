@@ -143,7 +143,7 @@ impl<'a> Output<'a> {
                 let budget = self.arguments.budget;
                 let more = (budget * 10).max(Duration::from_secs(10));
                 let [budget, more] = [budget, more].map(|time| humantime::format_duration(time).to_string());
-                format!("the time budget of {budget} ran out; `--budget-time {more}` gives more")
+                format!("the time budget of {budget} ran out; `--budget {more}` gives more")
             }
             Exhausted::Memory => {
                 let budget = self.arguments.budget_memory.div_ceil(1 << 20);

@@ -13,8 +13,8 @@ use rashomon_results::measurement::Metric;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Plan, PlanError, RunError};
 
-use super::plan;
 use super::driver::Driver;
+use super::plan;
 use crate::args::CompareArguments;
 use crate::exit::{CommandError, Exit, fail};
 use crate::{progress, terminal};
@@ -34,8 +34,7 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
         planned: arguments.seeds * design.trials.len() as u64,
         trials: Vec::new(),
     };
-    let exit =
-        run_trials(&design.trials, arguments, &mut comparison, &driver).max(comparison.valid().into());
+    let exit = run_trials(&design.trials, arguments, &mut comparison, &driver).max(comparison.valid().into());
     if driver.is_interrupted() {
         errln!("interrupted after {} of {} trials", comparison.trials.len(), comparison.planned);
     }

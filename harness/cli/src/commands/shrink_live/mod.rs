@@ -12,9 +12,9 @@ use rashomon_run::shrink::live::{Budget, Original, Reduction, Runner, sentence, 
 use rashomon_run::{Nemesis, Plan};
 use serde_json::{Value, json};
 
+use super::driver::Driver;
 use super::plan::{program, quoted, resolved};
 use super::results::print_paragraph;
-use super::driver::Driver;
 use crate::args::ShrinkArguments;
 use crate::exit::{CommandError, Exit};
 use runner::LiveRunner;
@@ -25,7 +25,8 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let system = &original.plan.system;
     let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
     let file = out.join("shrunk-plan.json");
-    let driver = Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
+    let driver =
+        Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
     let budget = Budget {
         time: arguments.budget,
         jobs: driver.jobs(),

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
@@ -41,11 +41,7 @@ pub(super) struct LiveRunner<'a> {
 }
 
 impl<'a> LiveRunner<'a> {
-    pub(super) fn new(
-        original: &'a Original,
-        driver: &'a Driver,
-        file: &'a Path,
-    ) -> Self {
+    pub(super) fn new(original: &'a Original, driver: &'a Driver, file: &'a Path) -> Self {
         let bar = crate::progress::spinner("{spinner} {elapsed}  {wide_msg}");
         LiveRunner {
             original,
@@ -81,8 +77,7 @@ impl<'a> LiveRunner<'a> {
                 self.failed_starts += 1;
                 match &error {
                     RunError::Start { folder, .. } | RunError::NoService { folder, .. }
-                        if self.failed_starts != MAX_FAILED_STARTS
-                            || self.driver.is_interrupted() =>
+                        if self.failed_starts != MAX_FAILED_STARTS || self.driver.is_interrupted() =>
                     {
                         delete(folder);
                     }
@@ -122,10 +117,15 @@ impl Runner for LiveRunner<'_> {
             return None;
         }
         self.bar.set_message(format!("run {}, {phase}: {}", self.runs + 1, sentence(plans.first()?)));
-        let execute = |(position, plan)| (position, self.driver.run(plan, &command(self.file), &mut NoObserver));
+        let execute =
+            |(position, plan)| (position, self.driver.run(plan, &command(self.file), &mut NoObserver));
         let mut outcomes = BTreeMap::new();
         self.driver.for_each(plans.iter().enumerate(), execute, |(position, outcome)| {
-            let outcome = outcome.map(|Outcome { folder, verdict, failure, .. }| RunSummary { folder, verdict, failure });
+            let outcome = outcome.map(|Outcome { folder, verdict, failure, .. }| RunSummary {
+                folder,
+                verdict,
+                failure,
+            });
             outcomes.insert(position, outcome);
             ControlFlow::Continue(())
         });

@@ -8,11 +8,11 @@ use std::time::Instant;
 use rashomon_core::Map;
 use rashomon_results::{Case, RunInfo, Suite, index};
 use rashomon_run::plan::Environment;
-use rashomon_run::zoo::{Effort, Examination, Outcome, Search, Subject, Variant};
 use rashomon_run::registry;
+use rashomon_run::zoo::{Effort, Examination, Outcome, Search, Subject, Variant};
 
-use super::plan::program;
 use super::driver::{Driver, stop_if};
+use super::plan::program;
 use super::results::{print_paragraph, write_files};
 use crate::args::ZooArguments;
 use crate::exit::{CommandError, Exit, fail};
@@ -47,13 +47,13 @@ pub(crate) fn run(arguments: &ZooArguments) -> Result<Exit, CommandError> {
     for position in arguments.shard.positions(subjects.len() as u64) {
         let subject = Subject { black_box: arguments.black_box, ..subjects[position as usize] };
         let plan = subject.plan(0).map_err(|error| CommandError::harness(&error))?;
-        if effort.live > 0 && arguments.black_box {
-            live_plans.push(subject.explored_plan(0).map_err(|error| CommandError::harness(&error))?);
+        if effort.live > 0 {
+            live_plans.push(subject.live_plan(0).map_err(|error| CommandError::harness(&error))?);
         }
         progress.push(Progress { subject, sim: None, live: None, info: rashomon_run::info(&plan) });
     }
     let mut driver = Driver::start(Environment::Processes, &live_plans, &arguments.output.out)?;
-    driver.shared.command = format!("{} zoo --live {}", program(), effort.live);
+    driver.shared.command = format!("{} zoo --live-seeds {}", program(), effort.live);
     if let Some(version) = &arguments.output.system_version {
         driver.shared.system_version.clone_from(version);
     }
@@ -63,7 +63,8 @@ pub(crate) fn run(arguments: &ZooArguments) -> Result<Exit, CommandError> {
         driver = driver.with_jobs(arguments.jobs.unwrap_or(1).into());
         examine(&mut progress, &effort, &driver, true)?;
     }
-    let examined: Vec<(Examination, RunInfo)> = progress.into_iter()
+    let examined: Vec<(Examination, RunInfo)> = progress
+        .into_iter()
         .map(|progress| (Examination::new(&progress.subject, progress.sim, progress.live), progress.info))
         .collect();
     let suite = suite(arguments, &effort, &examined, &driver);
@@ -72,7 +73,12 @@ pub(crate) fn run(arguments: &ZooArguments) -> Result<Exit, CommandError> {
 }
 
 /// Searches in all subjects, against real processes or in virtual time.
-fn examine(all: &mut [Progress], effort: &Effort, driver: &Driver, is_live: bool) -> Result<(), CommandError> {
+fn examine(
+    all: &mut [Progress],
+    effort: &Effort,
+    driver: &Driver,
+    is_live: bool,
+) -> Result<(), CommandError> {
     let search = |Progress { subject, sim, live, info }: &mut Progress| {
         let begun = Instant::now();
         let searched = if is_live {
@@ -97,7 +103,7 @@ fn examine(all: &mut [Progress], effort: &Effort, driver: &Driver, is_live: bool
 
 /// The flags that ask for this effort.
 fn flags(Effort { seeds, correct_seeds, searches, live, jobs: _ }: &Effort) -> String {
-    format!("--seeds {seeds} --correct-seeds {correct_seeds} --searches {searches} --live {live}")
+    format!("--seeds {seeds} --correct-seeds {correct_seeds} --times {searches} --live-seeds {live}")
 }
 
 fn conclude(arguments: &ZooArguments, effort: &Effort, suite: &Suite, examinations: &[Examination]) -> Exit {

@@ -13,7 +13,9 @@ pub(super) fn page(examinations: &[Examination], effort: &Effort) -> String {
     let Effort { seeds, correct_seeds, jobs, live, .. } = effort;
     let command = format!("{} zoo --markdown {}", plan::program(), super::flags(effort));
     let processes = match live {
-        0 => "the same against real processes, which `--live N` asks for; this run had none.".to_owned(),
+        0 => {
+            "the same against real processes, which `--live-seeds N` asks for; this run had none.".to_owned()
+        }
         runs => format!(
             "the same against real processes, where a search is at most {runs} runs. A dash means that it was not\n  \
              tried, as for bugs that show in simulation only."
