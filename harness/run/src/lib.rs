@@ -23,6 +23,7 @@ pub mod schedule;
 pub mod shrink;
 mod starvation;
 pub mod sweep;
+mod system;
 mod threads;
 mod verdict;
 mod world;
@@ -32,9 +33,10 @@ pub use plan::{Nemesis, Plan, PlanError};
 pub use rashomon_live::{Access, FabricKind, acquire_tun, check_tun, try_tun};
 pub use replay::replay;
 pub use run::{
-    Afterwards, MaelstromTest, Outcome, RunError, Settings, in_memory, info, live, maelstrom, scheduled,
+    Afterwards, FinishedRun, MaelstromTest, RunError, Settings, in_memory, info, live, maelstrom, scheduled,
     scheduled_in, simulated,
 };
 pub use schedule::Schedule;
+pub use system::{System, SystemKind};
 pub use threads::{Threads, side_by_side};
 pub use world::{Finished, RunWorld};

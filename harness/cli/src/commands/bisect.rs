@@ -13,7 +13,7 @@ use rashomon_run::registry::{self, Program};
 use rashomon_run::regression::Bisection;
 
 use super::driver::Driver;
-use super::plan::Request;
+use super::plan::PlanRequest;
 use crate::args::BisectArguments;
 use crate::exit::{CommandError, Exit};
 
@@ -22,9 +22,9 @@ const UNDECIDED_RUNS: u32 = 3;
 
 pub(crate) fn run(arguments: &BisectArguments) -> Result<Exit, CommandError> {
     // An error in the flags is an error for every commit.
-    let request = Request::read(&arguments.plan, None, Environment::Processes)?;
+    let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
     let plan = request.plan(None, request.seed().unwrap_or(0))?;
-    let files = registry::program_of(&plan.system).map(Program::test_files).unwrap_or_default();
+    let files = plan.system.kind.program().map(Program::test_files).unwrap_or_default();
     let tree = WorkTree::add(arguments, &files).map_err(|error| CommandError::usage(&error))?;
     // Each run is a child process, which prepares its own fabric.
     let driver = Driver::start(Environment::Processes, [], &arguments.out)?;

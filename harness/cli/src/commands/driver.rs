@@ -10,7 +10,7 @@ use rashomon_results::RunInfo;
 use rashomon_run::check::Limits;
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::Observer;
-use rashomon_run::{Afterwards, FabricKind, Outcome, Plan, RunError, Settings, registry, side_by_side};
+use rashomon_run::{Afterwards, FabricKind, FinishedRun, Plan, RunError, Settings, side_by_side};
 
 use crate::args::OutputArguments;
 use crate::exit::CommandError;
@@ -101,7 +101,7 @@ impl Driver {
 
     /// The version for results: that of `--system-version`, of the program under test, or of Rashomon.
     pub(super) fn version(&self, plan: &Plan) -> String {
-        let version = self.system_version.clone().or_else(|| registry::version(&plan.system));
+        let version = self.system_version.clone().or_else(|| plan.system.version());
         version.unwrap_or_else(|| self.shared.system_version.clone())
     }
 
@@ -116,7 +116,7 @@ impl Driver {
         plan: &Plan,
         command: &str,
         observer: &mut dyn Observer,
-    ) -> Result<Outcome, RunError> {
+    ) -> Result<FinishedRun, RunError> {
         let run = match self.environment {
             Environment::Simulation => rashomon_run::simulated,
             Environment::Processes => rashomon_run::live,

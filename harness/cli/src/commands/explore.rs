@@ -8,10 +8,10 @@ use rashomon_results::{Case, RunVerdict, Suite, counted};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::sweep::{describe, not_run};
-use rashomon_run::{FabricKind, Outcome, Plan, RunError};
+use rashomon_run::{FabricKind, FinishedRun, Plan, RunError};
 
 use super::driver::{Driver, stop_if};
-use super::plan::{self, Request};
+use super::plan::{self, PlanRequest};
 use super::results::{conclude_suite, print, print_paragraph, swept_case};
 use crate::args::ExploreArguments;
 use crate::exit::{CommandError, Exit, fail};
@@ -39,12 +39,12 @@ struct Results {
 }
 
 pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
-    let request = Request::read(&arguments.plan, None, Environment::Processes)?;
+    let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
     let first = request.drawn(request.seed().unwrap_or(0))?;
     let driver =
         Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(arguments.jobs.into());
     let budget = humantime::format_duration(arguments.budget).to_string().replace(' ', "");
-    let is_limited = first.fabric == FabricKind::Loopback && first.system.file.is_some();
+    let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
     let limits = if is_limited { " (without network faults)" } else { "" };
     errln!("exploring {} for {budget}, fabric {}{limits}", first.system.name, first.fabric);
     let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
@@ -76,7 +76,7 @@ impl Exploration<'_> {
     }
 
     /// Shortens a plan to fit into the budget, and runs it.
-    fn run(&self, mut plan: Plan) -> (Plan, Result<Outcome, RunError>) {
+    fn run(&self, mut plan: Plan) -> (Plan, Result<FinishedRun, RunError>) {
         let mut flags = self.arguments.plan.clone();
         let left = Duration::from_secs(self.time_left().as_secs()).max(SHORTEST_RUN);
         if left < plan.time_limit && plan.nemesis.closed_loop().is_some() {
@@ -90,7 +90,7 @@ impl Exploration<'_> {
     }
 
     /// Adds a run to the results, and prints it if it is the first with a violation.
-    fn record(&self, plan: &Plan, outcome: Result<&Outcome, &RunError>, results: &mut Results) {
+    fn record(&self, plan: &Plan, outcome: Result<&FinishedRun, &RunError>, results: &mut Results) {
         let verdict = results.add(plan, outcome, self.driver.is_interrupted());
         let text = match verdict.valid {
             Validity::Valid => "valid".to_owned(),
@@ -129,7 +129,7 @@ impl Exploration<'_> {
         let suite = Suite { shard: shard.part(), ..Suite::new(name, info, count, cases, problems) };
         let exit = conclude_suite(&suite, output);
         if !output.json {
-            let kinds: Vec<&str> = kinds.into_iter().map(FaultKind::name).collect();
+            let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();
             print_paragraph(
                 "faults  ",
                 &if kinds.is_empty() { "none took effect".to_owned() } else { kinds.join(", ") },
@@ -151,7 +151,12 @@ impl Exploration<'_> {
 }
 
 impl Results {
-    fn add(&mut self, plan: &Plan, outcome: Result<&Outcome, &RunError>, is_interrupted: bool) -> RunVerdict {
+    fn add(
+        &mut self,
+        plan: &Plan,
+        outcome: Result<&FinishedRun, &RunError>,
+        is_interrupted: bool,
+    ) -> RunVerdict {
         let outcome = match outcome {
             Ok(outcome) => outcome,
             Err(error) => {

@@ -1,29 +1,32 @@
 //! From flags and a plan file to a valid plan, and back to the command that repeats it.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_run::plan::{self, Environment, PlanError, PlanFile};
-use rashomon_run::{Plan, Schedule, registry, schedule};
+use rashomon_run::{Plan, Schedule, System, registry, schedule};
 
 use crate::args::PlanArguments;
 
 /// What the flags and the plan file say, before it is checked.
-pub(super) struct Request {
+pub(super) struct PlanRequest {
     flags: PlanFile,
     file: Option<(PlanFile, String, String)>,
     faults: plan::Faults,
+    /// The system, if it is a program. Its file is read once for all seeds.
+    program: Option<Arc<System>>,
     /// The seed in the `[defaults]` of a system file.
     default_seed: Option<u64>,
 }
 
-impl Request {
+impl PlanRequest {
     /// Reads flags and plan file, for a run in this environment.
     pub(super) fn read(
         arguments: &PlanArguments,
         replay: Option<&Path>,
         environment: Environment,
-    ) -> Result<Request, PlanError> {
+    ) -> Result<PlanRequest, PlanError> {
         let wrong = |flag: &str, reason: String| PlanError { origin: flag.to_owned(), line: None, reason };
         let path = arguments.plan.as_deref().map(Path::new);
         if path.is_some_and(schedule::is_schedule) {
@@ -47,20 +50,21 @@ impl Request {
                     .insert(name.to_owned(), value.parse::<u64>().map_or_else(|_| value.into(), Into::into));
             }
         }
-        let program = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
+        let system = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
+        let program = system.as_ref().and_then(|system| system.kind.program());
         let custom = program.map(registry::Program::custom_faults).unwrap_or_default();
         let kinds = arguments.nemesis.as_ref().map(|text| plan::parse_kinds(text, &custom));
         let kinds = kinds.transpose().map_err(|error| wrong("--nemesis", error.to_string()))?;
         let default_seed = program
             .and_then(|program| program.defaults.iter().find(|field| field.name == "seed")?.value.as_u64());
         let faults = plan::Faults { kinds, interval: arguments.nemesis_interval, environment };
-        Ok(Request { flags, file, faults, default_seed })
+        Ok(PlanRequest { flags, file, faults, program: system, default_seed })
     }
 
     /// The same request with this nemesis, whatever flags and file say.
-    pub(super) fn under(self, nemesis: plan::Nemesis) -> Request {
+    pub(super) fn under(self, nemesis: plan::Nemesis) -> PlanRequest {
         let faults = plan::Faults { kinds: None, interval: None, ..self.faults };
-        Request { flags: PlanFile { nemesis: Some(nemesis), ..self.flags }, faults, ..self }
+        PlanRequest { flags: PlanFile { nemesis: Some(nemesis), ..self.flags }, faults, ..self }
     }
 
     /// Whether the flags or the file say when faults happen.
@@ -74,7 +78,7 @@ impl Request {
         let file =
             self.file.as_ref().map(|(file, origin, text)| (file.clone(), origin.as_str(), text.as_str()));
         let flags = PlanFile { seed: Some(seed), ..self.flags.clone() };
-        Plan::assemble(flags, file, base, self.faults.clone(), seed)
+        Plan::assemble_with(self.program.clone(), flags, file, base, self.faults.clone(), seed)
     }
 
     /// The plan of a seed in a sweep: its profile fills in what flags and file leave open.
@@ -99,14 +103,11 @@ impl Request {
 }
 
 /// The program that the flags or the plan file name, if the system is one.
-fn named_program(
-    flags: &PlanFile,
-    file: Option<&PlanFile>,
-) -> Result<Option<&'static registry::Program>, PlanError> {
+fn named_program(flags: &PlanFile, file: Option<&PlanFile>) -> Result<Option<Arc<System>>, PlanError> {
     let name = flags.system.as_ref().or_else(|| file?.system.as_ref());
     let Some(name) = name.filter(|name| registry::is_program(name)) else { return Ok(None) };
     let settings = file.into_iter().chain([flags]).flat_map(|plan| plan.settings.clone()).collect();
-    Ok(registry::read_program(name, &settings)?.program)
+    Ok(Some(Arc::new(registry::read_program(name, &settings)?)))
 }
 
 /// Reads the file of `--plan` if it is the schedule of a shrunk simulation.

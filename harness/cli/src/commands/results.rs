@@ -8,7 +8,7 @@ use rashomon_core::Validity;
 use rashomon_results::terminal::{Shown, render, wrap};
 use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdown, untested};
 use rashomon_run::sweep::{describe, is_vacuous};
-use rashomon_run::{Outcome, Plan, RunError};
+use rashomon_run::{FinishedRun, Plan, RunError};
 
 use crate::args::{FileArguments, OutputArguments};
 use crate::exit::{Exit, fail};
@@ -18,7 +18,7 @@ use crate::terminal;
 const FAILURES: usize = 10;
 
 /// Prints the verdict on a run for people.
-pub(super) fn print(outcome: &Outcome) {
+pub(super) fn print(outcome: &FinishedRun) {
     let report = outcome.folder.report_file();
     let shrunk = outcome.folder.shrunk().ok().flatten();
     let shown = Shown {
@@ -35,7 +35,7 @@ pub(super) fn print(outcome: &Outcome) {
 }
 
 /// Prints the result of a command with one run, and writes the files that were asked for.
-pub(super) fn conclude(outcome: Result<Outcome, RunError>, name: &str, output: &OutputArguments) -> Exit {
+pub(super) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, output: &OutputArguments) -> Exit {
     let outcome = match outcome {
         Ok(outcome) => outcome,
         Err(error) => return fail((&error).into(), &error),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rashomon_results::{Shrunk, Size};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::shrink::{Effort, Progress, shrink, trace};
-use rashomon_run::{Outcome, Plan, RunError};
+use rashomon_run::{FinishedRun, Plan, RunError};
 
 use super::driver::Driver;
 use super::plan::{program, quoted};
@@ -18,7 +18,7 @@ use crate::terminal::is_terminal;
 /// A failing run as it is kept.
 pub(super) struct Kept {
     /// The run: the shrunk one, if it could be shrunk.
-    pub(super) outcome: Outcome,
+    pub(super) outcome: FinishedRun,
     /// What shrinking changed.
     pub(super) shrunk: Option<Shrunk>,
     /// The same for people, in lines.
@@ -32,7 +32,7 @@ const DEFAULT_TIME: Duration = Duration::from_mins(1);
 pub(super) fn shrink_and_keep(
     arguments: &SimArguments,
     plan: &Plan,
-    original: Outcome,
+    original: FinishedRun,
     command: &str,
     driver: &Driver,
 ) -> Result<Kept, RunError> {
@@ -61,7 +61,7 @@ pub(super) fn shrink_and_keep(
             return Ok(Kept { outcome: original, shrunk: None, text });
         }
     };
-    let folder = rashomon_results::RunFolder::create_fresh(&driver.shared.out, plan.system.name)?;
+    let folder = rashomon_results::RunFolder::create_fresh(&driver.shared.out, &plan.system.name)?;
     let original = folder.adopt(&original.folder)?;
     let file = quoted(&folder.shrunk_file().to_string_lossy());
     let settings = driver.settings(plan, &format!("{} sim --plan {file}", program()));
@@ -73,7 +73,7 @@ pub(super) fn shrink_and_keep(
 }
 
 /// What shrinking changed, and the commands for both runs.
-fn text(shrunk: &Shrunk, outcome: &Outcome, original: &Path) -> String {
+fn text(shrunk: &Shrunk, outcome: &FinishedRun, original: &Path) -> String {
     let Shrunk { before, after, attempts, took_ms, unfinished, .. } = shrunk;
     let change = |name: &str, of: fn(&Size) -> u64| format!("{name} {} to {}", of(before), of(after));
     let (faults, nodes) = (change("faults", |size| size.faults), change("nodes", |size| size.nodes));

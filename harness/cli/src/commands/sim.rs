@@ -9,7 +9,7 @@ use rashomon_run::{Plan, RunError};
 use serde_json::json;
 
 use super::driver::{Driver, stop_if};
-use super::plan::{self, Request};
+use super::plan::{self, PlanRequest};
 use super::results::{conclude, conclude_suite, print, swept_case};
 use super::shrink::{self, Kept};
 use crate::args::SimArguments;
@@ -29,7 +29,7 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
         );
         return Ok(conclude(outcome, &format!("sim {}", plan.system.name), &arguments.output));
     }
-    let request = Request::read(&arguments.plan, None, Environment::Simulation)?;
+    let request = PlanRequest::read(&arguments.plan, None, Environment::Simulation)?;
     let first =
         request.seed().unwrap_or_else(|| if arguments.seeds.is_some() { 0 } else { plan::fresh_seed() });
     // An error in this plan is an error for every seed.
@@ -72,7 +72,7 @@ fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
 const KEPT: usize = 5;
 
 /// Runs many seeds, and keeps the simplest invalid run of each finding.
-fn many(arguments: &SimArguments, request: &Request, plan: &Plan, count: u64, driver: &Driver) -> Exit {
+fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64, driver: &Driver) -> Exit {
     let (first, shard) = (plan.seed.0, arguments.shard.shard);
     let expected = shard.count(count);
     let bar = progress::counter(expected, "{spinner} {pos}/{len} seeds, {eta} left  {wide_msg}");
@@ -134,7 +134,12 @@ fn many(arguments: &SimArguments, request: &Request, plan: &Plan, count: u64, dr
 }
 
 /// Runs the seed again, with all its files, and shrinks it.
-fn keep(arguments: &SimArguments, request: &Request, seed: u64, driver: &Driver) -> Result<Kept, RunError> {
+fn keep(
+    arguments: &SimArguments,
+    request: &PlanRequest,
+    seed: u64,
+    driver: &Driver,
+) -> Result<Kept, RunError> {
     let plan = request.drawn(seed).expect("what is right for one seed is right for all");
     let command = plan::command("sim", &plan, &arguments.plan);
     let outcome = driver.run(&plan, &command, &mut NoObserver)?;

@@ -11,7 +11,7 @@ use rashomon_run::regression::FailureRate;
 use rashomon_run::{FabricKind, Plan, Schedule};
 
 use super::driver::{Driver, stop_if};
-use super::plan::{self, Request};
+use super::plan::{self, PlanRequest};
 use super::results::{conclude, conclude_suite, print, print_paragraph, seed_name};
 use crate::args::TestArguments;
 use crate::exit::{CommandError, Exit};
@@ -156,7 +156,7 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
         return Ok(repeated(arguments, plan, &command));
     }
     let replay = arguments.replay.as_deref();
-    let request = Request::read(flags, replay, Environment::Processes)?;
+    let request = PlanRequest::read(flags, replay, Environment::Processes)?;
     let replay =
         replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
     let command = |plan: &Plan| plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default();

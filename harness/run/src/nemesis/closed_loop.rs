@@ -9,7 +9,7 @@ use rashomon_core::{
 };
 
 use super::FaultCommand;
-use super::cycles::{Cycles, Step};
+use super::cycles::{CycleStep, Cycles};
 use crate::plan::Random;
 
 /// How often it looks at the system while it waits.
@@ -81,7 +81,7 @@ pub struct ClosedLoop {
     retries: Vec<FaultKind>,
     mixed: u32,
     /// The rest of the cycle, and when its first step began.
-    steps: VecDeque<Step>,
+    steps: VecDeque<CycleStep>,
     since: Time,
     /// Whether commands were just carried out, which may have taken a while.
     has_acted: bool,
@@ -126,7 +126,7 @@ impl ClosedLoop {
             pending,
             again: Vec::new(),
             mixed: 0,
-            steps: [Step::Sleep((CALM * 3).min(timeouts.run / 3))].into(),
+            steps: [CycleStep::Sleep((CALM * 3).min(timeouts.run / 3))].into(),
             since: Time::ZERO,
             has_acted: false,
             wake: Some(Time::ZERO),
@@ -207,26 +207,26 @@ impl ClosedLoop {
         };
         let (mut commands, mut until) = (Vec::new(), now);
         match step {
-            Step::Inject(fault) if fault.kind().is_disk_error() && now >= self.last_repair() => {}
-            Step::Inject(fault) => commands.push(self.inject(fault, false, cluster, rng)),
-            Step::Background(fault) => commands.push(self.inject(fault, true, cluster, rng)),
-            Step::Heal => {
+            CycleStep::Inject(fault) if fault.kind().is_disk_error() && now >= self.last_repair() => {}
+            CycleStep::Inject(fault) => commands.push(self.inject(fault, false, cluster, rng)),
+            CycleStep::Background(fault) => commands.push(self.inject(fault, true, cluster, rng)),
+            CycleStep::Heal => {
                 let oldest = self.active.iter().position(|active| !active.is_background);
                 commands.extend(oldest.map(|position| self.heal(position)));
             }
-            Step::HealAll => commands.extend((0..self.active.len()).map(|_| self.heal(0))),
-            Step::Sleep(duration) => until = self.deadline(duration),
-            Step::Linger(percent) => until = self.deadline(self.pace() * percent / 100),
-            Step::React { may_repeat } => until = self.await_reaction(now, may_repeat, cluster),
-            Step::Event => until = self.await_event(now, rng),
+            CycleStep::HealAll => commands.extend((0..self.active.len()).map(|_| self.heal(0))),
+            CycleStep::Sleep(duration) => until = self.deadline(duration),
+            CycleStep::Linger(percent) => until = self.deadline(self.pace() * percent / 100),
+            CycleStep::React { may_repeat } => until = self.await_reaction(now, may_repeat, cluster),
+            CycleStep::Event => until = self.await_event(now, rng),
             // A new leader may not have shown itself yet.
-            Step::Rest => until = self.deadline(CALM * if self.hit_leader.is_some() { 3 } else { 1 }),
-            Step::Repair if self.broken.is_empty() => {}
-            Step::Repair => {
+            CycleStep::Rest => until = self.deadline(CALM * if self.hit_leader.is_some() { 3 } else { 1 }),
+            CycleStep::Repair if self.broken.is_empty() => {}
+            CycleStep::Repair => {
                 let target = Target::Nodes(std::mem::take(&mut self.broken));
                 commands.push(self.inject(Fault::Restart { target }, false, cluster, rng));
             }
-            Step::Recover => until = self.await_recovery(now, cluster),
+            CycleStep::Recover => until = self.await_recovery(now, cluster),
         }
         if until > now {
             self.wake = Some(until.min(now + POLL));
@@ -248,7 +248,7 @@ impl ClosedLoop {
                 self.cycles.mixed(rng).into()
             }
         };
-        self.steps.extend([Step::HealAll, Step::Recover, Step::Rest]);
+        self.steps.extend([CycleStep::HealAll, CycleStep::Recover, CycleStep::Rest]);
         (self.hit_leader, self.source) = (None, None);
     }
 

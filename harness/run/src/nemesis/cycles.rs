@@ -14,7 +14,7 @@ use crate::plan::{Random, SLOW_BEFORE_POWER_OFF};
 
 /// A part of a cycle. When a cycle ends, all its faults are healed.
 #[derive(Clone, Debug)]
-pub(super) enum Step {
+pub(super) enum CycleStep {
     /// `source` is the node of the last event or fault.
     Inject(Fault),
     /// Injects a fault that lasts as long as the cycle.
@@ -89,32 +89,34 @@ impl Cycles {
     }
 
     /// The plain cycle of a kind.
-    pub(super) fn plain(&mut self, kind: FaultKind, rng: &mut Rng) -> Vec<Step> {
+    pub(super) fn plain(&mut self, kind: FaultKind, rng: &mut Rng) -> Vec<CycleStep> {
         let mut steps = match kind {
             // Only then is there no node that still has what the others lose.
-            FaultKind::PowerOff => vec![Step::Inject(Fault::PowerOff { target: Target::All }), linger(rng)],
+            FaultKind::PowerOff => {
+                vec![CycleStep::Inject(Fault::PowerOff { target: Target::All }), linger(rng)]
+            }
             // Nothing shows whether an error was large enough, so there are many.
             FaultKind::Clock => {
-                (0..10).flat_map(|_| [self.any(kind, rng), pause(500, rng), Step::Heal]).collect()
+                (0..10).flat_map(|_| [self.any(kind, rng), pause(500, rng), CycleStep::Heal]).collect()
             }
             _ if kind.is_disk_error() => vec![
                 self.any(kind, rng),
-                Step::Linger(100),
-                Step::Heal,
-                Step::Linger(50),
-                Step::Repair,
+                CycleStep::Linger(100),
+                CycleStep::Heal,
+                CycleStep::Linger(50),
+                CycleStep::Repair,
                 pause(250, rng),
             ],
             _ if kind.is_outage() => {
-                vec![self.at_leader(kind, rng), Step::React { may_repeat: true }, linger(rng)]
+                vec![self.at_leader(kind, rng), CycleStep::React { may_repeat: true }, linger(rng)]
             }
-            _ => vec![self.any(kind, rng), Step::Linger(100)],
+            _ => vec![self.any(kind, rng), CycleStep::Linger(100)],
         };
         if kind == FaultKind::Kill && !self.crashes.contains(&FaultKind::PowerOff) {
             steps.extend([
-                Step::HealAll,
-                Step::Recover,
-                Step::Inject(Fault::Kill { target: Target::All }),
+                CycleStep::HealAll,
+                CycleStep::Recover,
+                CycleStep::Inject(Fault::Kill { target: Target::All }),
                 pause(300, rng),
             ]);
         }
@@ -122,7 +124,7 @@ impl Cycles {
     }
 
     /// A cycle of any pattern and kinds.
-    pub(super) fn mixed(&mut self, rng: &mut Rng) -> Vec<Step> {
+    pub(super) fn mixed(&mut self, rng: &mut Rng) -> Vec<CycleStep> {
         let mut steps = Vec::new();
         let outage = self.outages.draw(rng);
         if (outage.is_none() || rng.random_ratio(2, 3))
@@ -132,10 +134,10 @@ impl Cycles {
             if outage.is_none() || other.is_operational() || other.is_disk_error() {
                 return self.plain(other, rng);
             }
-            steps.extend([Step::Background(self.choices.fault(other, rng)), pause(500, rng)]);
+            steps.extend([CycleStep::Background(self.choices.fault(other, rng)), pause(500, rng)]);
         }
         let (Some(kind), Some(pattern)) = (outage, self.patterns.draw(rng)) else { return steps };
-        let react = || Step::React { may_repeat: false };
+        let react = || CycleStep::React { may_repeat: false };
         match pattern {
             Pattern::Hold => steps.extend([self.any(kind, rng), react(), linger(rng)]),
             Pattern::Burst => {
@@ -144,8 +146,8 @@ impl Cycles {
                 }
             }
             Pattern::DuringRecovery => {
-                steps.extend([self.any(kind, rng), react(), linger(rng), Step::Heal]);
-                steps.push(if rng.random_bool(0.5) { Step::Event } else { pause(200, rng) });
+                steps.extend([self.any(kind, rng), react(), linger(rng), CycleStep::Heal]);
+                steps.push(if rng.random_bool(0.5) { CycleStep::Event } else { pause(200, rng) });
                 let second = self.outages.draw(rng).unwrap_or(kind);
                 steps.extend([self.at_leader(second, rng), react(), linger(rng)]);
             }
@@ -154,16 +156,19 @@ impl Cycles {
                     (self.cuts.draw(rng).unwrap_or(kind), self.crashes.draw(rng).unwrap_or(kind));
                 steps.extend([self.at_leader(cut, rng), linger(rng)]);
                 // A paused process cannot be targeted again.
-                steps.extend((cut == FaultKind::Pause).then_some(Step::Heal));
-                steps.extend([Step::Inject(self.choices.fault(crash, rng).at(Target::Source)), linger(rng)]);
-                steps.extend((cut != FaultKind::Pause).then_some(Step::Heal));
+                steps.extend((cut == FaultKind::Pause).then_some(CycleStep::Heal));
+                steps.extend([
+                    CycleStep::Inject(self.choices.fault(crash, rng).at(Target::Source)),
+                    linger(rng),
+                ]);
+                steps.extend((cut != FaultKind::Pause).then_some(CycleStep::Heal));
                 steps.extend([react(), linger(rng)]);
             }
             Pattern::Chase => {
                 steps.extend([self.at_leader(kind, rng), react()]);
                 for _ in 0..2 {
                     let next = self.outages.draw(rng).unwrap_or(kind);
-                    steps.extend([pause(100, rng), self.at_leader(next, rng), Step::Heal, react()]);
+                    steps.extend([pause(100, rng), self.at_leader(next, rng), CycleStep::Heal, react()]);
                 }
                 steps.push(linger(rng));
             }
@@ -171,12 +176,12 @@ impl Cycles {
         with_slow_disks(steps)
     }
 
-    fn any(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
-        Step::Inject(self.choices.fault(kind, rng))
+    fn any(&mut self, kind: FaultKind, rng: &mut Rng) -> CycleStep {
+        CycleStep::Inject(self.choices.fault(kind, rng))
     }
 
-    fn at_leader(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
-        Step::Inject(match kind {
+    fn at_leader(&mut self, kind: FaultKind, rng: &mut Rng) -> CycleStep {
+        CycleStep::Inject(match kind {
             FaultKind::Partition => Fault::Partition {
                 shape: if rng.random_ratio(1, 3) { Shape::Minority } else { Shape::Leader },
             },
@@ -185,30 +190,40 @@ impl Cycles {
     }
 
     /// A short fault right after an event, usually at its node.
-    fn after_event(&mut self, kind: FaultKind, rng: &mut Rng) -> [Step; 6] {
+    fn after_event(&mut self, kind: FaultKind, rng: &mut Rng) -> [CycleStep; 6] {
         let fault = self.choices.fault(kind, rng);
         let fault = if rng.random_ratio(2, 3) { fault.at(Target::Source) } else { fault };
         let delay = if rng.random_bool(0.5) { Duration::ZERO } else { up_to(REACTION, rng) };
-        [Step::Event, Step::Sleep(delay), Step::Inject(fault), pause(300, rng), Step::Heal, pause(300, rng)]
+        [
+            CycleStep::Event,
+            CycleStep::Sleep(delay),
+            CycleStep::Inject(fault),
+            pause(300, rng),
+            CycleStep::Heal,
+            pause(300, rng),
+        ]
     }
 }
 
 /// A sleep of up to so many milliseconds.
-fn pause(millis: u64, rng: &mut Rng) -> Step {
-    Step::Sleep(Duration::from_millis(rng.random_range(millis / 5..=millis)))
+fn pause(millis: u64, rng: &mut Rng) -> CycleStep {
+    CycleStep::Sleep(Duration::from_millis(rng.random_range(millis / 5..=millis)))
 }
 
 /// Short enough for blocked requests to be answered afterwards, or long enough for leases to expire.
-fn linger(rng: &mut Rng) -> Step {
-    Step::Linger(rng.random_range(10..=150))
+fn linger(rng: &mut Rng) -> CycleStep {
+    CycleStep::Linger(rng.random_range(10..=150))
 }
 
 /// A power failure finds unsynced records only where syncing takes long.
-fn with_slow_disks(mut steps: Vec<Step>) -> Vec<Step> {
-    if steps.iter().any(|step| matches!(step, Step::Inject(Fault::PowerOff { .. }))) {
+fn with_slow_disks(mut steps: Vec<CycleStep>) -> Vec<CycleStep> {
+    if steps.iter().any(|step| matches!(step, CycleStep::Inject(Fault::PowerOff { .. }))) {
         steps.splice(
             ..0,
-            [Step::Background(Fault::SlowDisk { target: Target::All }), Step::Sleep(SLOW_BEFORE_POWER_OFF)],
+            [
+                CycleStep::Background(Fault::SlowDisk { target: Target::All }),
+                CycleStep::Sleep(SLOW_BEFORE_POWER_OFF),
+            ],
         );
     }
     steps

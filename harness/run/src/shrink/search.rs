@@ -35,7 +35,7 @@ pub struct Progress {
 }
 
 /// Runs attempts until the time is up.
-pub(super) struct Search<'a> {
+pub(super) struct Shrinker<'a> {
     finding: Finding,
     jobs: usize,
     deadline: Instant,
@@ -45,7 +45,7 @@ pub(super) struct Search<'a> {
     watch: &'a (dyn Fn(&Progress) + Sync),
 }
 
-impl<'a> Search<'a> {
+impl<'a> Shrinker<'a> {
     /// Looks for runs with this anomaly.
     pub(super) fn new(
         finding: Finding,
@@ -53,8 +53,8 @@ impl<'a> Search<'a> {
         begun: Instant,
         interrupted: &'a AtomicBool,
         watch: &'a (dyn Fn(&Progress) + Sync),
-    ) -> Search<'a> {
-        Search {
+    ) -> Shrinker<'a> {
+        Shrinker {
             finding,
             jobs: effort.jobs.max(1),
             deadline: begun + effort.time,
@@ -149,7 +149,7 @@ impl<'a> Search<'a> {
 
 /// Ends an attempt when time is up.
 struct Clock<'a> {
-    search: &'a Search<'a>,
+    search: &'a Shrinker<'a>,
     enough: &'a AtomicBool,
 }
 

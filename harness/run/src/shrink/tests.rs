@@ -103,7 +103,7 @@ fn a_fault_that_does_not_matter_is_left_out() {
     let whole = Schedule::of(&plan, &run.history, &run.schedule);
     let finding = Finding::first(&run.verdict.checkers).unwrap();
     let never = AtomicBool::new(false);
-    let search = Search::new(finding, &EFFORT, Instant::now(), &never, &|_| {});
+    let search = Shrinker::new(finding, &EFFORT, Instant::now(), &never, &|_| {});
     let current = passes::all(&search, &whole);
     // The same schedule with a slow disk that changes nothing.
     let target = Target::Nodes(vec![NodeId(2)]);
@@ -147,7 +147,7 @@ fn an_interrupted_search_returns_its_best_result() {
     let never = AtomicBool::new(false);
     let effort = Effort { jobs: 1, time: Duration::ZERO };
     let finding = Finding::first(&run.verdict.checkers).unwrap();
-    let search = Search::new(finding, &effort, Instant::now(), &never, &|_| {});
+    let search = Shrinker::new(finding, &effort, Instant::now(), &never, &|_| {});
     let whole = Schedule::of(&plan, &run.history, &run.schedule);
     let current = passes::all(&search, &whole);
     assert_eq!((current.faults(), &current.ops), (whole.faults(), &whole.ops));

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{Checked, Exhausted};
 use crate::args::CheckArguments;
-use crate::commands::history::{Failure, Source};
+use crate::commands::history::{HistoryError, Source};
 use crate::commands::results::print_paragraph;
 use crate::exit::Exit;
 use crate::terminal;
@@ -36,7 +36,12 @@ impl<'a> Output<'a> {
     }
 
     /// Prints the result for one file.
-    pub(super) fn add(&mut self, source: &Source, result: &Result<Checked, Failure>, report: Option<&Path>) {
+    pub(super) fn add(
+        &mut self,
+        source: &Source,
+        result: &Result<Checked, HistoryError>,
+        report: Option<&Path>,
+    ) {
         if let Err(failure) = result {
             errln!("error: {}", failure.message(source));
         }
@@ -155,7 +160,7 @@ impl<'a> Output<'a> {
         }
     }
 
-    fn object(&self, source: &Source, result: &Result<Checked, Failure>) -> Value {
+    fn object(&self, source: &Source, result: &Result<Checked, HistoryError>) -> Value {
         let mut object = match result {
             Ok(checked) => {
                 let mut object = json!(checked.verdict);

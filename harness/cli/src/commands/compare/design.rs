@@ -10,7 +10,7 @@ use super::faults::{DEFAULT_KINDS, Treatment, time, treatments};
 use super::vary::{Variant, named_once};
 use super::wrong;
 use crate::args::{CompareArguments, PlanArguments};
-use crate::commands::plan::{self, Request};
+use crate::commands::plan::{self, PlanRequest};
 
 /// The trials of one seed. There is at least one.
 pub(super) struct Design {
@@ -61,14 +61,18 @@ pub(super) fn environment(arguments: &CompareArguments) -> Environment {
     if arguments.sim { Environment::Simulation } else { Environment::Processes }
 }
 
-fn read(arguments: &CompareArguments, flags: &PlanArguments) -> Result<Request, PlanError> {
-    Request::read(flags, None, environment(arguments))
+fn read(arguments: &CompareArguments, flags: &PlanArguments) -> Result<PlanRequest, PlanError> {
+    PlanRequest::read(flags, None, environment(arguments))
 }
 
 /// Gives all systems the load of the first, one fabric, and if possible one size. Returns the plans that `test` would then run.
 ///
 /// A program keeps its size: five copies of a single server are no cluster, and would contradict each other.
-fn equalize(variant: &mut Variant, systems: &[&String], request: &Request) -> Result<Vec<Plan>, PlanError> {
+fn equalize(
+    variant: &mut Variant,
+    systems: &[&String],
+    request: &PlanRequest,
+) -> Result<Vec<Plan>, PlanError> {
     let seed = request.seed().unwrap_or(0);
     let plans = |variant: &Variant, systems: &[&String], has_faults: bool| -> Result<Vec<Plan>, PlanError> {
         let plan = |system: &&String| {
@@ -85,12 +89,12 @@ fn equalize(variant: &mut Variant, systems: &[&String], request: &Request) -> Re
     flags.workload = Some(first.workload.to_owned());
     (flags.rate, flags.concurrency) = (Some(first.rate), Some(first.concurrency));
     let usual = plans(variant, systems, false)?;
-    let nodes = usual.iter().find(|plan| plan.system.file.is_some()).unwrap_or(first).nodes;
+    let nodes = usual.iter().find(|plan| plan.system.kind.is_program()).unwrap_or(first).nodes;
     for (system, plan) in systems.iter().zip(usual) {
-        let adapts =
-            plan.system.file.is_none() && Roles::assign(plan.system.roles, &NodeId::first(nodes)).is_ok();
+        let adapts = !plan.system.kind.is_program()
+            && Roles::assign(&plan.system.roles, &NodeId::first(nodes)).is_ok();
         variant.nodes.insert((*system).clone(), if adapts { nodes } else { plan.nodes });
-        if variant.arguments.sim && plan.system.file.is_some() {
+        if variant.arguments.sim && plan.system.kind.is_program() {
             return Err(wrong(
                 "--sim",
                 format!("{} is a program; only reference systems can be simulated", plan.system.name),

@@ -11,7 +11,7 @@ use rashomon_results::{RunFolder, RunVerdict, index};
 use rashomon_run::interpreter::InterpreterError;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::shrink::live::{Original, Runner, Trial, sentence};
-use rashomon_run::{Outcome, Plan, RunError};
+use rashomon_run::{FinishedRun, Plan, RunError};
 
 use super::{Size, command};
 use crate::commands::driver::Driver;
@@ -19,7 +19,7 @@ use crate::commands::driver::Driver;
 /// So many runs in a row that do not start end the search. A single one may be due to a busy machine.
 const MAX_FAILED_STARTS: usize = 3;
 
-/// The parts of a [`Outcome`] that leave the thread of its run.
+/// The parts of a [`FinishedRun`] that leave the thread of its run.
 struct RunSummary {
     folder: RunFolder,
     verdict: RunVerdict,
@@ -121,7 +121,7 @@ impl Runner for LiveRunner<'_> {
             |(position, plan)| (position, self.driver.run(plan, &command(self.file), &mut NoObserver));
         let mut outcomes = BTreeMap::new();
         self.driver.for_each(plans.iter().enumerate(), execute, |(position, outcome)| {
-            let outcome = outcome.map(|Outcome { folder, verdict, failure, .. }| RunSummary {
+            let outcome = outcome.map(|FinishedRun { folder, verdict, failure, .. }| RunSummary {
                 folder,
                 verdict,
                 failure,

@@ -9,7 +9,7 @@ use rashomon_core::Map;
 use rashomon_results::{Case, RunInfo, Suite, index};
 use rashomon_run::plan::Environment;
 use rashomon_run::registry;
-use rashomon_run::zoo::{Effort, Examination, Outcome, Search, Subject, Variant};
+use rashomon_run::zoo::{Effort, Examination, SearchResult, Subject, Variant, ZooOutcome};
 
 use super::driver::{Driver, stop_if};
 use super::plan::program;
@@ -21,8 +21,8 @@ use crate::terminal;
 /// What is known of a subject so far.
 struct Progress {
     subject: Subject,
-    sim: Option<Search>,
-    live: Option<Search>,
+    sim: Option<SearchResult>,
+    live: Option<SearchResult>,
     info: RunInfo,
 }
 
@@ -135,7 +135,7 @@ fn suite(
 ) -> Suite {
     let system_version = Some(driver.shared.system_version.clone());
     let black_box = if arguments.black_box { " --black-box" } else { "" };
-    let cases = examined.iter().filter(|(examination, _)| examination.outcome != Outcome::NotRun);
+    let cases = examined.iter().filter(|(examination, _)| examination.outcome != ZooOutcome::NotRun);
     let cases = cases.map(|(examination, info)| {
         let Examination { system, variant, outcome, sim, live } = examination;
         let found = sim.seed.or(live.as_ref().and_then(|live| live.seed));
@@ -179,7 +179,7 @@ fn suite(
     let cases: Vec<Case> = cases.collect();
     let not_run: Vec<String> = examined
         .iter()
-        .filter(|(examination, _)| examination.outcome == Outcome::NotRun)
+        .filter(|(examination, _)| examination.outcome == ZooOutcome::NotRun)
         .map(|(examination, _)| format!("{} {}", examination.system, table::name(examination)))
         .collect();
     let mut problems = Vec::new();

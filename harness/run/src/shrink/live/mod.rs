@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::plan::Plan;
 pub use original::Original;
-use search::Search;
+use search::LiveShrinker;
 pub use sentence::sentence;
 
 /// Runs the plans of a search, and receives its progress.
@@ -95,7 +95,7 @@ pub struct Reduction {
 
 /// Searches for a small plan that fails like `original`, and measures how often it does.
 pub fn shrink(original: &Original, budget: Budget, runner: &mut dyn Runner) -> Reduction {
-    let mut search = Search::new(&original.plan, budget, runner);
+    let mut search = LiveShrinker::new(&original.plan, budget, runner);
     let best = passes::all(&mut search, &original.whole);
     search.measure(best.as_ref())
 }

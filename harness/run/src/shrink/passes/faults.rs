@@ -6,13 +6,13 @@ use std::time::Duration;
 use rashomon_core::{Disruption, Fault, Link, NodeId, Reconfiguration, Target};
 
 use super::super::minimize::minimize;
-use super::super::search::Search;
+use super::super::search::Shrinker;
 use crate::plan::RecordedFault;
 use crate::schedule::Schedule;
 
 /// Reduces each fault to the nodes or links that it needs, and replaces a power failure or a wipe by a kill where that
 /// suffices.
-pub(super) fn narrower(search: &Search<'_>, mut current: Schedule) -> Schedule {
+pub(super) fn narrower(search: &Shrinker<'_>, mut current: Schedule) -> Schedule {
     for place in 0..current.faults().len() {
         let fault = current.faults()[place].clone();
         if let Disruption::PowerOff { nodes } | Disruption::Wipe { nodes } = &fault.disruption {
@@ -59,7 +59,7 @@ pub(super) fn narrower(search: &Search<'_>, mut current: Schedule) -> Schedule {
 
 /// The fewest targets that a fault needs, at least one.
 fn fewest<T: Clone + Sync>(
-    search: &Search<'_>,
+    search: &Shrinker<'_>,
     current: &Schedule,
     place: usize,
     all: Vec<T>,
@@ -81,7 +81,7 @@ fn fewest<T: Clone + Sync>(
 }
 
 /// Shortens each fault as far as possible, by halves.
-pub(super) fn shorter(search: &Search<'_>, mut current: Schedule) -> Schedule {
+pub(super) fn shorter(search: &Shrinker<'_>, mut current: Schedule) -> Schedule {
     const TRIES: u32 = 6;
     for place in 0..current.faults().len() {
         let fault = current.faults()[place].clone();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::super::search::Search;
+use super::super::search::Shrinker;
 use crate::plan::RecordedFault;
 use crate::schedule::{Schedule, ScheduledOp};
 
@@ -13,7 +13,7 @@ const SHORT: Duration = Duration::from_millis(4);
 const LEFT: [u32; 5] = [0, 2, 4, 8, 12];
 
 /// Moves faults and operations closer to the events before them.
-pub(super) fn reduce(search: &Search<'_>, mut current: Schedule) -> Schedule {
+pub(super) fn reduce(search: &Shrinker<'_>, mut current: Schedule) -> Schedule {
     let mut place = 0;
     while let Some((from, to)) = gaps(&current).get(place).copied() {
         let candidate =
@@ -30,7 +30,7 @@ pub(super) fn reduce(search: &Search<'_>, mut current: Schedule) -> Schedule {
 }
 
 /// Rounds all times to 10 ms, 1 ms or 10 µs.
-pub(super) fn round(search: &Search<'_>, current: Schedule) -> Schedule {
+pub(super) fn round(search: &Shrinker<'_>, current: Schedule) -> Schedule {
     const UNITS: [Duration; 3] =
         [Duration::from_millis(10), Duration::from_millis(1), Duration::from_micros(10)];
     let candidate = |number: usize| {
