@@ -4,7 +4,7 @@ use std::io;
 
 use rashomon_checkers::formats::convert;
 
-use super::history::{self, Content, HistoryError, Source};
+use super::history::{self, Content, InputFailure, Source};
 use super::output_file::OutputFile;
 use crate::args::ConvertArguments;
 use crate::exit::{Exit, fail};
@@ -31,7 +31,7 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
 }
 
 /// Writes the history. Returns what a reader of the file should know.
-fn converted(source: &Source, arguments: &ConvertArguments) -> Result<Vec<String>, HistoryError> {
+fn converted(source: &Source, arguments: &ConvertArguments) -> Result<Vec<String>, InputFailure> {
     let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
     bar.set_message(format!("{source}: reading"));
     let recording =
@@ -42,7 +42,7 @@ fn converted(source: &Source, arguments: &ConvertArguments) -> Result<Vec<String
     match convert(&recording, arguments.to, &mut output) {
         Ok((_, notes)) => Ok(recording.notes.into_iter().chain(notes).collect()),
         // An op that the format cannot express.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(HistoryError::input(error)),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(InputFailure::input(error)),
         Err(error) => output.failed(&error).map(|()| Vec::new()),
     }
 }

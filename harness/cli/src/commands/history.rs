@@ -40,7 +40,7 @@ impl fmt::Display for Source {
 
 /// Why a history has no verdict, or why output was not written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct HistoryError {
+pub(super) struct InputFailure {
     /// How the program ends.
     pub(super) exit: Exit,
     /// The line of the history that is at fault.
@@ -48,15 +48,15 @@ pub(super) struct HistoryError {
     pub(super) reason: String,
 }
 
-impl HistoryError {
+impl InputFailure {
     /// The arguments or the history are wrong.
-    pub(super) fn input(reason: impl fmt::Display) -> HistoryError {
-        HistoryError { exit: Exit::Usage, line: None, reason: reason.to_string() }
+    pub(super) fn input(reason: impl fmt::Display) -> InputFailure {
+        InputFailure { exit: Exit::Usage, line: None, reason: reason.to_string() }
     }
 
     /// A file could not be written.
-    pub(super) fn output(path: impl fmt::Display, error: &io::Error) -> HistoryError {
-        HistoryError { exit: Exit::Harness, line: None, reason: format!("cannot write {path}: {error}") }
+    pub(super) fn output(path: impl fmt::Display, error: &io::Error) -> InputFailure {
+        InputFailure { exit: Exit::Harness, line: None, reason: format!("cannot write {path}: {error}") }
     }
 
     /// File, line and reason.
@@ -72,26 +72,26 @@ impl HistoryError {
     }
 }
 
-impl From<HistoryError> for HistoryError {
-    fn from(error: HistoryError) -> HistoryError {
+impl From<HistoryError> for InputFailure {
+    fn from(error: HistoryError) -> InputFailure {
         match error {
-            HistoryError::Malformed { line, reason } => {
-                HistoryError { line: Some(line), ..HistoryError::input(reason) }
+            InputFailure::Malformed { line, reason } => {
+                InputFailure { line: Some(line), ..InputFailure::input(reason) }
             }
-            HistoryError::Io { source, .. } => HistoryError::input(source),
+            InputFailure::Io { source, .. } => InputFailure::input(source),
         }
     }
 }
 
-impl From<CheckError> for HistoryError {
-    fn from(error: CheckError) -> HistoryError {
-        HistoryError::input(error)
+impl From<CheckError> for InputFailure {
+    fn from(error: CheckError) -> InputFailure {
+        InputFailure::input(error)
     }
 }
 
-impl From<io::Error> for HistoryError {
-    fn from(error: io::Error) -> HistoryError {
-        HistoryError::input(error)
+impl From<io::Error> for InputFailure {
+    fn from(error: io::Error) -> InputFailure {
+        InputFailure::input(error)
     }
 }
 
@@ -120,7 +120,7 @@ pub(super) enum Content {
 
 impl Content {
     /// Opens a history. Reads all of a standard input, a pipe or a compressed file; the bar follows.
-    pub(super) fn open(source: &Source, bar: &ProgressBar) -> Result<Content, HistoryError> {
+    pub(super) fn open(source: &Source, bar: &ProgressBar) -> Result<Content, InputFailure> {
         match source {
             Source::StandardInput => Content::spool(bar.wrap_read(io::stdin().lock())),
             Source::File(path) => {
@@ -138,14 +138,14 @@ impl Content {
     }
 
     /// Keeps a small text in memory, and copies a large one to a temporary file.
-    fn spool(input: impl Read) -> Result<Content, HistoryError> {
+    fn spool(input: impl Read) -> Result<Content, InputFailure> {
         let mut input = decompressed(BufReader::with_capacity(1 << 16, input))?;
         let mut part = Vec::new();
         if input.by_ref().take(LARGE).read_to_end(&mut part)? < LARGE as usize {
             return Ok(Content::Memory(part));
         }
         let folder = std::env::temp_dir();
-        let failed = |error| HistoryError::output(format!("the history to {}", folder.display()), &error);
+        let failed = |error| InputFailure::output(format!("the history to {}", folder.display()), &error);
         let (mut file, mut size) = (nameless_file(&folder).map_err(failed)?, 0);
         while !part.is_empty() {
             file.write_all(&part).map_err(failed)?;
@@ -171,7 +171,7 @@ pub(super) fn read(
     content: &Content,
     format: Option<Format>,
     bar: &ProgressBar,
-) -> Result<Recording, HistoryError> {
+) -> Result<Recording, InputFailure> {
     let bytes: Box<dyn Read + '_> = match content {
         Content::Memory(bytes) => Box::new(Cursor::new(bytes)),
         Content::File { path, size, .. } => {
@@ -183,14 +183,14 @@ pub(super) fn read(
             return read_cobra_logs(folder);
         }
         Content::CobraLogs(_) => {
-            return Err(HistoryError::input("this folder contains logs of Cobra, in the format cobra"));
+            return Err(InputFailure::input("this folder contains logs of Cobra, in the format cobra"));
         }
     };
     let reader = BufReader::with_capacity(1 << 18, bar.wrap_read(bytes));
     Ok(formats::read_from(reader, format)?)
 }
 
-fn read_cobra_logs(folder: &Path) -> Result<Recording, HistoryError> {
+fn read_cobra_logs(folder: &Path) -> Result<Recording, InputFailure> {
     let (mut logs, mut skipped) = (Vec::new(), 0);
     for entry in std::fs::read_dir(folder)? {
         let path = entry?.path();
@@ -204,8 +204,8 @@ fn read_cobra_logs(folder: &Path) -> Result<Recording, HistoryError> {
     let logs: Vec<CobraLog<'_>> = logs.iter().map(|(name, bytes)| CobraLog { name, bytes }).collect();
     let mut recording = formats::read_cobra(&logs).map_err(|error| match error {
         // A binary log has no lines; the reason names the byte.
-        HistoryError::Malformed { reason, .. } => HistoryError::input(reason),
-        error @ HistoryError::Io { .. } => error.into(),
+        InputFailure::Malformed { reason, .. } => InputFailure::input(reason),
+        error @ InputFailure::Io { .. } => error.into(),
     })?;
     if skipped > 0 {
         recording.notes.push(format!("{skipped} files beside the logs were skipped: .debug and .error"));
@@ -254,7 +254,7 @@ fn preview(
     path: &Path,
     format: Option<Format>,
     is_checker_known: bool,
-) -> Result<Option<Preview>, HistoryError> {
+) -> Result<Option<Preview>, InputFailure> {
     for size in [PREVIEW, PREVIEW << 3, PREVIEW << 6] {
         let mut start = Vec::new();
         File::open(path)?.take(size as u64).read_to_end(&mut start)?;
@@ -277,7 +277,7 @@ pub(super) fn check_large(
     has_report: bool,
     budget: &Budget<'_>,
     bar: &ProgressBar,
-) -> Result<Option<(StreamedVerdict, Duration)>, HistoryError> {
+) -> Result<Option<(StreamedVerdict, Duration)>, InputFailure> {
     let Content::File { path, size, .. } = content else { return Ok(None) };
     if *size < if has_report { LARGE_FOR_REPORT } else { LARGE } {
         return Ok(None);

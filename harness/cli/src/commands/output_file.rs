@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use super::history::HistoryError;
+use super::history::InputFailure;
 
 /// A file named by `--out`, or standard output without it.
 pub(super) struct OutputFile {
@@ -13,23 +13,23 @@ pub(super) struct OutputFile {
 }
 
 impl OutputFile {
-    pub(super) fn create(path: Option<&Path>) -> Result<OutputFile, HistoryError> {
+    pub(super) fn create(path: Option<&Path>) -> Result<OutputFile, InputFailure> {
         let name = path.map_or_else(|| "standard output".to_owned(), |path| path.display().to_string());
         let sink: Box<dyn Write> = match path {
-            Some(path) => Box::new(File::create(path).map_err(|error| HistoryError::output(&name, &error))?),
+            Some(path) => Box::new(File::create(path).map_err(|error| InputFailure::output(&name, &error))?),
             None => Box::new(io::stdout().lock()),
         };
         Ok(OutputFile { name, sink: BufWriter::with_capacity(1 << 18, sink) })
     }
 
     /// What a failed write means: nothing if the reader closed the pipe, since it read all that it wanted.
-    pub(super) fn failed(self, error: &io::Error) -> Result<(), HistoryError> {
+    pub(super) fn failed(self, error: &io::Error) -> Result<(), InputFailure> {
         // The rest of the buffer cannot be written either.
         let _ = self.sink.into_parts();
         if error.kind() == io::ErrorKind::BrokenPipe {
             Ok(())
         } else {
-            Err(HistoryError::output(self.name, error))
+            Err(InputFailure::output(self.name, error))
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rashomon_checkers::formats::{self, TestOptions, Unsupported};
 
-use super::history::{HistoryError, Source};
+use super::history::{InputFailure, Source};
 
 /// The names of the complete history in the folder of a run: ours, and Jepsen's.
 const COMPLETE: [&str; 4] = ["history.jsonl", "history.edn", "history.edn.gz", "history.edn.zst"];
@@ -22,7 +22,7 @@ const LOG_START: u64 = 1 << 18;
 
 /// The histories of a path: the file itself, the history of a run, the logs of one history, or every file of a folder and
 /// every run below it.
-pub(super) fn find(path: &Path) -> Result<Vec<Source>, HistoryError> {
+pub(super) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
     if path.as_os_str() == "-" {
         return Ok(vec![Source::StandardInput]);
     }
@@ -44,7 +44,7 @@ pub(super) fn find(path: &Path) -> Result<Vec<Source>, HistoryError> {
     files.extend(runs);
     if files.is_empty() {
         let content = if folders.is_empty() { "is empty" } else { "contains only other folders" };
-        return Err(HistoryError::input(format!(
+        return Err(InputFailure::input(format!(
             "this folder {content}; name a history, or the folder of a run"
         )));
     }
@@ -61,7 +61,7 @@ pub(super) fn test_options(source: &Source) -> Option<TestOptions> {
 }
 
 /// The files and the folders in a folder, sorted. Links to folders, such as `latest`, would repeat a run.
-fn list(folder: &Path) -> Result<(Vec<PathBuf>, Vec<PathBuf>), HistoryError> {
+fn list(folder: &Path) -> Result<(Vec<PathBuf>, Vec<PathBuf>), InputFailure> {
     let mut paths = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
@@ -74,7 +74,7 @@ fn list(folder: &Path) -> Result<(Vec<PathBuf>, Vec<PathBuf>), HistoryError> {
     Ok(paths.into_iter().partition(|path| path.is_file()))
 }
 
-fn histories_of_runs(folders: &[PathBuf], depth: usize) -> Result<Vec<PathBuf>, HistoryError> {
+fn histories_of_runs(folders: &[PathBuf], depth: usize) -> Result<Vec<PathBuf>, InputFailure> {
     let mut histories = Vec::new();
     for folder in folders {
         let (files, folders) = list(folder)?;
@@ -82,7 +82,7 @@ fn histories_of_runs(folders: &[PathBuf], depth: usize) -> Result<Vec<PathBuf>, 
         if is_client
             && files.iter().any(|file| file.ends_with("operations.json") || file.ends_with("watch.json"))
         {
-            return Err(HistoryError::input(Unsupported::EtcdReport));
+            return Err(InputFailure::input(Unsupported::EtcdReport));
         }
         match history_of_run(&files) {
             Some(history) => histories.push(history),
@@ -115,7 +115,7 @@ pub(super) fn has_extension(file: &Path, extensions: &[&str]) -> bool {
 }
 
 /// Whether these files are the logs of one history of Cobra.
-fn are_cobra_logs(files: &[PathBuf]) -> Result<bool, HistoryError> {
+fn are_cobra_logs(files: &[PathBuf]) -> Result<bool, InputFailure> {
     // Cobra writes other files beside its logs.
     let (logs, others): (Vec<&PathBuf>, Vec<&PathBuf>) =
         files.iter().partition(|file| has_extension(file, &["log"]));

@@ -16,7 +16,7 @@ use rashomon_live::program::Task;
 use rashomon_results::{Ended, RunFolder, RunInfo, RunVerdict, Totals, report};
 use rashomon_run::{Threads, custom};
 
-use super::history::{self, Content, HistoryError, Source};
+use super::history::{self, Content, InputFailure, Source};
 use super::plan::{program, quoted};
 use super::results::write_files;
 use super::stores;
@@ -81,7 +81,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Exit {
         match &result {
             Ok(checked) => {
                 exit = exit.max(checked.verdict.valid.into());
-                let mut written = |file: Result<PathBuf, HistoryError>| match file {
+                let mut written = |file: Result<PathBuf, InputFailure>| match file {
                     Ok(path) => Some(path),
                     Err(failure) => {
                         exit = exit.max(fail(failure.exit, &failure.reason));
@@ -167,7 +167,7 @@ fn check(
     question: &Question,
     arguments: &CheckArguments,
     place: &str,
-) -> Result<Checked, HistoryError> {
+) -> Result<Checked, InputFailure> {
     let (question, note) = &with_test_options(question.clone(), source);
     let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
     bar.set_message(format!("{place}{source}: reading"));
@@ -212,7 +212,7 @@ fn checked_recording(
     question: &Question,
     mut recording: Recording,
     reading: Duration,
-) -> Result<Checked, HistoryError> {
+) -> Result<Checked, InputFailure> {
     let timer = Timer::start(arguments.budget);
     let verdict = timer.with_budget(arguments.budget_memory, |budget| {
         check_in_order(&mut recording, arguments, question, budget)
@@ -240,13 +240,13 @@ fn check_in_order(
     arguments: &CheckArguments,
     question: &Question,
     budget: &Budget<'_>,
-) -> Result<Verdict, HistoryError> {
+) -> Result<Verdict, InputFailure> {
     let order = arguments.order;
     let model = arguments
         .model_command
         .as_ref()
         .map(|text| Task::of_flag("--model-command", text, Path::new("/proc/self/exe")));
-    let model = model.transpose().map_err(HistoryError::input)?;
+    let model = model.transpose().map_err(InputFailure::input)?;
     let check = |recording: &Recording| match &model {
         Some(model) => Ok(custom::check_model(
             model,
@@ -260,7 +260,7 @@ fn check_in_order(
     if order == Some(EventOrder::Times)
         && let Some(sorted) = recording
             .in_time_order()
-            .map_err(|reason| HistoryError::input(format!("--order times: {reason}")))?
+            .map_err(|reason| InputFailure::input(format!("--order times: {reason}")))?
     {
         recording.history = sorted;
     }
@@ -364,7 +364,7 @@ impl Timer {
     }
 }
 
-fn write_report(path: &Path, source: &Source, checked: &Checked) -> Result<PathBuf, HistoryError> {
+fn write_report(path: &Path, source: &Source, checked: &Checked) -> Result<PathBuf, InputFailure> {
     let title = source.to_string();
     let page = report::render_parts(&report::Parts {
         left_out: checked.left_out,
@@ -376,7 +376,7 @@ fn write_report(path: &Path, source: &Source, checked: &Checked) -> Result<PathB
 }
 
 /// Writes the anomalies that are cycles as graphs.
-fn write_graphs(path: &Path, source: &Source, verdict: &RunVerdict) -> Result<PathBuf, HistoryError> {
+fn write_graphs(path: &Path, source: &Source, verdict: &RunVerdict) -> Result<PathBuf, InputFailure> {
     let graphs = verdict.checkers.iter().flat_map(|checker| {
         checker.anomalies.iter().filter_map(move |anomaly| {
             let graph = anomaly.details.get("dot").and_then(serde_json::Value::as_str)?;
@@ -391,13 +391,13 @@ fn write_graphs(path: &Path, source: &Source, verdict: &RunVerdict) -> Result<Pa
 }
 
 /// Writes a file about a history: to this path, or into it if it is a folder.
-fn write_file(path: &Path, source: &Source, extension: &str, text: &str) -> Result<PathBuf, HistoryError> {
+fn write_file(path: &Path, source: &Source, extension: &str, text: &str) -> Result<PathBuf, InputFailure> {
     let path = if path.is_dir() {
         let name = source.to_string().trim_matches(['.', '/']).replace(['/', '\\'], "-");
         path.join(format!("{name}.{extension}"))
     } else {
         path.to_owned()
     };
-    std::fs::write(&path, text).map_err(|error| HistoryError::output(path.display(), &error))?;
+    std::fs::write(&path, text).map_err(|error| InputFailure::output(path.display(), &error))?;
     Ok(path)
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{Checked, Exhausted};
 use crate::args::CheckArguments;
-use crate::commands::history::{HistoryError, Source};
+use crate::commands::history::{InputFailure, Source};
 use crate::commands::results::print_paragraph;
 use crate::exit::Exit;
 use crate::terminal;
@@ -39,7 +39,7 @@ impl<'a> Output<'a> {
     pub(super) fn add(
         &mut self,
         source: &Source,
-        result: &Result<Checked, HistoryError>,
+        result: &Result<Checked, InputFailure>,
         report: Option<&Path>,
     ) {
         if let Err(failure) = result {
@@ -160,7 +160,7 @@ impl<'a> Output<'a> {
         }
     }
 
-    fn object(&self, source: &Source, result: &Result<Checked, HistoryError>) -> Value {
+    fn object(&self, source: &Source, result: &Result<Checked, InputFailure>) -> Value {
         let mut object = match result {
             Ok(checked) => {
                 let mut object = json!(checked.verdict);
