@@ -75,10 +75,10 @@ impl InputFailure {
 impl From<HistoryError> for InputFailure {
     fn from(error: HistoryError) -> InputFailure {
         match error {
-            InputFailure::Malformed { line, reason } => {
+            HistoryError::Malformed { line, reason } => {
                 InputFailure { line: Some(line), ..InputFailure::input(reason) }
             }
-            InputFailure::Io { source, .. } => InputFailure::input(source),
+            HistoryError::Io { source, .. } => InputFailure::input(source),
         }
     }
 }
@@ -204,8 +204,8 @@ fn read_cobra_logs(folder: &Path) -> Result<Recording, InputFailure> {
     let logs: Vec<CobraLog<'_>> = logs.iter().map(|(name, bytes)| CobraLog { name, bytes }).collect();
     let mut recording = formats::read_cobra(&logs).map_err(|error| match error {
         // A binary log has no lines; the reason names the byte.
-        InputFailure::Malformed { reason, .. } => InputFailure::input(reason),
-        error @ InputFailure::Io { .. } => error.into(),
+        HistoryError::Malformed { reason, .. } => InputFailure::input(reason),
+        error @ HistoryError::Io { .. } => error.into(),
     })?;
     if skipped > 0 {
         recording.notes.push(format!("{skipped} files beside the logs were skipped: .debug and .error"));
