@@ -405,7 +405,7 @@ mod tests {
                 record.add_anomaly(
                     &class.to_string(),
                     *class,
-                    crate::interpreter::FailedSeed::new(*class, "", "").anomaly,
+                    crate::interpreter::Failure::new(*class, "", "").anomaly,
                 );
             }
             let verdict = RunVerdict::new(record.checks, Vec::new(), Vec::new(), record.totals, record.ended);
