@@ -7,7 +7,7 @@ use rashomon_results::RunFolder;
 use rashomon_workloads::Workload;
 
 use super::live::fresh_id;
-use super::{Outcome, RunError, Settings, Source, Subject, execute};
+use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::plan::Plan;
 use crate::progress::Observer;
 
@@ -31,7 +31,7 @@ pub fn maelstrom(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
+) -> Result<FinishedRun, RunError> {
     let MaelstromTest { plan, clients, checkers, availability, config } = test;
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let subject =

@@ -51,7 +51,7 @@ pub struct Settings {
     /// Whether every packet on the `tun` fabric is written to `packets.pcapng`.
     pub keep_packets: bool,
     /// Whether a run against real processes goes on after its first violation.
-    pub keep_going: bool,
+    pub full_length: bool,
     /// Limits on the checkers' time and memory.
     pub limits: Limits,
     /// What becomes of real nodes after the verdict.
@@ -66,13 +66,13 @@ pub enum Afterwards {
     CleanUp,
     /// They have ended, and their data stays.
     KeepData,
-    /// They go on until [`Outcome::held`] is dropped, and their data stays.
+    /// They go on until [`FinishedRun::held`] is dropped, and their data stays.
     Hold,
 }
 
 /// The result of a run.
 #[derive(Debug)]
-pub struct Outcome {
+pub struct FinishedRun {
     /// The run's folder.
     pub folder: RunFolder,
     /// The plan as stored in the folder, with the command that repeats it.
@@ -236,7 +236,7 @@ fn execute(
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
     start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
-) -> Result<Outcome, RunError> {
+) -> Result<FinishedRun, RunError> {
     let begun = Instant::now();
     let plan = source.interpreter_plan();
     let file = crate::plan::PlanFile { command: Some(settings.command.clone()), ..source.plan().to_file() };
@@ -335,7 +335,7 @@ fn execute(
         folder.write_report()?;
     }
     index::write(&settings.out)?;
-    Ok(Outcome { folder, plan: stored_plan, verdict, history, failure, held })
+    Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, held })
 }
 
 /// Runs the checkers. Returns their verdicts, the history, and whether that is only an excerpt of a long history.

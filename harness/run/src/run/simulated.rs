@@ -10,7 +10,7 @@ use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError
 use rashomon_sim::Config;
 
 use super::watchdog::watch;
-use super::{Outcome, RunError, Settings, Source, Subject, execute};
+use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::check::{self, Limits};
 use crate::interpreter::{Interpreter, Sink};
 use crate::plan::Plan;
@@ -29,7 +29,7 @@ pub fn simulated(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
+) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let source = Source::Plan(plan);
     let start = |_: &Path| plan.system.simulate(config(source));
@@ -42,7 +42,7 @@ pub fn scheduled(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
+) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &schedule.plan.system.name)?;
     scheduled_in(folder, schedule, settings, observer, interrupted)
 }
@@ -54,7 +54,7 @@ pub fn scheduled_in(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
+) -> Result<FinishedRun, RunError> {
     folder.write_shrunk(&schedule.to_text())?;
     let source = Source::Schedule(schedule);
     let subject = Subject::of(&schedule.script(), true);
@@ -176,7 +176,7 @@ mod tests {
     use crate::progress::NoObserver;
 
     /// Simulates a seed, and checks a history in memory only if its file is at most this long.
-    fn checked(bugs: &[&str], in_memory: u64) -> Outcome {
+    fn checked(bugs: &[&str], in_memory: u64) -> FinishedRun {
         let bugs = bugs.iter().map(|bug| (*bug).to_owned()).collect();
         let (system, workload) = (Some("raft".to_owned()), Some("register".to_owned()));
         let flags = PlanFile { version: 1, system, workload, bugs, ..PlanFile::default() };
@@ -189,7 +189,7 @@ mod tests {
             command: String::new(),
             system_version: String::new(),
             keep_packets: false,
-            keep_going: true,
+            full_length: true,
             limits: Limits { in_memory, ..Limits::default() },
         };
         let outcome = simulated(&plan, &settings, &mut NoObserver, &AtomicBool::new(false)).unwrap();
@@ -201,7 +201,7 @@ mod tests {
     fn a_history_that_is_too_long_for_memory_gets_the_same_verdicts() {
         for bugs in [&[][..], &["retry-not-deduplicated"]] {
             let (short, long) = (checked(bugs, u64::MAX), checked(bugs, 0));
-            let verdicts = |outcome: &Outcome| -> Vec<(String, Validity)> {
+            let verdicts = |outcome: &FinishedRun| -> Vec<(String, Validity)> {
                 let checkers = outcome.verdict.checkers.iter();
                 checkers.map(|verdict| (verdict.checker.clone(), verdict.valid)).collect()
             };

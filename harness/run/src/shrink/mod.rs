@@ -25,9 +25,9 @@ use thiserror::Error;
 use crate::check::Limits;
 use crate::plan::Plan;
 use crate::progress::NoObserver;
-use crate::run::{Outcome, SimulatedRun, Source, simulate};
+use crate::run::{FinishedRun, SimulatedRun, Source, simulate};
 use crate::schedule::Schedule;
-use search::Search;
+use search::Shrinker;
 pub use search::{Effort, Progress};
 
 /// How long before the anomaly the trace of a run starts that was not shrunk.
@@ -76,7 +76,7 @@ pub fn shrink(
         .filter(|_| original.verdict.valid == Validity::Invalid)
         .ok_or(NotShrunk::NotInvalid(original.verdict.valid))?;
     let whole = Schedule::of(&plan, &original.history, &original.schedule);
-    let search = Search::new(finding.clone(), effort, begun, interrupted, watch);
+    let search = Shrinker::new(finding.clone(), effort, begun, interrupted, watch);
     let generated = Schedule::generated(plan.clone());
     // A checker's claim that work is stuck needs the whole closing phase, after all faults.
     let needs_closing = original
@@ -145,7 +145,7 @@ fn size(schedule: &Schedule, run: &SimulatedRun) -> Size {
 }
 
 /// Writes the trace of a run around its anomaly, and the report: for a run that was not shrunk.
-pub fn trace(plan: &Plan, outcome: &Outcome, interrupted: &AtomicBool) -> Result<(), StoreError> {
+pub fn trace(plan: &Plan, outcome: &FinishedRun, interrupted: &AtomicBool) -> Result<(), StoreError> {
     let found = found_at(&outcome.verdict, &outcome.history);
     let from = found.unwrap_or_default() - BEFORE;
     let run = simulate(Source::Plan(plan), Limits::default(), Some(from), &mut NoObserver, interrupted);

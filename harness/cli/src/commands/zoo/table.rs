@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_results::terminal::{Align, Table};
-use rashomon_run::zoo::{Examination, Outcome, Search, Variant};
+use rashomon_run::zoo::{Examination, SearchResult, Variant, ZooOutcome};
 
 /// The columns of results: their titles, and which of them are numbers.
 const COLUMNS: [(&str, Align); 7] = [
@@ -30,39 +30,39 @@ pub(super) fn name(examination: &Examination) -> String {
 /// The outcome in a word or two; capitals are for what makes the zoo fail.
 pub(super) fn state(examination: &Examination) -> &'static str {
     match (examination.outcome, examination.variant) {
-        (Outcome::Expected, Variant::Correct) => "no violation",
-        (Outcome::Expected, Variant::Flawed | Variant::Bug { .. }) => "found",
-        (Outcome::Expected, Variant::Control { .. }) => "not reported",
-        (Outcome::NotRun, _) => "not run",
-        (Outcome::Interrupted, _) => "interrupted",
-        (Outcome::Failed, _) => "FAILED",
-        (Outcome::NotSeen, _) => "NOT SEEN",
-        (Outcome::Missed, _) => "MISSED",
-        (Outcome::FalsePositive, _) => "FALSE POSITIVE",
+        (ZooOutcome::Expected, Variant::Correct) => "no violation",
+        (ZooOutcome::Expected, Variant::Flawed | Variant::Bug { .. }) => "found",
+        (ZooOutcome::Expected, Variant::Control { .. }) => "not reported",
+        (ZooOutcome::NotRun, _) => "not run",
+        (ZooOutcome::Interrupted, _) => "interrupted",
+        (ZooOutcome::Failed, _) => "FAILED",
+        (ZooOutcome::NotSeen, _) => "NOT SEEN",
+        (ZooOutcome::Missed, _) => "MISSED",
+        (ZooOutcome::FalsePositive, _) => "FALSE POSITIVE",
     }
 }
 
 /// The outcome in a sentence.
 pub(super) fn explain(examination: &Examination) -> String {
-    let searches: Vec<&Search> = std::iter::once(&examination.sim).chain(&examination.live).collect();
+    let searches: Vec<&SearchResult> = std::iter::once(&examination.sim).chain(&examination.live).collect();
     let runs: u64 = searches.iter().map(|search| search.runs).sum();
     let by = found_by(examination);
     match (examination.outcome, examination.variant) {
-        (Outcome::Expected, Variant::Correct) => format!("no violation in {runs} runs"),
-        (Outcome::Expected, Variant::Flawed | Variant::Bug { .. }) => format!("found by {by}"),
-        (Outcome::Expected, Variant::Control { .. }) => {
+        (ZooOutcome::Expected, Variant::Correct) => format!("no violation in {runs} runs"),
+        (ZooOutcome::Expected, Variant::Flawed | Variant::Bug { .. }) => format!("found by {by}"),
+        (ZooOutcome::Expected, Variant::Control { .. }) => {
             let seen: u64 = searches.iter().map(|search| search.seen).sum();
             format!("occurred in {seen} of {runs} runs, and was never reported")
         }
-        (Outcome::NotRun, _) => "not run".to_owned(),
-        (Outcome::Interrupted, _) => format!("interrupted after {runs} runs"),
-        (Outcome::Failed, _) => {
+        (ZooOutcome::NotRun, _) => "not run".to_owned(),
+        (ZooOutcome::Interrupted, _) => format!("interrupted after {runs} runs"),
+        (ZooOutcome::Failed, _) => {
             let first = searches.iter().find_map(|search| search.problems.first());
             first.cloned().unwrap_or_else(|| "a run failed".to_owned())
         }
-        (Outcome::NotSeen, _) => format!("the allowed behaviour never occurred in {runs} runs"),
-        (Outcome::Missed, _) => format!("not found in {runs} runs"),
-        (Outcome::FalsePositive, _) => format!("a violation was reported by {by}, and there is none"),
+        (ZooOutcome::NotSeen, _) => format!("the allowed behaviour never occurred in {runs} runs"),
+        (ZooOutcome::Missed, _) => format!("not found in {runs} runs"),
+        (ZooOutcome::FalsePositive, _) => format!("a violation was reported by {by}, and there is none"),
     }
 }
 
@@ -117,13 +117,14 @@ pub(super) fn for_page(examinations: &[Examination]) -> String {
 /// The cells of an examination, one for each column.
 fn cells(examination: &Examination) -> [String; 7] {
     let dash = || "-".to_owned();
-    let result = |search: &Search| match examination.variant {
+    let result = |search: &SearchResult| match examination.variant {
         Variant::Correct if search.runs == 1 => "1 run".to_owned(),
         Variant::Correct => format!("{} runs", search.runs),
         Variant::Flawed | Variant::Bug { .. } => format!("{}/{}", search.found, search.searches),
         Variant::Control { .. } => format!("{}/{}", search.seen, search.runs),
     };
-    let time = |search: &Search| search.median_ms.map_or_else(dash, |ms| short(Duration::from_millis(ms)));
+    let time =
+        |search: &SearchResult| search.median_ms.map_or_else(dash, |ms| short(Duration::from_millis(ms)));
     let live = examination.live.as_ref();
     [
         state(examination).to_owned(),
@@ -159,8 +160,8 @@ mod tests {
 
     use super::*;
 
-    fn search(found: u64, found_by: &[&str]) -> Search {
-        Search {
+    fn search(found: u64, found_by: &[&str]) -> SearchResult {
+        SearchResult {
             searches: 5,
             found,
             runs: 10_000,
@@ -168,7 +169,7 @@ mod tests {
             median_seeds: Some(1999),
             median_ms: Some(123_456),
             found_by: found_by.iter().map(|&name| name.to_owned()).collect(),
-            ..Search::default()
+            ..SearchResult::default()
         }
     }
 
@@ -203,8 +204,8 @@ mod tests {
     fn a_page_has_seeds_and_times_of_simulation_and_of_real_processes() {
         let subjects = Subject::all(systems().filter(|info| info.name == "raft"));
         let subject = subjects.iter().find(|subject| subject.variant.name() == Some("local-read")).unwrap();
-        let sim = Search { median_seeds: Some(7), median_ms: Some(340), ..search(5, &["invariants"]) };
-        let live = Search { median_seeds: Some(1), median_ms: Some(20_500), ..search(4, &["lock"]) };
+        let sim = SearchResult { median_seeds: Some(7), median_ms: Some(340), ..search(5, &["invariants"]) };
+        let live = SearchResult { median_seeds: Some(1), median_ms: Some(20_500), ..search(4, &["lock"]) };
         let page = for_page(&[Examination::new(subject, Some(sim), Some(live))]);
         let row: Vec<&str> = page.lines().nth(2).unwrap().split('|').map(str::trim).collect();
         let expected = [
@@ -226,7 +227,7 @@ mod tests {
     #[test]
     fn what_was_not_tried_is_a_dash() {
         let subject = &Subject::all(systems().filter(|info| info.name == "echo"))[0];
-        let nothing = Search { searches: 1, runs: 50, ..Search::default() };
+        let nothing = SearchResult { searches: 1, runs: 50, ..SearchResult::default() };
         let examination = Examination::new(subject, Some(nothing), None);
         assert_eq!(cells(&examination), ["no violation", "50 runs", "-", "-", "-", "-", ""]);
     }

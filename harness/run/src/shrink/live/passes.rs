@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::candidate::{Candidate, Period};
 use super::script::on_leader_only;
-use super::search::{Search, Threshold};
+use super::search::{LiveShrinker, Threshold};
 use crate::plan::Plan;
 use crate::shrink::minimize::minimize;
 
@@ -19,7 +19,7 @@ const MIN_RECOVERY: Duration = Duration::from_secs(3);
 const MIN_PERIOD: Duration = Duration::from_secs(1);
 
 /// The smallest candidate that fails repeatedly.
-pub(super) fn all(search: &mut Search<'_>, whole: &Candidate) -> Option<Candidate> {
+pub(super) fn all(search: &mut LiveShrinker<'_>, whole: &Candidate) -> Option<Candidate> {
     // The system never had more time to recover than this.
     let idle = whole.periods().into_iter().filter(|period| period.is_idle);
     let recovery = idle.map(|period| period.length).fold(MIN_RECOVERY, Duration::max);
@@ -50,7 +50,7 @@ type Pass = fn(&Plan, &mut Candidate, Attempt<'_>);
 type Attempt<'a> = &'a mut dyn FnMut(&mut Candidate, Candidate) -> bool;
 
 /// Tries short guesses around the anomaly and then the whole run, with one more miss allowed in each round.
-fn reproduce(search: &mut Search<'_>, whole: &Candidate, recovery: Duration) -> Option<Candidate> {
+fn reproduce(search: &mut LiveShrinker<'_>, whole: &Candidate, recovery: Duration) -> Option<Candidate> {
     let count = whole.faults.len();
     let singles = (0..count.min(SINGLE_GUESSES)).map(|only| whole.keeping(|rank| rank == only));
     let sizes = successors(Some(2), |size| Some(size * 2)).take_while(|size| *size < count);
@@ -70,7 +70,7 @@ fn reproduce(search: &mut Search<'_>, whole: &Candidate, recovery: Duration) -> 
 }
 
 /// Removes faults, first those far from the anomaly. At most `idle` stays between the others.
-fn fewer_faults(search: &mut Search<'_>, from: &Candidate, idle: Duration) -> Candidate {
+fn fewer_faults(search: &mut LiveShrinker<'_>, from: &Candidate, idle: Duration) -> Candidate {
     let threshold =
         Threshold { failures: 2, misses: search.budget.tries.max(search.tally(from).misses() + 1) };
     let mut ranks: Vec<usize> = from.faults.iter().map(|fault| fault.rank).collect();

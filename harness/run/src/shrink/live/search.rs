@@ -21,7 +21,7 @@ struct Record {
     took: Duration,
 }
 
-pub(super) struct Search<'a> {
+pub(super) struct LiveShrinker<'a> {
     pub(super) base: &'a Plan,
     pub(super) budget: Budget,
     runner: &'a mut dyn Runner,
@@ -33,10 +33,10 @@ pub(super) struct Search<'a> {
     stopped: bool,
 }
 
-impl<'a> Search<'a> {
-    pub(super) fn new(base: &'a Plan, budget: Budget, runner: &'a mut dyn Runner) -> Search<'a> {
+impl<'a> LiveShrinker<'a> {
+    pub(super) fn new(base: &'a Plan, budget: Budget, runner: &'a mut dyn Runner) -> LiveShrinker<'a> {
         let budget = Budget { jobs: budget.jobs.max(1), ..budget };
-        Search {
+        LiveShrinker {
             base,
             budget,
             runner,

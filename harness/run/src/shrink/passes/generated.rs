@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::super::minimize::minimize;
-use super::super::search::Search;
+use super::super::search::Shrinker;
 use super::{faults, fewer_faults, up_to};
 use crate::plan::{Nemesis, Plan, RecordedFault};
 use crate::schedule::Schedule;
@@ -17,7 +17,7 @@ const MIN_TIME: Duration = Duration::from_millis(100);
 
 /// Simplifies a failing run until the time is up. `injected` are the faults that its plan and its scenarios drew.
 pub(in crate::shrink) fn all(
-    search: &Search<'_>,
+    search: &Shrinker<'_>,
     mut current: Schedule,
     injected: &[RecordedFault],
 ) -> Schedule {
@@ -46,7 +46,7 @@ pub(in crate::shrink) fn all(
 }
 
 /// The first of the candidates that fails, or else the current run.
-fn first(search: &Search<'_>, current: Schedule, candidates: &[Schedule]) -> Schedule {
+fn first(search: &Shrinker<'_>, current: Schedule, candidates: &[Schedule]) -> Schedule {
     search
         .first(candidates.len(), &|number| candidates[number].clone())
         .map_or(current, |number| candidates[number].clone())
