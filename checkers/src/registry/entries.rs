@@ -149,7 +149,6 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     },
     CheckerEntry::new("lookup-agreement", |_| Box::new(LookupAgreement)),
     CheckerEntry {
-        aliases: &["sections"],
         is_by_key: true,
         ..CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections))
     },

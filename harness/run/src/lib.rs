@@ -33,7 +33,7 @@ pub use plan::{Nemesis, Plan, PlanError};
 pub use rashomon_live::{Access, FabricKind, acquire_tun, check_tun, try_tun};
 pub use replay::replay;
 pub use run::{
-    Afterwards, MaelstromTest, Outcome, RunError, Settings, in_memory, info, live, maelstrom, scheduled,
+    Afterwards, FinishedRun, MaelstromTest, RunError, Settings, in_memory, info, live, maelstrom, scheduled,
     scheduled_in, simulated,
 };
 pub use schedule::Schedule;

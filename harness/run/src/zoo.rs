@@ -85,7 +85,7 @@ impl Variant {
 
 /// What searches came to.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Search {
+pub struct SearchResult {
     /// How many searches there were.
     pub searches: u64,
     /// How many of them found a violation.
@@ -111,7 +111,7 @@ pub struct Search {
 /// How a subject did, from good to bad.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outcome {
+pub enum ZooOutcome {
     /// As it should: a bug was found by every search, anything else showed no violation.
     Expected,
     /// Ctrl-C came before the search began.
@@ -128,13 +128,15 @@ pub enum Outcome {
     FalsePositive,
 }
 
-impl Outcome {
+impl ZooOutcome {
     /// The verdict that follows for the zoo.
     pub fn valid(self) -> Validity {
         match self {
-            Outcome::Expected => Validity::Valid,
-            Outcome::NotRun | Outcome::Interrupted | Outcome::Failed | Outcome::NotSeen => Validity::Unknown,
-            Outcome::Missed | Outcome::FalsePositive => Validity::Invalid,
+            ZooOutcome::Expected => Validity::Valid,
+            ZooOutcome::NotRun | ZooOutcome::Interrupted | ZooOutcome::Failed | ZooOutcome::NotSeen => {
+                Validity::Unknown
+            }
+            ZooOutcome::Missed | ZooOutcome::FalsePositive => Validity::Invalid,
         }
     }
 }
@@ -148,22 +150,22 @@ pub struct Examination {
     #[serde(flatten)]
     pub variant: Variant,
     /// How it did.
-    pub outcome: Outcome,
+    pub outcome: ZooOutcome,
     /// What was found in virtual time.
-    pub sim: Search,
+    pub sim: SearchResult,
     /// What was found against real processes, if that was tried.
-    pub live: Option<Search>,
+    pub live: Option<SearchResult>,
 }
 
 impl Examination {
     /// Checks what the searches found; without any, the subject was not run.
-    pub fn new(subject: &Subject, sim: Option<Search>, live: Option<Search>) -> Examination {
+    pub fn new(subject: &Subject, sim: Option<SearchResult>, live: Option<SearchResult>) -> Examination {
         let variant = subject.variant;
         let outcomes = sim.iter().chain(&live).map(|search| search.outcome(variant));
         Examination {
             system: subject.system.name,
             variant,
-            outcome: outcomes.max().unwrap_or(Outcome::NotRun),
+            outcome: outcomes.max().unwrap_or(ZooOutcome::NotRun),
             sim: sim.unwrap_or_default(),
             live,
         }
@@ -188,20 +190,20 @@ fn is_problem(verdict: &RunVerdict, has_bug: bool) -> bool {
         && !(has_bug && verdict.class == Some(Class::Liveness))
 }
 
-impl Search {
-    fn outcome(&self, variant: Variant) -> Outcome {
+impl SearchResult {
+    fn outcome(&self, variant: Variant) -> ZooOutcome {
         if !variant.is_faulty() && self.found > 0 {
-            Outcome::FalsePositive
+            ZooOutcome::FalsePositive
         } else if !self.problems.is_empty() {
-            Outcome::Failed
+            ZooOutcome::Failed
         } else if self.is_interrupted {
-            Outcome::Interrupted
+            ZooOutcome::Interrupted
         } else {
             match variant {
-                Variant::Flawed | Variant::Bug { .. } if self.found < self.searches => Outcome::Missed,
-                Variant::Control { .. } if self.seen == 0 => Outcome::NotSeen,
+                Variant::Flawed | Variant::Bug { .. } if self.found < self.searches => ZooOutcome::Missed,
+                Variant::Control { .. } if self.seen == 0 => ZooOutcome::NotSeen,
                 Variant::Correct | Variant::Flawed | Variant::Bug { .. } | Variant::Control { .. } => {
-                    Outcome::Expected
+                    ZooOutcome::Expected
                 }
             }
         }
@@ -214,7 +216,7 @@ impl Search {
         self.found_by.extend(checkers.map(|checker| checker.checker.clone()));
     }
 
-    fn with_medians(mut self, seeds: Vec<u64>, times: Vec<Duration>) -> Search {
+    fn with_medians(mut self, seeds: Vec<u64>, times: Vec<Duration>) -> SearchResult {
         self.median_seeds = median(seeds);
         self.median_ms = median(times).map(|time| time.as_millis() as u64);
         self
@@ -258,14 +260,24 @@ impl Subject {
         plan_of(seed, &self.flags())
     }
 
+    /// The plan of a seed against real processes.
+    pub fn live_plan(&self, seed: u64) -> Result<Plan, PlanError> {
+        let flags = PlanFile { seed: Some(seed), ..self.flags() };
+        if self.black_box {
+            plan_in(Environment::Processes, seed, &flags)
+        } else {
+            Plan::assemble(flags, None, None, Faults::default(), seed)
+        }
+    }
+
     /// Searches in virtual time. Where no violation is expected, one search runs all its seeds.
-    pub fn simulate(&self, effort: &Effort, interrupted: &AtomicBool) -> Result<Search, PlanError> {
+    pub fn simulate(&self, effort: &Effort, interrupted: &AtomicBool) -> Result<SearchResult, PlanError> {
         // What is wrong with the plan is wrong for every seed.
         self.plan(0)?;
         let is_faulty = self.variant.is_faulty();
         let (searches, most) =
             if is_faulty { (effort.searches, effort.seeds) } else { (1, effort.correct_seeds) };
-        let mut search = Search { searches, ..Search::default() };
+        let mut search = SearchResult { searches, ..SearchResult::default() };
         let (mut seeds, mut times) = (Vec::new(), Vec::new());
         for first in (0..search.searches).map(|number| number * APART) {
             let begun = Instant::now();
@@ -286,7 +298,7 @@ impl Subject {
                 seeds.push(failure.seed - first + 1);
                 times.push(begun.elapsed());
             }
-            let problem = |failure: crate::sweep::Failure| {
+            let problem = |failure: crate::sweep::FailedSeed| {
                 format!("seed {}: {}", failure.seed, failure.verdict.summary)
             };
             let has_bug = is_faulty && !invalid.is_empty();
@@ -309,11 +321,11 @@ impl Subject {
         effort: &Effort,
         settings: &Settings,
         interrupted: &AtomicBool,
-    ) -> Result<Option<Search>, PlanError> {
+    ) -> Result<Option<SearchResult>, PlanError> {
         if !self.black_box && matches!(self.variant, Variant::Bug { found_in: FoundIn::Sim, .. }) {
             return Ok(None);
         }
-        let mut search = Search { searches: effort.searches, ..Search::default() };
+        let mut search = SearchResult { searches: effort.searches, ..SearchResult::default() };
         let (mut runs, mut times) = (Vec::new(), Vec::new());
         for number in 0..search.searches {
             let begun = Instant::now();
@@ -323,12 +335,7 @@ impl Subject {
                     return Ok(Some(search.with_medians(runs, times)));
                 }
                 let seed = number * effort.live + run;
-                let flags = PlanFile { seed: Some(seed), ..self.flags() };
-                let plan = if self.black_box {
-                    plan_in(Environment::Processes, seed, &flags)?
-                } else {
-                    Plan::assemble(flags, None, None, Faults::default(), seed)?
-                };
+                let plan = self.live_plan(seed)?;
                 search.runs += 1;
                 let outcome = match live(&plan, settings, &mut NoObserver, interrupted) {
                     Ok(outcome) => outcome,
@@ -369,20 +376,25 @@ mod tests {
     fn outcomes_follow_from_what_is_expected() {
         let bug = Variant::Bug { bug: "b", found_in: FoundIn::Live };
         let control = Variant::Control { control: "c" };
-        let search = |found, seen| Search { searches: 3, found, runs: 9, seen, ..Search::default() };
-        assert_eq!(search(0, 0).outcome(Variant::Correct), Outcome::Expected);
-        assert_eq!(search(1, 0).outcome(Variant::Correct), Outcome::FalsePositive);
-        assert_eq!(search(3, 0).outcome(Variant::Flawed), Outcome::Expected);
-        assert_eq!(search(0, 0).outcome(Variant::Flawed), Outcome::Missed);
-        assert_eq!(search(3, 0).outcome(bug), Outcome::Expected);
-        assert_eq!(search(2, 0).outcome(bug), Outcome::Missed, "one search did not find it");
-        assert_eq!(search(0, 1).outcome(control), Outcome::Expected);
-        assert_eq!(search(0, 0).outcome(control), Outcome::NotSeen);
-        assert_eq!(search(1, 5).outcome(control), Outcome::FalsePositive);
-        let failed = Search { problems: vec!["a node crashed".into()], ..search(3, 1) };
-        assert_eq!(failed.outcome(bug), Outcome::Failed);
-        let interrupted = Search { is_interrupted: true, ..search(0, 0) };
-        assert_eq!(interrupted.outcome(bug), Outcome::Interrupted, "not missed: the search was not complete");
+        let search =
+            |found, seen| SearchResult { searches: 3, found, runs: 9, seen, ..SearchResult::default() };
+        assert_eq!(search(0, 0).outcome(Variant::Correct), ZooOutcome::Expected);
+        assert_eq!(search(1, 0).outcome(Variant::Correct), ZooOutcome::FalsePositive);
+        assert_eq!(search(3, 0).outcome(Variant::Flawed), ZooOutcome::Expected);
+        assert_eq!(search(0, 0).outcome(Variant::Flawed), ZooOutcome::Missed);
+        assert_eq!(search(3, 0).outcome(bug), ZooOutcome::Expected);
+        assert_eq!(search(2, 0).outcome(bug), ZooOutcome::Missed, "one search did not find it");
+        assert_eq!(search(0, 1).outcome(control), ZooOutcome::Expected);
+        assert_eq!(search(0, 0).outcome(control), ZooOutcome::NotSeen);
+        assert_eq!(search(1, 5).outcome(control), ZooOutcome::FalsePositive);
+        let failed = SearchResult { problems: vec!["a node crashed".into()], ..search(3, 1) };
+        assert_eq!(failed.outcome(bug), ZooOutcome::Failed);
+        let interrupted = SearchResult { is_interrupted: true, ..search(0, 0) };
+        assert_eq!(
+            interrupted.outcome(bug),
+            ZooOutcome::Interrupted,
+            "not missed: the search was not complete"
+        );
     }
 
     #[test]
@@ -411,13 +423,16 @@ mod tests {
         let system = registry::system("raft").unwrap().info;
         let subject = &Subject::all([system])[1];
         let examination = Examination::new(subject, None, None);
-        assert_eq!((examination.outcome, examination.outcome.valid()), (Outcome::NotRun, Validity::Unknown));
+        assert_eq!(
+            (examination.outcome, examination.outcome.valid()),
+            (ZooOutcome::NotRun, Validity::Unknown)
+        );
         let interrupted = subject.simulate(
             &Effort { seeds: 5, correct_seeds: 5, searches: 1, jobs: 1, live: 0 },
             &AtomicBool::new(true),
         );
         let examination = Examination::new(subject, Some(interrupted.unwrap()), None);
-        assert_eq!(examination.outcome, Outcome::Interrupted);
+        assert_eq!(examination.outcome, ZooOutcome::Interrupted);
     }
 
     #[test]

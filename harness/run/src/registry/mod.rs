@@ -123,11 +123,14 @@ pub fn checker(name: &str, isolation: Option<Level>) -> Option<Box<dyn Checker>>
     rashomon_checkers::registry::find(name).map(|entry| entry.checker(isolation))
 }
 
-/// The reference system of that name, or an error that suggests the nearest.
-pub fn system(name: &str) -> Result<AnySystem, String> {
-    let all = systems();
-    let named = all.iter().find(|entry| entry.info.name == name).copied();
-    named.ok_or_else(|| unknown("system", name, all.iter().map(|entry| entry.info.name)))
+/// No reference system has this name. The message suggests the nearest one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", unknown("system", .0, systems().iter().map(|entry| entry.info.name)))]
+pub struct UnknownSystem(pub String);
+
+/// The reference system of that name.
+pub fn system(name: &str) -> Result<AnySystem, UnknownSystem> {
+    systems().into_iter().find(|entry| entry.info.name == name).ok_or_else(|| UnknownSystem(name.to_owned()))
 }
 
 /// The names of all systems: external programs that Rashomon knows come last.
@@ -136,7 +139,7 @@ pub fn names() -> Vec<&'static str> {
 }
 
 /// Runs a node process of this system, or one that hosts a program. The outer error says that there is no such system.
-pub fn run_node(system: &str, config: &Path) -> Result<Result<(), NodeError>, String> {
+pub fn run_node(system: &str, config: &Path) -> Result<Result<(), NodeError>, UnknownSystem> {
     Ok(match system {
         supervisor::SUPERVISOR => supervisor::run(config).map(|never| match never {}),
         supervisor::PIPES => supervisor::run_piped(config).map(|never| match never {}),

@@ -34,13 +34,9 @@ fn is_path(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"))
 }
 
-/// The file or program in `shop.toml:racy` or `etcd:lock`, and the variant. `etcd-lock` is the same as the latter.
+/// The file or program in `shop.toml:racy` or `etcd:lock`, and the variant.
 pub fn split_variant(name: &str) -> (&str, Option<&str>) {
-    let with_dash = |program: &'static str| {
-        let variant = name.strip_prefix(program)?.strip_prefix('-')?;
-        variants(program).iter().any(|known| known == variant).then_some((program, variant))
-    };
-    let split = name.rsplit_once(':').filter(|_| !is_path(name)).or_else(|| names().find_map(with_dash));
+    let split = name.rsplit_once(':').filter(|_| !is_path(name));
     split.map_or((name, None), |(file, variant)| (file, Some(variant)))
 }
 
@@ -128,12 +124,12 @@ mod tests {
         let with_variants = |name: &'static str| {
             variants(name)
                 .into_iter()
-                .map(move |variant| format!("{name}-{variant}"))
+                .map(move |variant| format!("{name}:{variant}"))
                 .chain([name.to_owned()])
         };
         for name in names().flat_map(with_variants) {
             let entry = read(&name, &BTreeMap::new()).unwrap_or_else(|error| panic!("{error}"));
-            assert_eq!(entry.name, name);
+            assert_eq!(entry.name, name.replace(':', "-"));
         }
     }
 

@@ -9,7 +9,7 @@ use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, RunId, Validity
 use rashomon_live::{Config, LiveWorld, program};
 use rashomon_results::RunFolder;
 
-use super::{Afterwards, Outcome, RunError, Settings, Source, Subject, execute};
+use super::{Afterwards, FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::SystemKind;
 use crate::custom::CustomTest;
 use crate::follow::Follower;
@@ -23,7 +23,7 @@ pub fn live(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
+) -> Result<FinishedRun, RunError> {
     static HOSTS: Mutex<()> = Mutex::new(());
     let _exclusive = plan.is_exclusive().then(|| HOSTS.lock().unwrap_or_else(PoisonError::into_inner));
     // A failure may have two suspected causes, and each repetition removes one.
@@ -36,13 +36,13 @@ pub(super) fn run(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
+) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let rules = CustomTest::new(plan, folder.path(), &settings.executable);
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     let subject = Subject { repeats, ..subject };
     let mut follower;
-    let observer = if settings.keep_going {
+    let observer = if settings.full_length {
         observer
     } else {
         follower = Follower::new(observer, subject.checkers, plan.isolation);

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{Checked, Exhausted};
 use crate::args::CheckArguments;
-use crate::commands::history::{Failure, Source};
+use crate::commands::history::{InputFailure, Source};
 use crate::commands::results::print_paragraph;
 use crate::exit::Exit;
 use crate::terminal;
@@ -36,7 +36,12 @@ impl<'a> Output<'a> {
     }
 
     /// Prints the result for one file.
-    pub(super) fn add(&mut self, source: &Source, result: &Result<Checked, Failure>, report: Option<&Path>) {
+    pub(super) fn add(
+        &mut self,
+        source: &Source,
+        result: &Result<Checked, InputFailure>,
+        report: Option<&Path>,
+    ) {
         if let Err(failure) = result {
             errln!("error: {}", failure.message(source));
         }
@@ -140,10 +145,10 @@ impl<'a> Output<'a> {
     fn advice(&self, exhausted: Exhausted) -> String {
         match exhausted {
             Exhausted::Time => {
-                let budget = self.arguments.budget_time;
+                let budget = self.arguments.budget;
                 let more = (budget * 10).max(Duration::from_secs(10));
                 let [budget, more] = [budget, more].map(|time| humantime::format_duration(time).to_string());
-                format!("the time budget of {budget} ran out; `--budget-time {more}` gives more")
+                format!("the time budget of {budget} ran out; `--budget {more}` gives more")
             }
             Exhausted::Memory => {
                 let budget = self.arguments.budget_memory.div_ceil(1 << 20);
@@ -155,7 +160,7 @@ impl<'a> Output<'a> {
         }
     }
 
-    fn object(&self, source: &Source, result: &Result<Checked, Failure>) -> Value {
+    fn object(&self, source: &Source, result: &Result<Checked, InputFailure>) -> Value {
         let mut object = match result {
             Ok(checked) => {
                 let mut object = json!(checked.verdict);

@@ -1,6 +1,6 @@
 //! The results of the zoo as a page of the documentation.
 
-use rashomon_run::zoo::{Effort, Examination, Outcome, Variant};
+use rashomon_run::zoo::{Effort, Examination, Variant, ZooOutcome};
 
 use super::table;
 use crate::commands::plan;
@@ -8,12 +8,15 @@ use crate::commands::plan;
 pub(super) fn page(examinations: &[Examination], effort: &Effort) -> String {
     let count = |wanted: fn(&Examination) -> bool| examinations.iter().filter(|one| wanted(one)).count();
     let bugs = count(|one| matches!(one.variant, Variant::Bug { .. }));
-    let found = count(|one| matches!(one.variant, Variant::Bug { .. }) && one.outcome == Outcome::Expected);
+    let found =
+        count(|one| matches!(one.variant, Variant::Bug { .. }) && one.outcome == ZooOutcome::Expected);
     let controls = count(|one| matches!(one.variant, Variant::Control { .. }));
     let Effort { seeds, correct_seeds, jobs, live, .. } = effort;
     let command = format!("{} zoo --markdown {}", plan::program(), super::flags(effort));
     let processes = match live {
-        0 => "the same against real processes, which `--live N` asks for; this run had none.".to_owned(),
+        0 => {
+            "the same against real processes, which `--live-seeds N` asks for; this run had none.".to_owned()
+        }
         runs => format!(
             "the same against real processes, where a search is at most {runs} runs. A dash means that it was not\n  \
              tried, as for bugs that show in simulation only."

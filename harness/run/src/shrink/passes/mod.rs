@@ -16,7 +16,7 @@ use std::time::Duration;
 use rashomon_core::Time;
 
 use super::minimize::minimize;
-use super::search::Search;
+use super::search::Shrinker;
 use crate::plan::{Plan, RecordedFault};
 use crate::schedule::{Schedule, ScheduledOp};
 
@@ -29,7 +29,7 @@ const MARGINS: [Duration; 4] = [
 ];
 
 /// Simplifies a failing run until the time is up.
-pub(super) fn all(search: &Search<'_>, whole: &Schedule) -> Schedule {
+pub(super) fn all(search: &Shrinker<'_>, whole: &Schedule) -> Schedule {
     search.step("the end", whole);
     let mut current = cut(search, whole.clone());
     let mut first = true;
@@ -64,7 +64,7 @@ pub(super) fn all(search: &Search<'_>, whole: &Schedule) -> Schedule {
 }
 
 /// Removes everything after the failure.
-fn cut(search: &Search<'_>, current: Schedule) -> Schedule {
+fn cut(search: &Shrinker<'_>, current: Schedule) -> Schedule {
     let Some(found) = search.fails(&current) else { return current };
     let limits: Vec<Duration> = MARGINS
         .iter()
@@ -90,14 +90,14 @@ fn up_to(current: &Schedule, limit: Duration) -> Schedule {
     shorter.with_faults(faults.collect())
 }
 
-fn fewer_faults(search: &Search<'_>, current: &Schedule) -> Schedule {
+fn fewer_faults(search: &Shrinker<'_>, current: &Schedule) -> Schedule {
     let left = minimize(current.faults().to_vec(), &|count, faults| {
         search.first(count, &|number| current.with_faults(faults(number)))
     });
     current.with_faults(left)
 }
 
-fn fewer_clients(search: &Search<'_>, current: &Schedule) -> Schedule {
+fn fewer_clients(search: &Shrinker<'_>, current: &Schedule) -> Schedule {
     let of = |clients: &[u64]| -> Schedule {
         let ops = current.ops.iter().filter(|op| clients.contains(&op.process)).cloned().collect();
         Schedule { ops, ..current.clone() }
@@ -107,7 +107,7 @@ fn fewer_clients(search: &Search<'_>, current: &Schedule) -> Schedule {
     of(&left)
 }
 
-fn fewer_ops(search: &Search<'_>, current: &Schedule) -> Schedule {
+fn fewer_ops(search: &Shrinker<'_>, current: &Schedule) -> Schedule {
     let with = |ops: Vec<ScheduledOp>| Schedule { ops, ..current.clone() };
     let left = minimize(current.ops.clone(), &|count, ops| search.first(count, &|number| with(ops(number))));
     with(left)
