@@ -22,37 +22,37 @@ impl FaultActions for MaelstromWorld {
     }
 
     fn kill_process(&mut self, node: NodeId, _power_fails: bool) -> Result<Killed, WorldError> {
-        self.states[&node].presence.set_absent(true);
+        self.members[&node].presence.set_absent(true);
         let process = self.kill(node)?;
-        self.states[&node].presence.set_absent(process);
+        self.members[&node].presence.set_absent(process);
         Ok(Killed { process, lost_bytes: 0 })
     }
 
     fn start_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        match self.states[&node].state {
+        match self.members[&node].state {
             State::Killed => self.launch(node),
             State::Starting(..) | State::Ready(_) | State::Crashed(_) => Ok(()),
         }
     }
 
     fn pause_process(&mut self, node: NodeId) -> Result<bool, WorldError> {
-        let Some(process) = self.state(node).process() else { return Ok(false) };
+        let Some(process) = self.member(node).process() else { return Ok(false) };
         process.stop().map_err(doing(format!("pausing {node}")))?;
-        self.state(node).paused = true;
-        self.states[&node].presence.set_absent(true);
+        self.member(node).paused = true;
+        self.members[&node].presence.set_absent(true);
         Ok(true)
     }
 
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
         let ready_by = self.clock.now() + self.config.ready_timeout;
-        let state = self.state(node);
-        if !std::mem::take(&mut state.paused) {
+        let member = self.member(node);
+        if !std::mem::take(&mut member.paused) {
             return Ok(());
         }
-        if let Some(process) = state.process() {
+        if let Some(process) = member.process() {
             process.resume().map_err(doing(format!("resuming {node}")))?;
         }
-        match &mut state.state {
+        match &mut member.state {
             State::Starting(_, _, until) => *until = ready_by.max(*until),
             State::Ready(_) => self.returned(node),
             State::Killed | State::Crashed(_) => {}
@@ -69,7 +69,7 @@ impl FaultActions for MaelstromWorld {
     }
 
     fn missed(&self, node: NodeId) -> u64 {
-        self.states[&node].presence.missed()
+        self.members[&node].presence.missed()
     }
 
     fn slow_syncs(&self, _node: NodeId) -> u64 {
@@ -86,7 +86,7 @@ impl MaelstromWorld {
     pub(super) fn returned(&mut self, node: NodeId) {
         let missed = self.missed(node);
         self.faults.node_returned(node, missed);
-        self.states[&node].presence.set_absent(false);
+        self.members[&node].presence.set_absent(false);
     }
 
     /// Checks that no fault is active and every node serves.
@@ -97,12 +97,12 @@ impl MaelstromWorld {
             return not_healed("a rule is still active on some links".to_owned());
         }
         let until = self.clock.now() + self.config.ready_timeout;
-        while self.states.values().any(|state| matches!(state.state, State::Starting(..)))
+        while self.members.values().any(|member| matches!(member.state, State::Starting(..)))
             && self.clock.now() < until
         {
             self.pump(until);
         }
-        match self.states.iter().find_map(|(node, state)| Some((node, state.problem()?))) {
+        match self.members.iter().find_map(|(node, member)| Some((node, member.problem()?))) {
             Some((node, problem)) => not_healed(format!("{node}: {problem}")),
             None => Ok(()),
         }

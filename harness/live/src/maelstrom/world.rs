@@ -42,7 +42,7 @@ pub struct MaelstromWorld {
     pub(super) config: MaelstromConfig,
     pub(super) clock: Clock,
     poller: Poller,
-    pub(super) states: BTreeMap<NodeId, NodeState>,
+    pub(super) members: BTreeMap<NodeId, Member>,
     pub(super) network: Messages,
     services: Services,
     /// How many messages went to the services and back.
@@ -54,7 +54,7 @@ pub struct MaelstromWorld {
 
 /// A node, across restarts of its process.
 #[derive(Debug)]
-pub(super) struct NodeState {
+pub(super) struct Member {
     /// Its folder. What its programs store in `data` outlives them.
     dir: PathBuf,
     pub(super) state: State,
@@ -83,11 +83,11 @@ pub(super) enum State {
     Crashed(String),
 }
 
-impl NodeState {
+impl Member {
     /// A node without a process, whose files are in this folder.
-    fn new(dir: PathBuf) -> Result<NodeState, WorldError> {
+    fn new(dir: PathBuf) -> Result<Member, WorldError> {
         std::fs::create_dir_all(dir.join("data")).map_err(doing(format!("creating {}", dir.display())))?;
-        Ok(NodeState {
+        Ok(Member {
             dir,
             state: State::Killed,
             paused: false,
@@ -157,14 +157,14 @@ impl MaelstromWorld {
             run: config.run,
             cap: config.journal_cap,
         };
-        let mut states = BTreeMap::new();
+        let mut members = BTreeMap::new();
         for node in &config.nodes {
-            states.insert(*node, NodeState::new(config.dir.join("nodes").join(node.to_string()))?);
+            members.insert(*node, Member::new(config.dir.join("nodes").join(node.to_string()))?);
         }
         let mut world = MaelstromWorld {
             clock,
             poller: Poller::new().map_err(doing("preparing to wait for programs"))?,
-            states,
+            members,
             network: Messages::start(config.seed, config.latency, &journal)
                 .map_err(doing("starting the network"))?,
             services: Services::new(config.seed.split("services")),
@@ -184,15 +184,15 @@ impl MaelstromWorld {
     /// Starts a node's process and sends it `init`.
     pub(super) fn launch(&mut self, node: NodeId) -> Result<(), WorldError> {
         let ready_by = self.clock.now() + self.config.ready_timeout;
-        let state = self.states.get_mut(&node).expect("every node has a state");
-        let process = Process::start(&self.config, node, &state.dir, state.watch.clone())
+        let member = self.members.get_mut(&node).expect("every node has a state");
+        let process = Process::start(&self.config, node, &member.dir, member.watch.clone())
             .map_err(doing(format!("starting {node}")))?;
         self.watch(node, &process).map_err(doing(format!("watching {node}")))?;
         let msg_id = self.clients.next_msg_id();
-        let state = self.state(node);
-        state.starts += 1;
-        state.overflowed = false;
-        state.state = State::Starting(process, msg_id, ready_by);
+        let member = self.member(node);
+        member.starts += 1;
+        member.overflowed = false;
+        member.state = State::Starting(process, msg_id, ready_by);
         let nodes = json!(self.config.nodes);
         self.send_setup(node, json!({"type": "init", "msg_id": msg_id, "node_id": node, "node_ids": nodes}));
         Ok(())
@@ -215,7 +215,7 @@ impl MaelstromWorld {
 
     /// Waits until every node is ready, at the start of a run.
     fn await_ready(&mut self) -> Result<(), WorldError> {
-        while self.states.values().any(|state| !matches!(state.state, State::Ready(_))) {
+        while self.members.values().any(|member| !matches!(member.state, State::Ready(_))) {
             for event in &self.events {
                 if let Event::Crash { node, report }
                 | Event::NotReady { node, report }
@@ -229,8 +229,8 @@ impl MaelstromWorld {
         Ok(())
     }
 
-    pub(super) fn state(&mut self, node: NodeId) -> &mut NodeState {
-        self.states.get_mut(&node).expect("every node has a state")
+    pub(super) fn member(&mut self, node: NodeId) -> &mut Member {
+        self.members.get_mut(&node).expect("every node has a state")
     }
 
     /// Handles what has happened. Waits for something no later than `until` if there was nothing.
@@ -274,32 +274,32 @@ impl MaelstromWorld {
         }
         // What a client misses is counted while it waits.
         if let Some(origin) = origin.filter(|(link, _)| !link.is_of_clients())
-            && !self.states[&to].presence.message_arrives()
+            && !self.members[&to].presence.message_arrives()
         {
             self.network.missed(now, origin);
         }
         // A starting node first learns its own name. Until then it gets only the replies of services.
-        let later = origin.is_some() && !matches!(self.states[&to].state, State::Ready(_));
+        let later = origin.is_some() && !matches!(self.members[&to].state, State::Ready(_));
         self.write(to, &line, later);
     }
 
     /// Adds a message to the input of a node, if it has a process. With `later`, it follows when the node is ready.
     fn write(&mut self, node: NodeId, line: &[u8], later: bool) {
         let shows = self.config.shows.received;
-        let state = self.state(node);
-        let Some(process) = state.process() else { return };
+        let member = self.member(node);
+        let Some(process) = member.process() else { return };
         if shows {
             eprint!("{node} received {}", String::from_utf8_lossy(line));
         }
         let fits = if later { process.hold(line) } else { process.send(line) };
-        if !fits && !std::mem::replace(&mut state.overflowed, true) {
+        if !fits && !std::mem::replace(&mut member.overflowed, true) {
             self.events.push_back(Event::Overload { node });
         }
     }
 
     fn flush_all(&mut self) {
         for node in self.config.nodes.clone() {
-            if !self.state(node).blocked {
+            if !self.member(node).blocked {
                 self.flush(node);
             }
         }
@@ -307,15 +307,15 @@ impl MaelstromWorld {
 
     /// Writes what waits for a node. Whatever its pipe does not take is written when there is room.
     fn flush(&mut self, node: NodeId) {
-        let state = self.states.get_mut(&node).expect("every node has a state");
-        let Some(process) = state.process() else { return };
+        let member = self.members.get_mut(&node).expect("every node has a state");
+        let Some(process) = member.process() else { return };
         let blocked = process.flush();
-        if blocked == state.blocked {
+        if blocked == member.blocked {
             return;
         }
-        state.blocked = blocked;
+        member.blocked = blocked;
         let interest = if blocked { Interest::Write } else { Interest::Nothing };
-        if let Some(stdin) = state.process().and_then(|process| process.stdin()) {
+        if let Some(stdin) = member.process().and_then(|process| process.stdin()) {
             // This cannot fail: the descriptor is open and in the poller.
             let _ = self.poller.modify(stdin, token(node, Source::Input), interest);
         }
@@ -333,7 +333,7 @@ impl MaelstromWorld {
     /// Reads a part of what a node has written, and handles it. Returns false if there is no more now.
     fn read_chunk(&mut self, node: NodeId) -> bool {
         let mut received: Vec<Vec<u8>> = Vec::new();
-        let Some(process) = self.state(node).process() else { return false };
+        let Some(process) = self.member(node).process() else { return false };
         let more = process.read(|lines| received.extend(lines.iter().map(|line| line.to_vec())));
         for line in received {
             if let Err((reason, line)) = self.receive(node, line) {
@@ -380,8 +380,8 @@ impl MaelstromWorld {
 
     /// Handles the reply of a starting node to `init` or `topology`.
     fn handle_start(&mut self, node: NodeId, reply: &Body) -> Result<(), String> {
-        let state = self.states.get_mut(&node).expect("every node has a state");
-        let State::Starting(_, expected, _) = &mut state.state else { return Ok(()) };
+        let member = self.members.get_mut(&node).expect("every node has a state");
+        let State::Starting(_, expected, _) = &mut member.state else { return Ok(()) };
         if reply.get("in_reply_to").and_then(Value::as_u64) != Some(*expected) {
             return Ok(());
         }
@@ -394,11 +394,11 @@ impl MaelstromWorld {
                 self.send_setup(node, topology);
             }
             (Some("init_ok" | "topology_ok"), _) => {
-                let state = std::mem::replace(&mut state.state, State::Killed);
+                let state = std::mem::replace(&mut member.state, State::Killed);
                 let State::Starting(mut process, ..) = state else { unreachable!("the node is starting") };
                 process.release();
-                state.state = State::Ready(process);
-                if !state.paused {
+                member.state = State::Ready(process);
+                if !member.paused {
                     self.returned(node);
                 }
             }
@@ -410,11 +410,11 @@ impl MaelstromWorld {
     /// Reports that a node wrote something invalid. The first report of a node has the last lines of its standard error.
     fn invalid(&mut self, node: NodeId, reason: &str, line: &[u8]) {
         let reason = format!("{reason}: `{}`", beginning(line).trim_end());
-        let state = self.state(node);
-        state.invalid += 1;
-        let line = match state.invalid {
+        let member = self.member(node);
+        member.invalid += 1;
+        let line = match member.invalid {
             1 => {
-                let last_lines = state.process().map(|process| process.last_lines(Duration::ZERO));
+                let last_lines = member.process().map(|process| process.last_lines(Duration::ZERO));
                 reason + &last_lines.unwrap_or_default()
             }
             ..MAX_INVALID => reason,
@@ -427,21 +427,21 @@ impl MaelstromWorld {
     /// Ends the call of a client process.
     fn end_call(&mut self, process: u64, attempt: Attempt) {
         if let Some((node, outcome)) = self.clients.end(process, attempt) {
-            self.states[&node].presence.request_ends();
+            self.members[&node].presence.request_ends();
             self.events.push_back(Event::Completion { process, outcome });
         }
     }
 
     /// When the next starting node must be ready.
     fn next_ready_by(&self) -> Option<Time> {
-        self.states.values().filter_map(NodeState::ready_by).min()
+        self.members.values().filter_map(Member::ready_by).min()
     }
 
     /// Ends the nodes that were not ready in time.
     fn end_late_starters(&mut self, now: Time) {
         for node in self.config.nodes.clone() {
-            if self.states[&node].ready_by().is_some_and(|ready_by| ready_by <= now) {
-                if let Some(process) = self.state(node).process() {
+            if self.members[&node].ready_by().is_some_and(|ready_by| ready_by <= now) {
+                if let Some(process) = self.member(node).process() {
                     // The node counts as crashed either way.
                     let _ = process.kill();
                 }
@@ -453,7 +453,7 @@ impl MaelstromWorld {
 
     /// A process of this node has ended. If it is the current one, the node has crashed.
     fn process_ended(&mut self, node: NodeId) {
-        let status = self.state(node).process().map(Process::exit_status);
+        let status = self.member(node).process().map(Process::exit_status);
         if let Some(Ok(Some(status))) = status {
             self.stays_down(node, &describe(status), |report| Event::Crash { node, report });
         }
@@ -463,18 +463,18 @@ impl MaelstromWorld {
     fn stays_down(&mut self, node: NodeId, end: &str, event: impl FnOnce(String) -> Event) {
         // Its last messages count.
         while self.read_chunk(node) {}
-        let Some(process) = self.state(node).process() else { return };
+        let Some(process) = self.member(node).process() else { return };
         let report = end.to_owned() + &process.last_lines(LAST_LINES);
         self.remove_process(node, State::Crashed(report.clone()));
         self.events.push_back(event(report));
     }
 
     fn remove_process(&mut self, node: NodeId, state: State) {
-        let state = self.state(node);
-        state.state = state;
+        let member = self.member(node);
+        member.state = state;
         // A pause ends with the process.
-        state.paused = false;
-        state.blocked = false;
+        member.paused = false;
+        member.blocked = false;
         for process in self.clients.waiting_for(node) {
             self.end_call(process, Attempt::Indeterminate("the process ended".to_owned()));
         }
@@ -482,7 +482,7 @@ impl MaelstromWorld {
 
     /// Kills a node's process. Returns false if there was none, or if it had already ended by itself.
     pub(super) fn kill(&mut self, node: NodeId) -> Result<bool, WorldError> {
-        let Some(process) = self.state(node).process() else { return Ok(false) };
+        let Some(process) = self.member(node).process() else { return Ok(false) };
         let status = process.kill().map_err(doing(format!("killing {node}")))?;
         if status.signal() == Some(rustix::process::Signal::KILL.as_raw()) {
             while self.read_chunk(node) {}
@@ -495,12 +495,12 @@ impl MaelstromWorld {
     }
 
     fn end_processes(&mut self) {
-        for state in self.states.values_mut() {
-            if let Some(process) = state.process() {
+        for member in self.members.values_mut() {
+            if let Some(process) = member.process() {
                 // A process that cannot be killed ends with the harness.
                 let _ = process.kill();
             }
-            state.state = State::Killed;
+            member.state = State::Killed;
         }
     }
 
@@ -511,7 +511,7 @@ impl MaelstromWorld {
         let network = Network {
             links: self.network.switch.counts(),
             nodes: self.config.nodes.iter().map(counters).collect(),
-            starts: self.states.iter().map(|(node, state)| (*node, state.starts)).collect(),
+            starts: self.members.iter().map(|(node, member)| (*node, member.starts)).collect(),
             machines: BTreeMap::new(),
             strays: 0,
             service_messages: Some(self.service_messages),
@@ -522,7 +522,7 @@ impl MaelstromWorld {
 
     /// The findings in the log of each node.
     pub fn logs(&self) -> BTreeMap<NodeId, crate::LogFindings> {
-        self.states.iter().map(|(node, state)| (*node, state.watch.findings())).collect()
+        self.members.iter().map(|(node, member)| (*node, member.watch.findings())).collect()
     }
 }
 
@@ -541,8 +541,8 @@ impl World for MaelstromWorld {
         let (node, request) = self.clients.begin(call, now);
         let link = Link { from: NodeId::CLIENTS, to: node };
         let fate = self.network.route(now, link, request.len(), || kind);
-        self.states[&node].presence.request_begins();
-        if matches!(self.states[&node].state, State::Ready(_)) || fate.deliveries.is_empty() {
+        self.members[&node].presence.request_begins();
+        if matches!(self.members[&node].state, State::Ready(_)) || fate.deliveries.is_empty() {
             self.network.forward(link, &fate, &request);
         } else {
             self.end_call(process, Attempt::Refused);
@@ -566,15 +566,15 @@ impl World for MaelstromWorld {
     }
 
     fn running(&self) -> Vec<NodeId> {
-        self.states
+        self.members
             .iter()
-            .filter(|(_, state)| state.is_alive() && !state.paused)
+            .filter(|(_, member)| member.is_alive() && !member.paused)
             .map(|(node, _)| *node)
             .collect()
     }
 
     fn last_output(&self, node: NodeId) -> String {
-        let State::Ready(process) = &self.states[&node].state else { return String::new() };
+        let State::Ready(process) = &self.members[&node].state else { return String::new() };
         format!("\n{node} is running{}", process.last_lines(Duration::ZERO))
     }
 
