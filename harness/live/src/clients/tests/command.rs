@@ -1,4 +1,4 @@
-//! ClientPool that are programs, and what becomes of those that misbehave. The programs are shell scripts.
+//! Clients that are programs, and what becomes of those that misbehave. The programs are shell scripts.
 
 use std::path::Path;
 
