@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rashomon_core::rpc::RequestExample;
 
+use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError, Table};
 use crate::requests::RequestTypes;
 use crate::{Endpoint, LastSeen, Template, Tls, etcd, http, nats, postgres, redis, zookeeper};
@@ -17,7 +18,7 @@ pub type Expand<'a> = &'a dyn Fn(&Template) -> String;
 /// A protocol over TCP, as a system file configures it.
 pub trait Adapter: Debug + Send + Sync {
     /// Whether clients can send requests like this one. An error says what is missing.
-    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String>;
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError>;
 
     /// Its certificates, which checks of nodes over HTTPS use too.
     fn tls(&self) -> Option<&Tls> {
@@ -29,7 +30,7 @@ pub trait Adapter: Debug + Send + Sync {
         self: Arc<Self>,
         expand: Expand<'_>,
         last_seen: &LastSeen,
-    ) -> Result<Box<dyn Endpoint>, String>;
+    ) -> Result<Box<dyn Endpoint>, AdapterError>;
 }
 
 type ReadTable = fn(Table, &RequestTypes) -> Result<Arc<dyn Adapter>, ProgramError>;
@@ -76,7 +77,7 @@ impl ClientProtocol {
     }
 
     /// Whether clients can send requests like this one. An error says what is missing.
-    pub fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
+    pub fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         match self {
             ClientProtocol::Adapter(adapter) => adapter.expresses(example),
             ClientProtocol::Command(_) => Ok(()),
@@ -99,12 +100,12 @@ pub(crate) fn address(table: &mut Table) -> Result<Template, ProgramError> {
 }
 
 /// Resolves a host and a port.
-pub(crate) fn socket_address(text: &str) -> Result<SocketAddrV4, String> {
-    let mut all = text
-        .to_socket_addrs()
-        .map_err(|error| format!("`{text}` is not an address such as 127.0.0.1:6379: {error}"))?;
+pub(crate) fn socket_address(text: &str) -> Result<SocketAddrV4, AdapterError> {
+    let mut all = text.to_socket_addrs().map_err(|error| {
+        AdapterError::Address(format!("`{text}` is not an address such as 127.0.0.1:6379: {error}"))
+    })?;
     all.find_map(|address| if let SocketAddr::V4(address) = address { Some(address) } else { None })
-        .ok_or_else(|| format!("`{text}` has no IPv4 address"))
+        .ok_or_else(|| AdapterError::Address(format!("`{text}` has no IPv4 address")))
 }
 
 /// The fields `user` and `password`.

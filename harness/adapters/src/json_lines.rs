@@ -7,6 +7,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 use crate::beginning;
+use crate::error::StreamError;
 use crate::server::{Connection, Endpoint, MAX_REPLY, Protocol, Server};
 use crate::stream::{self, CHUNK};
 
@@ -56,10 +57,10 @@ pub fn number(request: &Body) -> u64 {
 }
 
 /// Sends a request. An error says why the outcome is unknown.
-pub async fn send(mut writer: impl AsyncWrite + Unpin, request: &Body) -> Result<(), String> {
+pub async fn send(mut writer: impl AsyncWrite + Unpin, request: &Body) -> Result<(), StreamError> {
     let mut line = serde_json::to_vec(request).expect("a JSON object can be written as JSON");
     line.push(b'\n');
-    stream::send(&mut writer, &line).await
+    stream::send(&mut writer, &line).await.map_err(StreamError)
 }
 
 /// Reads until the reply to a request has arrived. An error says why the outcome is unknown.
@@ -67,10 +68,10 @@ pub async fn receive(
     mut reader: impl AsyncRead + Unpin,
     input: &mut Input,
     msg_id: u64,
-) -> Result<Attempt, String> {
+) -> Result<Attempt, StreamError> {
     loop {
         input.0.reserve(CHUNK);
-        stream::read_more(&mut reader, &mut input.0).await?;
+        stream::read_more(&mut reader, &mut input.0).await.map_err(StreamError)?;
         if let Some(attempt) = input.reply(msg_id)? {
             return Ok(attempt);
         }
@@ -83,19 +84,22 @@ pub struct Input(pub Vec<u8>);
 
 impl Input {
     /// Parses the complete lines up to the reply to this request, if it is among them.
-    pub fn reply(&mut self, msg_id: u64) -> Result<Option<Attempt>, String> {
+    pub fn reply(&mut self, msg_id: u64) -> Result<Option<Attempt>, StreamError> {
         while let Some(end) = self.0.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = self.0.drain(..=end).collect();
             match parse(&line[..end], msg_id) {
                 Reply::Expected(attempt) => return Ok(Some(attempt)),
                 Reply::Late => {}
                 Reply::Invalid(reason) => {
-                    return Err(format!("unparsable reply: {reason}: {}", beginning(&line[..end])));
+                    return Err(StreamError(format!(
+                        "unparsable reply: {reason}: {}",
+                        beginning(&line[..end])
+                    )));
                 }
             }
         }
         if self.0.len() > MAX_REPLY {
-            return Err(format!("a reply longer than {MAX_REPLY} bytes"));
+            return Err(StreamError(format!("a reply longer than {MAX_REPLY} bytes")));
         }
         Ok(None)
     }

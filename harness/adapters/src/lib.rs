@@ -10,6 +10,7 @@ pub mod secrets;
 mod template;
 
 mod adapter;
+mod error;
 mod last_seen;
 mod reply;
 mod requests;
@@ -26,6 +27,7 @@ mod redis;
 mod zookeeper;
 
 pub use adapter::{Adapter, ClientProtocol, Expand};
+pub use error::{AdapterError, MissingSecret, StreamError, TemplateError};
 pub use last_seen::LastSeen;
 pub use reply::beginning;
 pub use requests::ANY_FIELD;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::rpc::{Body, RequestExample};
 
+use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError};
 use crate::template::Template;
 
@@ -108,8 +109,11 @@ impl RequestTypes {
 }
 
 /// How a system file defines the requests of this type.
-pub(crate) fn defined<'a, R>(requests: &'a BTreeMap<String, R>, kind: &str) -> Result<&'a R, String> {
-    requests.get(kind).ok_or_else(|| format!("it needs `{kind}`, which the client does not define"))
+pub(crate) fn defined<'a, R>(requests: &'a BTreeMap<String, R>, kind: &str) -> Result<&'a R, AdapterError> {
+    requests
+        .get(kind)
+        .ok_or_else(|| format!("it needs `{kind}`, which the client does not define"))
+        .map_err(AdapterError::Request)
 }
 
 /// The requests of a register.

@@ -4,6 +4,7 @@ use std::sync::{PoisonError, RwLock};
 
 use rashomon_core::Value;
 
+use crate::error::MissingSecret;
 use crate::template::escaped;
 
 /// A shorter value is no secret, and replacing it would garble every log.
@@ -13,9 +14,8 @@ const MIN_LENGTH: usize = 4;
 static SECRETS: RwLock<Vec<(String, String)>> = RwLock::new(Vec::new());
 
 /// The value of a variable of the environment, which is a secret from now on.
-pub fn read(name: &str) -> Result<String, String> {
-    let value =
-        std::env::var(name).map_err(|_| format!("the variable {name} is not set in the environment"))?;
+pub fn read(name: &str) -> Result<String, MissingSecret> {
+    let value = std::env::var(name).map_err(|_| MissingSecret(name.to_owned()))?;
     let json = Value::from(value.as_str()).to_string();
     let mut secrets = SECRETS.write().unwrap_or_else(PoisonError::into_inner);
     for form in [value.as_str(), &escaped(&value), &json[1..json.len() - 1]].into_iter().chain(value.lines())
@@ -56,7 +56,7 @@ pub fn redact_json(value: &mut Value) {
 }
 
 /// Undoes [`redact`], with the environment of this process.
-pub fn reveal(text: &str) -> Result<String, String> {
+pub fn reveal(text: &str) -> Result<String, MissingSecret> {
     let mut failure = None;
     let revealed = crate::Template::parse_known(text, &|name| name.starts_with("env.")).expand(|name| {
         read(&name["env.".len()..]).map_err(|reason| failure = Some(reason)).unwrap_or_default()

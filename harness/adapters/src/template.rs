@@ -5,6 +5,8 @@ use std::fmt::Write as _;
 use rashomon_core::Value;
 use rashomon_core::rpc::Body;
 
+use crate::error::TemplateError;
+
 /// A text with placeholders: a name in braces stands for a value. `{{` and `}}` stand for single braces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template(pub(crate) Vec<Part>);
@@ -141,9 +143,10 @@ impl JsonTemplate {
 }
 
 /// Splits a command into words, as a shell does.
-pub fn split_command(text: &str) -> Result<Vec<String>, &'static str> {
-    let words = shlex::split(text).ok_or("a quote is not closed, or it ends with a backslash")?;
-    if words.is_empty() { Err("it is empty") } else { Ok(words) }
+pub fn split_command(text: &str) -> Result<Vec<String>, TemplateError> {
+    let words = shlex::split(text)
+        .ok_or_else(|| TemplateError("a quote is not closed, or it ends with a backslash".to_owned()))?;
+    if words.is_empty() { Err(TemplateError("it is empty".to_owned())) } else { Ok(words) }
 }
 
 fn is_name(text: &str) -> bool {

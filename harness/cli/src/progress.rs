@@ -35,7 +35,7 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
             plan.time_limit.as_secs()
         );
     }
-    if !is_terminal(&std::io::stderr()) {
+    if !shows_bars() {
         return Box::new(Log { status, last: Time::ZERO });
     }
     let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
@@ -62,7 +62,7 @@ pub(crate) fn spinner(template: &str) -> ProgressBar {
 }
 
 fn target() -> ProgressDrawTarget {
-    if is_terminal(&std::io::stderr()) { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() }
+    if shows_bars() { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() }
 }
 
 /// The current state of a run.
@@ -181,4 +181,9 @@ impl Observer for Log {
             }
         }
     }
+}
+
+/// Progress bars need a terminal, and would overwrite the lines of `--verbose`.
+fn shows_bars() -> bool {
+    is_terminal(&std::io::stderr()) && !rashomon_live::logging::is_verbose()
 }

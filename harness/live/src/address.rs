@@ -7,7 +7,8 @@ use std::ops::RangeInclusive;
 use rand::RngExt;
 use rashomon_core::{Link, NodeId, Rng};
 
-use crate::program::NodeAddresses;
+/// The address of every node.
+pub(crate) type NodeAddresses = std::collections::BTreeMap<NodeId, Ipv4Addr>;
 
 /// The most nodes that fit. The upper half of the /24 is for the relays.
 pub(crate) const MAX_NODES: u16 = 100;

@@ -13,7 +13,9 @@
 
 mod clock;
 mod control;
+mod error;
 mod frame;
+pub mod logging;
 mod poller;
 mod wal;
 
@@ -46,6 +48,7 @@ mod lines;
 
 pub use config::Config;
 pub use control::NodeCounters;
+pub use error::Unsupported;
 pub use fabric::{FabricKind, JournalSummary};
 pub use log_watch::{LogFindings, LogMatches};
 pub use sdk::{FalseAssertion, SdkFindings};

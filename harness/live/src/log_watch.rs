@@ -66,15 +66,15 @@ pub(crate) struct LogWatch {
 impl LogWatch {
     /// Watches for the patterns of a program from now on.
     pub(crate) fn follow(&mut self, context: NodeContext<'_>) {
-        let role = context.role();
-        self.fatal = role.fatal_log.as_ref().map(|pattern| context.regex(pattern));
-        self.leader = if let Some(NodeCondition::Log(pattern)) = &role.leader {
+        let Some(process) = context.process() else { return };
+        self.fatal = process.fatal_log.as_ref().map(|pattern| context.regex(pattern));
+        self.leader = if let Some(NodeCondition::Log(pattern)) = &context.role().leader {
             Some(context.regex(pattern))
         } else {
             None
         };
         self.events =
-            role.events.iter().map(|(name, pattern)| (name.clone(), context.regex(pattern))).collect();
+            process.events.iter().map(|(name, pattern)| (name.clone(), context.regex(pattern))).collect();
     }
 
     /// What a line says about the leader and the events of a program.

@@ -64,11 +64,11 @@ impl Machine {
     /// Starts the thread for jobs.
     pub(crate) fn start(name: String, isolation: Isolation) -> io::Result<Machine> {
         let (jobs, queue) = channel::<Job>();
-        let thread = std::thread::Builder::new().name(name).spawn(move || {
+        let thread = std::thread::Builder::new().name(name).spawn(crate::logging::inherit(move || {
             while let Ok(job) = queue.recv() {
                 job();
             }
-        })?;
+        }))?;
         Ok(Machine { isolation, jobs: Some(jobs), thread: Some(thread) })
     }
 

@@ -99,37 +99,39 @@ impl PipeReader {
         let last_lines = Arc::new(Mutex::new(VecDeque::new()));
         let shared = Arc::clone(&last_lines);
         let (ending, ended) = channel();
-        let thread = std::thread::Builder::new().name("output".to_owned()).spawn(move || {
-            // Dropped when the thread ends. `last_lines` waits for that.
-            let _ending = ending;
-            let mut chunk = vec![0; 64 * 1024];
-            let mut lines = LineSplitter::new(MAX_LINE);
-            // A secret may span two chunks, so then the log gets whole lines.
-            let has_secrets = secrets::exist();
-            loop {
-                let count = match pipe.read(&mut chunk) {
-                    Ok(0) => break,
-                    Ok(count) => count,
-                    Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                    Err(_) => break,
-                };
-                if !has_secrets {
-                    file.write(&chunk[..count]);
-                }
-                lines.feed(&chunk[..count], |complete| {
-                    if has_secrets {
-                        file.write_redacted(complete);
+        let thread = std::thread::Builder::new().name("output".to_owned()).spawn(crate::logging::inherit(
+            move || {
+                // Dropped when the thread ends. `last_lines` waits for that.
+                let _ending = ending;
+                let mut chunk = vec![0; 64 * 1024];
+                let mut lines = LineSplitter::new(MAX_LINE);
+                // A secret may span two chunks, so then the log gets whole lines.
+                let has_secrets = secrets::exist();
+                loop {
+                    let count = match pipe.read(&mut chunk) {
+                        Ok(0) => break,
+                        Ok(count) => count,
+                        Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                        Err(_) => break,
+                    };
+                    if !has_secrets {
+                        file.write(&chunk[..count]);
                     }
-                    take(complete, &shared);
-                });
-            }
-            if has_secrets && !lines.partial.is_empty() {
-                file.write_redacted(&[&lines.partial]);
-            }
-            if takes_partial_line {
-                lines.end(|rest| take(rest, &shared));
-            }
-        })?;
+                    lines.feed(&chunk[..count], |complete| {
+                        if has_secrets {
+                            file.write_redacted(complete);
+                        }
+                        take(complete, &shared);
+                    });
+                }
+                if has_secrets && !lines.partial.is_empty() {
+                    file.write_redacted(&[&lines.partial]);
+                }
+                if takes_partial_line {
+                    lines.end(|rest| take(rest, &shared));
+                }
+            },
+        ))?;
         Ok(PipeReader { thread, ended, last_lines })
     }
 
@@ -228,7 +230,8 @@ impl LogFile {
                 written.and_then(|()| writeln!(self.file, "\n[cut here: the log has its maximum size]"));
         }
         // A full disk must not stop the run. The harness still receives every line.
-        if written.is_err() {
+        if let Err(error) = written {
+            tracing::warn!("writing the output of a process: {error}");
             self.full = true;
         }
     }

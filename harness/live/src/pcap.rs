@@ -12,6 +12,7 @@
 //! A thread writes the file. The switch only copies a packet into a buffer, and never waits for the disk. What does not fit
 //! into the buffer or into the file is left out and counted, in the file as well.
 
+use crate::logging::OrLog;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
@@ -165,7 +166,7 @@ impl PacketLog {
 impl Drop for PacketLog {
     fn drop(&mut self) {
         // `close` reports errors.
-        let _ = self.end();
+        self.end().or_log("closing the packet capture");
     }
 }
 

@@ -17,11 +17,13 @@ use rustix::process::{Pid, Signal, pidfd_send_signal};
 use crate::clock::Clock;
 use crate::control::Order;
 use crate::log_watch::LogWatch;
+use crate::logging::OrLog;
 use crate::machine::{Machine, Spawned};
 use crate::notice::{Notice, Notices};
 use crate::output::{PipeReader, excerpt};
 use crate::program::SUPERVISOR_PREFIX;
-use crate::program::supervisor::{PROGRAM_VARIABLE, SupervisedProgram};
+use crate::program::command_line::PROGRAM_VARIABLE;
+use crate::program::supervisor::SupervisedProgram;
 use crate::program::tree;
 use crate::sdk::{self, Tail};
 
@@ -118,7 +120,8 @@ impl NodeProcess {
         std::fs::write(dir.join("pid"), child.id().to_string())?;
         if let Some(program) = program {
             // If the process has ended already, that is reported with its log.
-            let _ = writeln!(stdin, "{}", serde_json::to_string(program)?);
+            writeln!(stdin, "{}", serde_json::to_string(program)?)
+                .or_log("sending the program to its supervisor");
         }
         Ok(NodeProcess {
             is_supervisor: program.is_some(),
@@ -188,7 +191,7 @@ impl NodeProcess {
                 return Ok(Some(status));
             }
             // If the supervisor died first, the program would no longer be below it. If it ran on, it might start the next command.
-            let _ = self.signal(Signal::STOP);
+            self.signal(Signal::STOP).or_log("stopping a supervisor");
             tree::kill(self.pid())?;
         }
         match self.signal(Signal::KILL) {

@@ -85,3 +85,24 @@ pub struct NoObserver;
 impl Observer for NoObserver {
     fn event(&mut self, _event: &Event<'_>) {}
 }
+
+/// Writes phases, faults and problems to the log of the harness, and passes all events on.
+pub(crate) struct Logged<'a>(pub(crate) &'a mut dyn Observer);
+
+impl Observer for Logged<'_> {
+    fn event(&mut self, event: &Event<'_>) {
+        match event {
+            Event::Phase(phase) => tracing::info!("phase: {}", phase.title()),
+            Event::Injected(id, kind, target) => tracing::info!("fault {} injected: {kind} {target}", id.0),
+            Event::Healed(id) => tracing::info!("fault {} healed", id.0),
+            Event::Violation(text) => tracing::warn!("violation: {text}"),
+            Event::Problem(text) => tracing::warn!("{text}"),
+            Event::Op(_) | Event::Tick(_) => {}
+        }
+        self.0.event(event);
+    }
+
+    fn has_violation(&self) -> bool {
+        self.0.has_violation()
+    }
+}

@@ -6,6 +6,7 @@ use rashomon_core::rpc::RequestExample;
 
 use super::Etcd;
 use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::error::AdapterError;
 use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
 use crate::server::{Endpoint, Server};
@@ -64,9 +65,9 @@ impl EtcdClient {
 }
 
 impl Adapter for EtcdClient {
-    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
-        needed.is_among(&kind, &super::REQUESTS)
+        needed.is_among(&kind, &super::REQUESTS).map_err(AdapterError::Request)
     }
 
     fn tls(&self) -> Option<&Tls> {
@@ -77,7 +78,7 @@ impl Adapter for EtcdClient {
         self: Arc<Self>,
         expand: Expand<'_>,
         last_seen: &LastSeen,
-    ) -> Result<Box<dyn Endpoint>, String> {
+    ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let host = expand(&self.address);
         let (address, tls) =
             (socket_address(&host)?, self.tls.as_ref().map(|tls| tls.of_node(&host, expand)));

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use rashomon_core::unknown;
 
+use crate::error::TemplateError;
 use crate::secrets;
 use crate::template::{Part, Template};
 
@@ -40,8 +41,8 @@ impl Scope {
     }
 
     /// Parses a string in which braces that are no known placeholder stand for themselves.
-    pub fn lenient(&self, text: &str) -> Result<Template, String> {
-        self.resolve(self.split(text, &[]), &[])
+    pub fn lenient(&self, text: &str) -> Result<Template, TemplateError> {
+        self.resolve(self.split(text, &[]), &[]).map_err(TemplateError)
     }
 
     fn split(&self, text: &str, fields: &[&str]) -> Template {
@@ -68,7 +69,7 @@ impl Scope {
                 }
             };
             if let Some(variable) = name.strip_prefix("env.") {
-                parts.push(Part::Text(secrets::read(variable)?));
+                parts.push(Part::Text(secrets::read(variable).map_err(|error| error.to_string())?));
             } else if let Some(value) = self.settings.get(&name) {
                 settings += 1;
                 if settings > MAX_SETTINGS {

@@ -10,6 +10,7 @@ use rashomon_core::rpc::RequestExample;
 
 use super::Http;
 use crate::adapter::{Adapter, Expand, socket_address};
+use crate::error::AdapterError;
 use crate::fields::{Field, NODE_PLACEHOLDERS, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
 use crate::server::{Endpoint, Server};
@@ -180,7 +181,7 @@ fn pointer(field: &Field, text: &str) -> Result<String, ProgramError> {
 }
 
 impl Adapter for HttpClient {
-    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
         let request = defined(&self.requests, &kind)?;
         let body = match &request.body {
@@ -189,14 +190,20 @@ impl Adapter for HttpClient {
             HttpBody::Text(text) => vec![text],
         };
         let headers = request.headers.iter().map(|(_, value)| value);
-        needed.fits(&kind, body.into_iter().chain([&request.path]).chain(headers), request.fields.keys())
+        needed
+            .fits(&kind, body.into_iter().chain([&request.path]).chain(headers), request.fields.keys())
+            .map_err(AdapterError::Request)
     }
 
     fn tls(&self) -> Option<&Tls> {
         self.tls.as_ref()
     }
 
-    fn endpoint(self: Arc<Self>, expand: Expand<'_>, _: &LastSeen) -> Result<Box<dyn Endpoint>, String> {
+    fn endpoint(
+        self: Arc<Self>,
+        expand: Expand<'_>,
+        _: &LastSeen,
+    ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let base = expand(&self.base);
         let (_, rest) = base.split_once("://").unwrap_or_default();
         let (host, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));

@@ -7,6 +7,7 @@ use rashomon_core::rpc::RequestExample;
 use super::Nats;
 use crate::LastSeen;
 use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::error::AdapterError;
 use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
 use crate::server::{Endpoint, Server};
@@ -32,20 +33,24 @@ impl NatsClient {
 }
 
 impl Adapter for NatsClient {
-    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
         let has = |field| needed.fields.contains(field);
         match kind.as_str() {
             "add" if has("element") => Ok(()),
             "send" | "poll" | "commit_offsets" if !has("producer") && !has("generation") => Ok(()),
             "read_set" | "list_committed_offsets" => Ok(()),
-            _ => Err(format!(
+            _ => Err(AdapterError::Request(format!(
                 "it needs `{kind}`, and clients of NATS only serve the workloads `set` and `kafka`"
-            )),
+            ))),
         }
     }
 
-    fn endpoint(self: Arc<Self>, expand: Expand<'_>, _: &LastSeen) -> Result<Box<dyn Endpoint>, String> {
+    fn endpoint(
+        self: Arc<Self>,
+        expand: Expand<'_>,
+        _: &LastSeen,
+    ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = socket_address(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, Nats::new(self))))
     }

@@ -8,6 +8,7 @@ use rashomon_core::rpc::{Body, RequestExample};
 use super::Postgres;
 use crate::LastSeen;
 use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
 use crate::server::{Endpoint, Server};
@@ -100,18 +101,26 @@ impl PostgresRequest {
 }
 
 impl Adapter for PostgresClient {
-    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
         match defined(&self.requests, &kind)? {
-            PostgresRequest::Statement(statement) => needed.fits(&kind, [&statement.sql], &statement.field),
+            PostgresRequest::Statement(statement) => {
+                needed.fits(&kind, [&statement.sql], &statement.field).map_err(AdapterError::Request)
+            }
             PostgresRequest::Transaction(statements) => {
                 let missing = micro_ops(example).into_iter().find(|name| !statements.contains_key(name));
-                missing.map_or(Ok(()), |name| Err(format!("`txn` has no statement for `{name}`")))
+                missing
+                    .map_or(Ok(()), |name| Err(format!("`txn` has no statement for `{name}`")))
+                    .map_err(AdapterError::Request)
             }
         }
     }
 
-    fn endpoint(self: Arc<Self>, expand: Expand<'_>, _: &LastSeen) -> Result<Box<dyn Endpoint>, String> {
+    fn endpoint(
+        self: Arc<Self>,
+        expand: Expand<'_>,
+        _: &LastSeen,
+    ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = socket_address(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, Postgres(self))))
     }

@@ -9,6 +9,7 @@ use rashomon_core::rpc::RequestExample;
 use super::Redis;
 use crate::LastSeen;
 use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
 use crate::server::{Endpoint, Server};
@@ -80,13 +81,17 @@ impl RedisRequest {
 }
 
 impl Adapter for RedisClient {
-    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
         let request = defined(&self.requests, &kind)?;
-        needed.fits(&kind, &request.command, &request.field)
+        needed.fits(&kind, &request.command, &request.field).map_err(AdapterError::Request)
     }
 
-    fn endpoint(self: Arc<Self>, expand: Expand<'_>, _: &LastSeen) -> Result<Box<dyn Endpoint>, String> {
+    fn endpoint(
+        self: Arc<Self>,
+        expand: Expand<'_>,
+        _: &LastSeen,
+    ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = socket_address(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, Redis(self))))
     }

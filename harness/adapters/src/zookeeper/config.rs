@@ -7,6 +7,7 @@ use rashomon_core::rpc::RequestExample;
 use super::ZooKeeper;
 use crate::LastSeen;
 use crate::adapter::{Adapter, Expand, address, socket_address};
+use crate::error::AdapterError;
 use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
 use crate::server::{Endpoint, Server};
@@ -44,16 +45,16 @@ impl ZooKeeperClient {
 }
 
 impl Adapter for ZooKeeperClient {
-    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), String> {
+    fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         let (kind, needed) = RequestType::of(example);
-        needed.is_among(&kind, &super::REQUESTS)
+        needed.is_among(&kind, &super::REQUESTS).map_err(AdapterError::Request)
     }
 
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
         last_seen: &LastSeen,
-    ) -> Result<Box<dyn Endpoint>, String> {
+    ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = socket_address(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, ZooKeeper { read: self.read, last_seen: last_seen.clone() })))
     }

@@ -45,6 +45,9 @@ const VERSION: &str = match option_env!("RASHOMON_VERSION") {
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
+    /// Print the harness log of each live run to standard error.
+    #[arg(long, short = 'v', global = true, hide_short_help = true)]
+    pub(crate) verbose: bool,
 }
 
 /// Whether a command cannot use one of the fields of a plan. It then hides and refuses the flag.

@@ -194,11 +194,15 @@ fn tun() -> Finding {
 }
 
 /// Whether faults of this kind can be injected into programs that a system file describes.
-fn fault_of_programs(what: &'static str, faults: &'static str, check: Result<(), String>) -> Finding {
+fn fault_of_programs(
+    what: &'static str,
+    faults: &'static str,
+    check: Result<(), rashomon_live::Unsupported>,
+) -> Finding {
     Finding {
         what,
         status: if check.is_ok() { Status::Ok } else { Status::Limited },
-        seen: check.map_or_else(|reason| reason, |()| format!("{faults} can be injected")),
+        seen: check.map_or_else(|reason| reason.to_string(), |()| format!("{faults} can be injected")),
         note: "for system files only; reference systems need no privilege",
     }
 }

@@ -75,3 +75,13 @@ fn a_comparison_names_the_faults_that_were_not_possible() {
     let folder = system(NODE);
     run(&folder, command).prints("Not possible: partition");
 }
+
+#[test]
+fn parallel_runs_have_their_own_harness_logs() {
+    let folder = system(NODE);
+    run(&folder, &format!("{TEST} --nemesis none --seeds 2 --jobs 2 -v")).logs("INFO n2 is ready");
+    let log = read_to_string(folder.path().join("runs/latest/harness.log")).unwrap();
+    for line in ["phase: starting nodes", "n1 starts, incarnation 1"] {
+        assert_eq!(log.matches(line).count(), 1, "{log}");
+    }
+}

@@ -63,9 +63,13 @@ impl Cell {
             if line.split_whitespace().nth(2) == Some("ok") { Ok(()) } else { Err(line.to_owned()) }
         });
         self.faults().try_for_each(|kind| match kind {
-            FaultKind::PowerOff | FaultKind::FullDisk => program::check_own_disks(),
-            FaultKind::SlowDisk | FaultKind::FsyncError => program::check_slow_disks(),
-            FaultKind::Clock => program::check_clocks(),
+            FaultKind::PowerOff | FaultKind::FullDisk => {
+                program::check_own_disks().map_err(|error| error.to_string())
+            }
+            FaultKind::SlowDisk | FaultKind::FsyncError => {
+                program::check_slow_disks().map_err(|error| error.to_string())
+            }
+            FaultKind::Clock => program::check_clocks().map_err(|error| error.to_string()),
             _ if kind.is_link() => TUN.clone(),
             _ => Ok(()),
         })

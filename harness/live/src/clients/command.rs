@@ -16,11 +16,12 @@ use rustix::process::Signal;
 use tokio::net::unix::pipe::{Receiver, Sender};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::logging::OrLog;
 use crate::machine::Machine;
 use crate::output::PipeReader;
 use crate::process::{describe, piped, pipes};
-use crate::program::supervisor::{PIPES, PROGRAM_VARIABLE, PipedProgram};
-use crate::program::task::CommandLine;
+use crate::program::command_line::{CommandLine, PROGRAM_VARIABLE};
+use crate::program::supervisor::{PIPES, PipedProgram};
 use crate::program::tree;
 
 /// How many processes of one node may owe a reply before requests wait for one of them, and no other is started.
@@ -98,7 +99,9 @@ impl CommandClient {
             }
         };
         let sent = timeout_at(*until, json_lines::send(&mut process.stdin, request)).await;
-        if let Err(reason) = sent.unwrap_or_else(|_| Err("timed out".to_owned())) {
+        if let Err(reason) =
+            sent.map_or_else(|_| Err("timed out".to_owned()), |sent| sent.map_err(|error| error.to_string()))
+        {
             return self.end(process, &reason);
         }
         if let Some(spawned) = process.spawned.take() {
@@ -122,7 +125,7 @@ impl CommandClient {
                 self.processes().idle.push(process);
                 attempt.or_missing_key(request)
             }
-            Ok(Err(reason)) => self.end(process, &reason),
+            Ok(Err(reason)) => self.end(process, &reason.to_string()),
             Err(_) => {
                 // It may wait for a node that a fault has paused, so it is kept.
                 self.processes().late.push((msg_id, *until, process));
@@ -221,7 +224,9 @@ impl Process {
         loop {
             match self.stdout.try_read_buf(&mut self.input.0) {
                 Ok(0) => return Err("end of stream".to_owned()),
-                Ok(_) if self.input.reply(msg_id)?.is_some() => return Ok(true),
+                Ok(_) if self.input.reply(msg_id).map_err(|error| error.to_string())?.is_some() => {
+                    return Ok(true);
+                }
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) => return Err(error.to_string()),
@@ -243,6 +248,6 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         // What cannot be killed ends with the harness.
-        let _ = self.kill();
+        self.kill().or_log("killing a client");
     }
 }

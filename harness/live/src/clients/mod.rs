@@ -57,7 +57,7 @@ impl AnyServer {
                         Arc::clone(adapter).endpoint(&|text| context.expand(text), environment.last_seen)
                     })
                     .collect::<Result<_, _>>()
-                    .map_err(|reason| secrets::redact(&reason))?,
+                    .map_err(|reason| secrets::redact(&reason.to_string()))?,
                 context
                     .program
                     .in_requests

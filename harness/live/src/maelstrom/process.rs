@@ -17,8 +17,8 @@ use super::MaelstromConfig;
 use crate::log_watch::LogWatch;
 use crate::output::{LineSplitter, PipeReader, excerpt};
 use crate::process::{piped, pipes};
+use crate::program::command_line::CommandLine;
 use crate::program::supervisor::{PIPES, PipedProgram};
-use crate::program::task::CommandLine;
 use crate::program::tree;
 
 /// The longest message.

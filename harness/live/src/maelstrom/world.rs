@@ -23,6 +23,7 @@ use crate::clock::Clock;
 use crate::control::NodeCounters;
 use crate::fabric::{JournalPlan, JournalSummary};
 use crate::log_watch::LogWatch;
+use crate::logging::OrLog;
 use crate::notice::beginning;
 use crate::poller::{Interest, Poller, Ready};
 use crate::presence::Presence;
@@ -240,7 +241,7 @@ impl MaelstromWorld {
         let next = due.into_iter().flatten().fold(until, Time::min);
         let mut ready: Vec<Ready> = Vec::new();
         // It only fails for lack of memory, and then there is nothing to handle.
-        let _ = self.poller.wait(Some(next.since(self.clock.now())), &mut ready);
+        self.poller.wait(Some(next.since(self.clock.now())), &mut ready).or_log("polling the nodes");
         for ready in &ready {
             let node = NodeId((ready.token >> 2) as u16);
             match ready.token & 3 {
@@ -317,7 +318,7 @@ impl MaelstromWorld {
         let interest = if blocked { Interest::Write } else { Interest::Nothing };
         if let Some(stdin) = member.process().and_then(|process| process.stdin()) {
             // This cannot fail: the descriptor is open and in the poller.
-            let _ = self.poller.modify(stdin, token(node, Source::Input), interest);
+            self.poller.modify(stdin, token(node, Source::Input), interest).or_log("polling the nodes");
         }
     }
 
@@ -443,7 +444,7 @@ impl MaelstromWorld {
             if self.members[&node].ready_by().is_some_and(|ready_by| ready_by <= now) {
                 if let Some(process) = self.member(node).process() {
                     // The node counts as crashed either way.
-                    let _ = process.kill();
+                    process.kill().or_log("killing a node");
                 }
                 let end = format!("did not answer `init` within {:?}", self.config.ready_timeout);
                 self.stays_down(node, &end, |report| Event::NotReady { node, report });
@@ -498,7 +499,7 @@ impl MaelstromWorld {
         for member in self.members.values_mut() {
             if let Some(process) = member.process() {
                 // A process that cannot be killed ends with the harness.
-                let _ = process.kill();
+                process.kill().or_log("killing a node");
             }
             member.state = State::Killed;
         }

@@ -7,11 +7,13 @@ use rashomon_adapters::Template;
 use rashomon_core::NodeId;
 use regex_lite::Regex;
 
-use super::file::commands::{NodeCondition, Pattern};
-use super::ready::Ready;
-use super::supervisor::SupervisedProgram;
-use super::task::{CommandLine, Task};
-use super::{CommandTemplate, Folder, NodeAddresses, Program, ProgramError, Role};
+use super::command_line::CommandLine;
+use super::definition::Program;
+use super::file::Folder;
+use super::file::commands::{CommandTemplate, Pattern};
+use super::file::launch::ProcessSpec;
+use super::file::roles::Role;
+use crate::address::NodeAddresses;
 
 /// The folder of a run that has the files of a built-in program.
 const UNPACKED: &str = "program";
@@ -33,7 +35,7 @@ impl Program {
     }
 
     /// A command in the run with this folder. Names of files from a built-in base become their paths.
-    fn command_in(&self, run: &Path, mut words: Vec<String>) -> CommandLine {
+    pub(super) fn command_in(&self, run: &Path, mut words: Vec<String>) -> CommandLine {
         if let Folder::Disk(..) = self.folder {
             // A name may be part of a word, as in `--file=schema.sql` or in a script for `sh -c`.
             let is_separator = |c: char| c.is_whitespace() || "=<;'\"".contains(c);
@@ -50,14 +52,6 @@ impl Program {
 
     pub(super) fn command_line(&self, words: Vec<String>, folder: PathBuf) -> CommandLine {
         CommandLine { path: self.path.clone(), ..CommandLine::new(words, folder) }
-    }
-
-    /// A command of a custom workload, in the run with this folder.
-    pub fn task(&self, command: &CommandTemplate, run: &Path, executable: &Path) -> Task {
-        let run = std::env::current_dir().unwrap_or_default().join(run);
-        let history = run.join("history.jsonl");
-        let words = command.words.iter().map(|word| word.expand(|_| history.to_string_lossy())).collect();
-        Task::new(self.command_in(&run, words), &command.place, executable)
     }
 }
 
@@ -84,6 +78,11 @@ impl<'a> NodeContext<'a> {
 
     pub(crate) fn role(self) -> &'a Role {
         &self.program.roles[self.position().0]
+    }
+
+    /// The settings of the node's process, if the harness starts it.
+    pub(crate) fn process(self) -> Option<&'a ProcessSpec> {
+        self.role().launch.process()
     }
 
     /// The nodes of a role.
@@ -121,7 +120,12 @@ impl<'a> NodeContext<'a> {
         match name {
             "index" => self.node.0.to_string(),
             "node" => self.node.to_string(),
-            "ip" => role.hosts.get(index).cloned().unwrap_or_else(|| self.addresses[&self.node].to_string()),
+            "ip" => role
+                .launch
+                .addresses()
+                .get(index)
+                .cloned()
+                .unwrap_or_else(|| self.addresses[&self.node].to_string()),
             "dir" => self.dir().to_string_lossy().into_owned(),
             "role" => role.name.clone(),
             "role-index" => (index + 1).to_string(),
@@ -148,47 +152,8 @@ impl<'a> NodeContext<'a> {
     /// A command with those of the node.
     pub(crate) fn command(self, command: &CommandTemplate) -> CommandLine {
         let (role, line) = (self.role(), self.client_command(&command.words));
-        let account = role.user.as_ref().and_then(|user| user.for_folders(&self.dir(), &line.folder));
+        let account = role.user().and_then(|user| user.for_folders(&self.dir(), &line.folder));
         let env = role.env.iter().map(|(name, value)| (name.clone(), self.expand(value))).collect();
         CommandLine { env, account, ..line }
-    }
-
-    /// The condition of readiness, if the supervisor can check it.
-    pub(crate) fn ready(self) -> Option<Ready> {
-        match self.role().ready.as_ref()? {
-            NodeCondition::Http(url, None) => Some(Ready::Http(self.expand(url))),
-            NodeCondition::Tcp(url) => Some(Ready::Tcp(self.expand(url))),
-            NodeCondition::Log(pattern) => Some(Ready::Log(self.regex(pattern).to_string())),
-            NodeCondition::Http(..) | NodeCondition::Command(_) => None,
-        }
-    }
-
-    /// What its supervisor runs. `is_empty` says whether its data folder is.
-    pub(crate) fn supervised(
-        self,
-        is_first_start: bool,
-        is_empty: bool,
-    ) -> Result<SupervisedProgram, ProgramError> {
-        let role = self.role();
-        let special = if is_first_start {
-            role.first_command.as_ref().filter(|_| self.position().1 == 0)
-        } else {
-            role.restart_command.as_ref()
-        };
-        let command = special.or(role.command.as_ref()).expect("only roles with a command are started");
-        let files = role.files.iter().filter(|file| is_empty || !file.once);
-        Ok(SupervisedProgram {
-            init: role
-                .init
-                .iter()
-                .filter(|_| is_empty)
-                .map(|init| (init.place.clone(), self.command(init)))
-                .collect(),
-            files: files.map(|file| file.render(self)).collect::<Result<_, _>>()?,
-            command: self.command(command),
-            dir: self.dir(),
-            syncs: false,
-            ready: self.ready(),
-        })
     }
 }

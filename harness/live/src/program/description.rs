@@ -2,13 +2,14 @@
 
 use rashomon_core::{FaultKind, Serves, Wipes};
 
-use super::{Program, Role};
+use super::file::roles::Role;
+use super::{BackendCapabilities, Program};
 
 impl Program {
     /// Its roles. Only a single one that the harness starts can have any number of nodes.
     pub fn role_infos(&self) -> Vec<rashomon_core::Role> {
         let info = |(position, role): (usize, &Role)| {
-            let is_started = role.hosts.is_empty();
+            let is_started = role.launch.capabilities().supervised;
             let (at_least, at_most) =
                 if is_started && self.roles.len() == 1 { (1, u16::MAX) } else { (role.count, role.count) };
             let builtin = FaultKind::builtin()
@@ -19,7 +20,9 @@ impl Program {
                 .iter()
                 .filter(|fault| fault.role.map_or(role.faults, |role| role == position))
                 .map(|fault| fault.kind);
-            let membership = (role.faults && role.join.is_some()).then_some(FaultKind::Membership);
+            let target = role.launch.process().filter(|_| role.faults);
+            let membership =
+                target.is_some_and(|process| process.join.is_some()).then_some(FaultKind::Membership);
             rashomon_core::Role {
                 name: role.name.clone(),
                 summary: if role.clients { "serves clients" } else { "gets no requests of clients" },
@@ -31,7 +34,7 @@ impl Program {
                     None => Serves::Nothing,
                 },
                 faults: is_started && role.faults,
-                survives_wipes: if is_started && role.faults { role.survives_wipes } else { Wipes::UpTo(0) },
+                survives_wipes: target.map_or(Wipes::UpTo(0), |process| process.survives_wipes),
                 operations: builtin.chain(custom).chain(membership).collect(),
             }
         };
@@ -43,14 +46,19 @@ impl Program {
         self.faults.iter().map(|fault| fault.kind).collect()
     }
 
-    /// Whether some of its nodes run already.
-    pub fn has_hosts(&self) -> bool {
-        self.roles.iter().any(|role| !role.hosts.is_empty())
+    /// The combined capabilities of the backends of all roles.
+    pub fn capabilities(&self) -> BackendCapabilities {
+        let roles = || self.roles.iter().map(|role| role.launch.capabilities());
+        BackendCapabilities {
+            supervised: roles().all(|role| role.supervised),
+            exclusive: roles().any(|role| role.exclusive),
+            tun: roles().all(|role| role.tun),
+        }
     }
 
     /// Whether a role or a fault has the key `user`.
     pub fn has_user(&self) -> bool {
-        self.roles.iter().any(|role| role.user.is_some())
+        self.roles.iter().any(|role| role.user().is_some())
             || self.faults.iter().any(|fault| fault.user.is_some())
     }
 
@@ -61,8 +69,12 @@ impl Program {
 
     /// The fields of an event, if the system file defines that event.
     pub fn event_fields(&self, event: &str) -> Option<Vec<&str>> {
-        let (_, pattern) =
-            self.roles.iter().flat_map(|role| &role.events).find(|(name, _)| *name == event)?;
+        let (_, pattern) = self
+            .roles
+            .iter()
+            .filter_map(|role| role.launch.process())
+            .flat_map(|process| &process.events)
+            .find(|(name, _)| *name == event)?;
         Some(pattern.example.capture_names().flatten().collect())
     }
 }

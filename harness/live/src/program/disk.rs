@@ -28,6 +28,7 @@ use rustix::mount::{
     MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_change, unmount,
 };
 
+use crate::logging::OrLog;
 use crate::machine::Machine;
 
 /// How large a disk is. The image takes only as much as was written.
@@ -189,7 +190,7 @@ impl Disk {
     /// file frees the space too, only later.
     pub(crate) fn empty(&mut self) {
         if let Some(filler) = self.filler.take() {
-            let _ = filler.set_len(0).and_then(|()| filler.sync_all());
+            filler.set_len(0).and_then(|()| filler.sync_all()).or_log("freeing a full disk");
         }
     }
 

@@ -8,8 +8,7 @@ use std::{fs, io};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use rustix::thread::{ThreadNameSpaceType as Namespace, move_into_thread_name_spaces};
 
-use super::supervisor::PROGRAM_VARIABLE;
-use super::task::CommandLine;
+use super::command_line::{CommandLine, PROGRAM_VARIABLE};
 use crate::node::NodeConfig;
 
 const NAMESPACES: [(&str, Namespace); 5] = [

@@ -11,22 +11,25 @@ use super::sync_delay::{Event, Syncs};
 use super::tree;
 use crate::clock::Clock;
 use crate::control::{ClockState, NodeCounters, Order, Report};
+use crate::error::Unsupported;
 use crate::node::NodeConfig;
 
 /// Checks that the syncs of programs can be delayed on this machine. The error says why not.
-pub fn check_slow_disks() -> Result<(), String> {
-    Syncs::check().map_err(|error| format!("system calls of programs cannot be filtered (seccomp): {error}"))
+pub fn check_slow_disks() -> Result<(), Unsupported> {
+    Syncs::check()
+        .map_err(|error| format!("system calls of programs cannot be filtered (seccomp): {error}"))
+        .map_err(Unsupported::Seccomp)
 }
 
 /// Checks that a program can have a disk of its own on this machine, which can be full and whose power can fail. The error says
 /// why not.
-pub fn check_own_disks() -> Result<(), String> {
-    Disk::check()
+pub fn check_own_disks() -> Result<(), Unsupported> {
+    Disk::check().map_err(Unsupported::Disks)
 }
 
 /// Checks that the clocks of programs can be wrong on this machine, and that their use is observed. The error says why not.
-pub fn check_clocks() -> Result<(), String> {
-    ProgramClock::check().and_then(|()| check_slow_disks())
+pub fn check_clocks() -> Result<(), Unsupported> {
+    ProgramClock::check().map_err(Unsupported::Clocks).and_then(|()| check_slow_disks())
 }
 
 /// The disk and the clock of a program.
@@ -105,7 +108,9 @@ impl MachineFaults {
             if wall.is_correct() {
                 log!("the program is ended, since its clock stays wrong");
                 crate::control::report(&Report::LostControl);
-                let _ = tree::kill(self.root);
+                if let Err(error) = tree::kill(self.root) {
+                    log!("{error}");
+                }
             }
         }
         self.wall = wall;

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use rashomon_adapters::fields::{Field, ProgramError};
 
-use super::task::CommandLine;
+use super::command_line::CommandLine;
 
 /// The most bytes of a version that are kept.
 const MAX_VERSION: u64 = 200;
@@ -77,6 +77,6 @@ fn first_line(line: &CommandLine) -> Option<String> {
     let _ = child.kill();
     let _ = child.wait();
     read?.ok()?;
-    let line = super::secrets::redact(String::from_utf8_lossy(&line).trim());
+    let line = rashomon_adapters::secrets::redact(String::from_utf8_lossy(&line).trim());
     (!line.is_empty()).then_some(line)
 }

@@ -12,7 +12,8 @@ use std::time::Duration;
 use rashomon_adapters::secrets;
 use serde::{Deserialize, Serialize};
 
-use super::task::{CommandLine, Processes, Task};
+use super::command_line::CommandLine;
+use super::task::{Processes, Task, TaskError};
 
 const FOLDER: &str = "active-faults";
 const VERSION: u32 = 1;
@@ -56,8 +57,8 @@ pub fn active(run: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Heals the fault of such a file. Returns the command that did it.
-pub fn heal(path: &Path, executable: &Path) -> Result<String, String> {
-    let wrong = |reason: &dyn std::fmt::Display| format!("{}: {reason}", path.display());
+pub fn heal(path: &Path, executable: &Path) -> Result<String, TaskError> {
+    let wrong = |reason: &dyn std::fmt::Display| TaskError::Input(format!("{}: {reason}", path.display()));
     let text = fs::read(path).map_err(|error| wrong(&error))?;
     let mut entry: Entry = serde_json::from_slice(&text).map_err(|error| wrong(&error))?;
     if entry.version != VERSION {

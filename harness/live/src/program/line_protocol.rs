@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::ioctl_fionbio;
 
-use super::task::{Task, TaskProcess};
+use super::task::{Task, TaskError, TaskProcess};
 use crate::process::describe;
 
 const MAX_ANSWER: usize = 16 << 20;
@@ -35,9 +35,10 @@ impl LineProtocol {
     }
 
     /// Sends a line and returns the answer. An error says what the command did instead, with its standard error.
-    pub fn ask(&mut self, question: &str) -> Result<String, String> {
+    pub fn ask(&mut self, question: &str) -> Result<String, TaskError> {
         self.exchange(format!("{question}\n").as_bytes())
             .map_err(|reason| reason + &self.process.stderr.excerpt("its standard error"))
+            .map_err(TaskError::Failed)
     }
 
     fn exchange(&mut self, mut unsent: &[u8]) -> Result<String, String> {

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::context::NodeContext;
 use super::damage::{open_below, open_folder};
+use crate::logging::OrLog;
 use crate::node::{NodeError, doing};
 
 /// The name of that process in the place of a system: `PROGRAM node program-redactor --config -`.
@@ -51,7 +52,7 @@ impl Drop for Redactor {
     fn drop(&mut self) {
         self.nodes.iter().for_each(NodeFiles::redact);
         // It would also end by itself.
-        let _ = self.process.kill().and_then(|()| self.process.wait());
+        self.process.kill().and_then(|()| self.process.wait()).or_log("ending the redactor");
     }
 }
 
@@ -60,7 +61,7 @@ pub fn run() -> Result<(), NodeError> {
     let input = io::read_to_string(io::stdin()).map_err(doing("waiting for the harness"))?;
     let (placeholders, nodes): (String, Vec<NodeFiles>) =
         serde_json::from_str(&input).map_err(|error| NodeError::Config(error.to_string()))?;
-    secrets::reveal(&placeholders).map_err(NodeError::Config)?;
+    secrets::reveal(&placeholders).map_err(|error| NodeError::Config(error.to_string()))?;
     for node in nodes {
         node.await_supervisor();
         node.redact();
@@ -77,7 +78,7 @@ struct NodeFiles {
 
 impl NodeFiles {
     fn of(context: NodeContext<'_>) -> NodeFiles {
-        let paths = context.role().files.iter().map(|file| context.expand(&file.path).into());
+        let paths = context.role().files().iter().map(|file| context.expand(&file.path).into());
         NodeFiles { dir: context.dir(), paths: paths.collect() }
     }
 
@@ -94,7 +95,9 @@ impl NodeFiles {
 
     fn redact(&self) {
         // A file may never have been written.
-        self.paths.iter().for_each(|path| drop(self.redact_file(path)));
+        self.paths
+            .iter()
+            .for_each(|path| self.redact_file(path).or_log(format_args!("redacting {}", path.display())));
     }
 
     fn redact_file(&self, path: &Path) -> io::Result<()> {

@@ -23,9 +23,12 @@ use rustix::process::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::ProgramError;
+use super::command_line::{CommandLine, PROGRAM_VARIABLE};
+use super::context::NodeContext;
 use super::faults::MachineFaults;
+use super::file::commands::NodeCondition;
 use super::ready::Ready;
-use super::task::CommandLine;
 use super::templates::RenderedFile;
 use super::tree;
 use crate::control::{Order, Report, report};
@@ -47,10 +50,6 @@ pub(crate) struct SupervisedProgram {
     /// When it is ready, unless the harness checks that.
     pub(crate) ready: Option<Ready>,
 }
-
-/// The variable of a supervisor that has what no file may have, since it can contain secrets: a [`PipedProgram`], or the
-/// environment of a node.
-pub(crate) const PROGRAM_VARIABLE: &str = "RASHOMON_PROGRAM";
 
 /// The name that a supervisor has in the place of a system: `PROGRAM node program-supervisor --config FILE`.
 pub const SUPERVISOR: &str = "program-supervisor";
@@ -134,7 +133,9 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     })?;
     if let Err(error) = program.prepare() {
         log!("{error}");
-        let _ = tree::kill(own_pid());
+        if let Err(error) = tree::kill(own_pid()) {
+            log!("{error}");
+        }
         std::process::exit(1);
     }
     report(&Report::Prepared);
@@ -282,4 +283,45 @@ fn end_like(status: WaitStatus) -> ! {
         std::process::exit(128 + signal.as_raw());
     }
     std::process::exit(status.exit_status().unwrap_or(1));
+}
+
+impl NodeContext<'_> {
+    /// The condition of readiness, if the supervisor can check it.
+    pub(crate) fn ready(self) -> Option<Ready> {
+        match self.role().ready.as_ref()? {
+            NodeCondition::Http(url, None) => Some(Ready::Http(self.expand(url))),
+            NodeCondition::Tcp(url) => Some(Ready::Tcp(self.expand(url))),
+            NodeCondition::Log(pattern) => Some(Ready::Log(self.regex(pattern).to_string())),
+            NodeCondition::Http(..) | NodeCondition::Command(_) => None,
+        }
+    }
+
+    /// What its supervisor runs. `is_empty` says whether its data folder is.
+    pub(crate) fn supervised(
+        self,
+        is_first_start: bool,
+        is_empty: bool,
+    ) -> Result<SupervisedProgram, ProgramError> {
+        let process = self.process().expect("only roles with a process have a supervisor");
+        let special = if is_first_start {
+            process.first_command.as_ref().filter(|_| self.position().1 == 0)
+        } else {
+            process.restart_command.as_ref()
+        };
+        let command = special.unwrap_or(&process.command);
+        let files = process.files.iter().filter(|file| is_empty || !file.once);
+        Ok(SupervisedProgram {
+            init: process
+                .init
+                .iter()
+                .filter(|_| is_empty)
+                .map(|init| (init.place.clone(), self.command(init)))
+                .collect(),
+            files: files.map(|file| file.render(self)).collect::<Result<_, _>>()?,
+            command: self.command(command),
+            dir: self.dir(),
+            syncs: false,
+            ready: self.ready(),
+        })
+    }
 }

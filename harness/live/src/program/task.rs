@@ -13,11 +13,12 @@ use std::time::{Duration, Instant};
 
 use rashomon_adapters::{beginning, secrets, split_command};
 use rustix::fs::{MemfdFlags, memfd_create};
-use serde::{Deserialize, Serialize};
 
-use super::supervisor::{PIPES, PROGRAM_VARIABLE, PipedProgram};
+use super::command_line::{CommandLine, PROGRAM_VARIABLE};
+use super::supervisor::{PIPES, PipedProgram};
 use super::tree;
-use super::user::Account;
+use super::{CommandTemplate, Program};
+use crate::logging::OrLog;
 use crate::output::excerpt;
 use crate::process::describe;
 use crate::tun::namespace;
@@ -28,42 +29,6 @@ const MAX_OUTPUT: u64 = 64 << 20;
 const LAST_LINES: usize = 12;
 const POLL: Duration = Duration::from_millis(5);
 const RETRY: Duration = Duration::from_millis(300);
-
-/// A command without placeholders.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct CommandLine {
-    /// The program and its arguments.
-    pub(crate) words: Vec<String>,
-    /// The folder in which it runs.
-    pub(crate) folder: PathBuf,
-    /// What comes before the folders of `PATH`.
-    pub(crate) path: Vec<PathBuf>,
-    pub(crate) env: Vec<(String, String)>,
-    pub(crate) account: Option<Account>,
-}
-
-impl CommandLine {
-    pub(crate) fn new(words: Vec<String>, folder: PathBuf) -> CommandLine {
-        CommandLine { words, folder, path: Vec::new(), env: Vec::new(), account: None }
-    }
-
-    pub(super) fn command(&self) -> Command {
-        let name = self.words.first().map_or("", String::as_str);
-        let mut command = Command::new(if name.contains('/') { self.folder.join(name) } else { name.into() });
-        command.args(self.words.iter().skip(1)).current_dir(&self.folder).env_remove(PROGRAM_VARIABLE);
-        if !self.path.is_empty() {
-            let inherited = std::env::var_os("PATH").unwrap_or_default();
-            let path =
-                std::env::join_paths(self.path.iter().cloned().chain(std::env::split_paths(&inherited)));
-            command.env("PATH", path.unwrap_or(inherited));
-        }
-        if let Some(account) = &self.account {
-            account.apply(&mut command);
-        }
-        command.envs(self.env.iter().cloned());
-        command
-    }
-}
 
 /// Which processes a command sees.
 #[derive(Clone, Debug)]
@@ -76,6 +41,17 @@ pub(crate) enum Processes {
     Isolated,
     /// Those of the node with this supervisor. What it starts in the background ends with that.
     Node(Arc<OwnedFd>),
+}
+
+/// Why a command gave no result.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TaskError {
+    /// The command or its input could not be prepared.
+    #[error("{0}")]
+    Input(String),
+    /// The command could not start, failed or timed out. The text includes its last output.
+    #[error("{0}")]
+    Failed(String),
 }
 
 /// A command of a system file that is ready to run.
@@ -100,22 +76,25 @@ impl Task {
     }
 
     /// The command that a flag gives.
-    pub fn of_flag(flag: &str, text: &str, executable: &Path) -> Result<Task, String> {
-        let words = split_command(text).map_err(|reason| format!("{flag}: {reason}"))?;
+    pub fn of_flag(flag: &str, text: &str, executable: &Path) -> Result<Task, TaskError> {
+        let words = split_command(text).map_err(|reason| TaskError::Input(format!("{flag}: {reason}")))?;
         Ok(Task::new(CommandLine::new(words, ".".into()), flag, executable))
     }
 
     /// Runs it to its end, and returns what it has printed. An error has its place, its end and its last output.
-    pub fn run(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, String> {
+    pub fn run(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, TaskError> {
         // A thread can enter only one PID namespace.
-        let result = std::thread::scope(|scope| scope.spawn(|| self.run_here(timeout, cancelled)).join());
+        let result = std::thread::scope(|scope| {
+            scope.spawn(crate::logging::inherit(|| self.run_here(timeout, cancelled))).join()
+        });
         let result = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        result.map_err(|error| format!("{} {error}", self.place))
+        result.map_err(|error| TaskError::Failed(format!("{} {error}", self.place)))
     }
 
     /// The same, with a file in memory in place of `path` in its arguments. So `text` may contain secrets.
-    pub fn run_with_file(&self, path: &Path, text: &str, timeout: Duration) -> Result<String, String> {
-        let failed = |error: io::Error| format!("{} cannot get its input: {error}", self.place);
+    pub fn run_with_file(&self, path: &Path, text: &str, timeout: Duration) -> Result<String, TaskError> {
+        let failed =
+            |error: io::Error| TaskError::Input(format!("{} cannot get its input: {error}", self.place));
         let Capture(file) = Capture::new().map_err(failed)?;
         file.write_all_at(text.as_bytes(), 0).map_err(failed)?;
         let replacement = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
@@ -127,7 +106,7 @@ impl Task {
     }
 
     /// Runs it again and again until it succeeds.
-    pub(crate) fn repeat(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, String> {
+    pub(crate) fn repeat(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, TaskError> {
         let (start, mut earlier) = (Instant::now(), None);
         loop {
             let result = self.run(timeout.saturating_sub(start.elapsed()), cancelled);
@@ -135,6 +114,7 @@ impl Task {
                 // The last attempt may have been cut short.
                 return result.map_err(|error| earlier.unwrap_or(error));
             }
+            result.as_ref().or_log("retrying a command");
             earlier = result.err();
             std::thread::park_timeout(RETRY);
         }
@@ -194,7 +174,7 @@ pub(super) struct TaskProcess {
 impl Drop for TaskProcess {
     fn drop(&mut self) {
         // What cannot be killed ends with the harness.
-        let _ = tree::kill_with_supervisor(&mut self.child);
+        tree::kill_with_supervisor(&mut self.child).or_log("killing a command");
     }
 }
 
@@ -235,5 +215,15 @@ impl Capture {
             .collect();
         lines.reverse();
         excerpt(heading, &lines)
+    }
+}
+
+impl Program {
+    /// A command of a custom workload, in the run with this folder.
+    pub fn task(&self, command: &CommandTemplate, run: &Path, executable: &Path) -> Task {
+        let run = std::env::current_dir().unwrap_or_default().join(run);
+        let history = run.join("history.jsonl");
+        let words = command.words.iter().map(|word| word.expand(|_| history.to_string_lossy())).collect();
+        Task::new(self.command_in(&run, words), &command.place, executable)
     }
 }

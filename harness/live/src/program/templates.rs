@@ -17,8 +17,9 @@ use serde::{Deserialize, Serialize};
 
 use super::context::NodeContext;
 use super::damage::{open_below, open_folder};
+use super::definition::Program;
+use super::file::Folder;
 use super::user::Account;
-use super::{Folder, Program};
 
 /// The most steps of a template.
 const FUEL: u64 = 1_000_000;
@@ -106,7 +107,7 @@ pub(super) fn try_out(program: &Program) -> Result<(), ProgramError> {
         (1..=program.nodes).map(|node| (NodeId(node), Ipv4Addr::new(10, 77, 0, node as u8))).collect();
     for node in NodeId::first(program.nodes) {
         let context = NodeContext { program, addresses: &addresses, run: Path::new("/"), node };
-        context.role().files.iter().try_for_each(|file| file.render(context).map(drop))?;
+        context.role().files().iter().try_for_each(|file| file.render(context).map(drop))?;
     }
     Ok(())
 }

@@ -1,6 +1,12 @@
 //! System files: what they mean, and how a mistake in one is reported.
 
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::Duration;
+
 use proptest::prelude::*;
+use rashomon_core::rpc::RequestExample;
+use rashomon_core::{NodeId, Value};
 
 use super::context::NodeContext;
 use super::ready::Ready;
@@ -320,8 +326,8 @@ fn the_schema_has_the_keys_of_the_parser() {
     let schema: Value = SCHEMA.parse().unwrap();
     for (table, mut keys) in [
         (&schema, file::KEYS.to_vec()),
-        (&schema["definitions"]["role"], [&file::roles::KEYS[..], &file::roles::PROCESS_KEYS].concat()),
-        (&schema["definitions"]["fault"], CustomFault::KEYS.to_vec()),
+        (&schema["definitions"]["role"], [&file::roles::KEYS[..], &file::launch::PROCESS_KEYS].concat()),
+        (&schema["definitions"]["fault"], file::commands::CustomFault::KEYS.to_vec()),
         (&schema["definitions"]["workload"], CustomWorkload::KEYS.to_vec()),
     ] {
         keys.sort_unstable();

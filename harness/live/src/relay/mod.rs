@@ -14,6 +14,7 @@ use rustix::net::sockopt;
 use crate::address::Addresses;
 use crate::fabric::{Ports, Received};
 use crate::frame::{self, RECEIVE_BUFFER};
+use crate::logging::OrLog;
 use crate::poller::{Interest, Poller};
 
 /// The socket of one link.
@@ -42,7 +43,8 @@ impl Relay {
             let socket = UdpSocket::bind(addresses.relay_address(link))?;
             socket.set_nonblocking(true)?;
             // The kernel may give a smaller buffer. It counts the messages that do not fit.
-            let _ = sockopt::set_socket_recv_buffer_size(&socket, RECEIVE_BUFFER);
+            sockopt::set_socket_recv_buffer_size(&socket, RECEIVE_BUFFER)
+                .or_log("enlarging a receive buffer");
             ports.push(Port {
                 link,
                 socket,

@@ -10,6 +10,7 @@ use std::time::Duration;
 use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::log_watch::LogWatch;
+use crate::logging::OrLog;
 
 /// How often the file is polled, and how often while it is empty. Most programs have no SDK.
 const POLL: Duration = Duration::from_millis(1);
@@ -91,6 +92,6 @@ impl Drop for Tail {
         if self.file.metadata().is_ok_and(|file| file.nlink() == 0) {
             self.watch.sdk(|findings| findings.is_incomplete = true);
         }
-        let _ = std::fs::remove_file(&self.path);
+        std::fs::remove_file(&self.path).or_log("removing the output of an SDK");
     }
 }

@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 use rustix::process::{Pid, WaitOptions, geteuid, waitpid};
 
 use super::{connect, namespace};
+use crate::error::Unsupported;
 use crate::machine::{Isolation, Machine};
 
 /// Where the privileges for the fabric come from.
@@ -52,15 +53,18 @@ pub fn try_out() -> io::Result<Access> {
 
 /// Checks that the fabric would work after [`acquire`], without changing this process. `changes_user` says
 /// whether a program has the key `user`. The first call must be made while this process has a single thread.
-pub fn check(changes_user: bool) -> Result<(), String> {
+pub fn check(changes_user: bool) -> Result<(), Unsupported> {
     static RESULT: OnceLock<Result<Access, String>> = OnceLock::new();
     let result = RESULT.get_or_init(|| {
         if namespace::is_privileged() { try_out() } else { try_in_child() }.map_err(|error| error.to_string())
     });
-    if result.clone()? == Access::UserNamespace && changes_user && geteuid().is_root() {
+    if result.clone().map_err(Unsupported::Tun)? == Access::UserNamespace
+        && changes_user
+        && geteuid().is_root()
+    {
         let reason = "root cannot switch to `user` in a user namespace; grant it SYS_ADMIN and NET_ADMIN, or run \
                       as an ordinary user";
-        return Err(reason.to_owned());
+        return Err(Unsupported::Tun(reason.to_owned()));
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use rustix::ioctl::{Opcode, Updater, ioctl, opcode};
 use rustix::net::{AddressFamily, SocketType, socket};
 
 use super::doing;
+use crate::logging::OrLog;
 
 /// The size of the largest packet. A message of a reference system fits into one, as in a data centre with jumbo frames.
 pub(super) const MTU: i32 = 9000;
@@ -80,7 +81,9 @@ pub(super) fn create(address: Ipv4Addr) -> io::Result<File> {
     InterfaceRequest::address("tun0", Ipv4Addr::new(255, 255, 255, 0)).send::<SET_NETMASK>(&control)?;
     InterfaceRequest::new("tun0", &MTU.to_ne_bytes()).send::<SET_MTU>(&control)?;
     // In a user namespace this is not allowed. Then the queue keeps its default length of 500.
-    let _ = InterfaceRequest::new("tun0", &QUEUE.to_ne_bytes()).send::<SET_QUEUE>(&control);
+    InterfaceRequest::new("tun0", &QUEUE.to_ne_bytes())
+        .send::<SET_QUEUE>(&control)
+        .or_log("enlarging the queue of a TUN device");
     bring_up(&control, "lo")?;
     bring_up(&control, "tun0")?;
     Ok(device)

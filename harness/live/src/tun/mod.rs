@@ -20,6 +20,7 @@ use std::net::Ipv4Addr;
 use rashomon_core::{Link, NodeId};
 
 use crate::fabric::{Ports, Received};
+use crate::logging::OrLog;
 use crate::machine::{Machine, Pending};
 use crate::poller::{Interest, Poller};
 pub use access::{Access, acquire, check, try_out};
@@ -46,9 +47,9 @@ pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pendin
     machine.submit(move || {
         namespace::enter_machine().map_err(doing("creating a network namespace"))?;
         // Otherwise the kernel sends IPv6 packets as soon as the device is up. It may lack IPv6, and then there is no file.
-        let _ = std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1");
+        std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1").or_log("disabling IPv6");
         // Programs may use every port without root. A container may have this file read-only.
-        let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+        std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0").or_log("allowing low ports");
         Ok(Uplink { address, device: device::create(address)?, counters: KernelCounters::open()? })
     })
 }

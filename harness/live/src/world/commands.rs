@@ -9,6 +9,7 @@ use rashomon_core::{Counter, Event, FaultId, FaultKind, Map, MembershipChange, N
 use super::deployment::log;
 use super::job::{Job, JobResult};
 use super::{LiveWorld, POLL, doing};
+use crate::logging::OrLog;
 use crate::program::file::commands::CustomFault;
 use crate::program::task::Processes;
 use crate::program::{CommandTemplate, Task, ledger};
@@ -83,7 +84,7 @@ impl LiveWorld {
             .and_then(|program| program.faults.iter().find(|fault| fault.kind == kind));
         let fault =
             fault.ok_or_else(|| WorldError::Node { node, reason: format!("it has no fault `{kind}`") })?;
-        let entry = fault.heal.as_ref().filter(|_| self.states[&node].is_external()).map(|heal| {
+        let entry = fault.heal.as_ref().filter(|_| self.backend(node).capabilities().exclusive).map(|heal| {
             ledger::record(
                 &self.config.dir,
                 &format!("{:06}-{kind}-{node}", id.0),
@@ -95,7 +96,7 @@ impl LiveWorld {
         let task = self.fault_task(fault, &fault.start, node);
         let timeout = fault.timeout;
         let stage = Stage::Starting(Job::start(&self.states[&node].machine, move |cancelled| {
-            task.run(timeout, cancelled)
+            task.run(timeout, cancelled).map_err(|error| error.to_string())
         }));
         self.commands.faults.push(ActiveCommand {
             id,
@@ -160,7 +161,7 @@ impl LiveWorld {
                 // A `start` that has failed may have done a part of its work, or have left nothing to undo.
                 let run = if has_started { Task::repeat } else { Task::run };
                 command.stage = Stage::Healing(Job::start(&self.states[&node].machine, move |cancelled| {
-                    run(&task, fault.timeout, cancelled)
+                    run(&task, fault.timeout, cancelled).map_err(|error| error.to_string())
                 }));
             }
             Stage::Active => {}
@@ -168,7 +169,7 @@ impl LiveWorld {
                 let Some(result) = job.result() else { return true };
                 self.log_command(node, &format!("heal of {}", fault.kind), &result);
                 match (result, &command.entry) {
-                    (Ok(_), Some(entry)) => drop(std::fs::remove_file(entry)),
+                    (Ok(_), Some(entry)) => std::fs::remove_file(entry).or_log(entry.display()),
                     (Err(reason), Some(_)) => self.commands.failures.push(format!(
                         "{node}: {reason}\n`rashomon heal {}` tries again",
                         self.config.dir.display()
@@ -185,7 +186,11 @@ impl LiveWorld {
     }
 
     fn log_command(&self, node: NodeId, what: &str, result: &JobResult) {
-        log(&self.states[&node].dir.join("commands.log"), &format!("{}: {what}", self.clock.now()), result);
+        log(
+            &self.states[&node].dir.join("commands.log"),
+            &format!("{}: {what} at {node}", self.clock.now()),
+            result,
+        );
     }
 
     /// A node that was asked to leave may exit. It stays down until `join` has succeeded.
@@ -194,17 +199,22 @@ impl LiveWorld {
         let (node, joins) = (change.node(), matches!(change, MembershipChange::Add(_)));
         let Some(job) = &mut self.commands.change else {
             let context = self.context(node).expect("only programs have commands");
-            let (role, timeout) = (context.role(), context.role().timeout);
-            let mut task = if joins { &role.join } else { &role.leave }
-                .as_ref()
-                .map(|command| self.task(context, command));
+            let timeout = context.role().timeout;
+            let command = context
+                .process()
+                .and_then(|process| if joins { &process.join } else { &process.leave }.as_ref());
+            let mut task = command.map(|command| self.task(context, command));
             if let Some(Task { processes: processes @ Processes::Node(_), .. }) = &mut task {
                 // The command must not end with the node.
                 *processes = Processes::Isolated;
             }
-            self.state_mut(node).has_left |= !joins;
+            if !joins {
+                self.state_mut(node).membership.leave();
+            }
             self.commands.change = Some(Job::start(&self.states[&node].machine, move |cancelled| {
-                task.ok_or("its role has no `join` and `leave`")?.run(timeout, cancelled)
+                task.ok_or("its role has no `join` and `leave`")?
+                    .run(timeout, cancelled)
+                    .map_err(|error| error.to_string())
             }));
             return;
         };
@@ -215,10 +225,10 @@ impl LiveWorld {
         if joins && result.is_ok() {
             let (now, timeout) = (self.clock.now(), self.restart_timeout);
             let state = self.state_mut(node);
-            (state.has_left, state.ready_by) = (false, now + timeout);
-            state.joined_at = Some(now);
+            state.membership.join(now);
+            state.startup.set_deadline(now + timeout);
             // The final reads report a node that stays down.
-            let _ = self.start_unless_down(node);
+            self.start_unless_down(node).or_log("starting a node after `join`");
         }
         let outcome = result.map_or_else(Outcome::Info, |_| Outcome::Ok(node, Map::new()));
         self.events.push_back(Event::Completion { process, outcome });

@@ -2,24 +2,22 @@
 
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rashomon_core::{AnyProbe, Event, NodeId, WorldError};
 
 use super::job::{Job, JobResult};
-use super::node::{NodeState, ProcessState};
+use super::node::NodeState;
 use super::{LiveWorld, POLL, doing};
 use crate::control::Report;
-use crate::fabric::FabricKind;
+use crate::logging::OrLog;
 use crate::notice::{Notice, OutputLine};
 use crate::program::context::NodeContext;
 use crate::program::file::commands::NodeCondition;
 use crate::program::ready::check_url;
 use crate::program::redactor::Redactor;
 use crate::program::supervisor::SupervisedProgram;
-use crate::program::task::Processes;
 use crate::program::{CommandTemplate, Task, damage, secrets};
 
 /// The pause between two checks of a node, and the longest time for one.
@@ -42,12 +40,7 @@ impl LiveWorld {
     /// A command at a node.
     pub(super) fn task(&self, context: NodeContext<'_>, command: &CommandTemplate) -> Task {
         let mut task = Task::new(context.command(command), &command.place, &self.config.executable);
-        task.processes = match (&self.states[&context.node].process, self.config.fabric) {
-            (ProcessState::External, _) => Processes::External,
-            (_, FabricKind::Loopback) => Processes::Harness,
-            (ProcessState::Running(process), FabricKind::Tun) => Processes::Node(Arc::clone(&process.pidfd)),
-            (_, FabricKind::Tun) => Processes::Isolated,
-        };
+        self.backend(context.node).execute_at(self, context.node, &mut task);
         task
     }
 
@@ -56,22 +49,13 @@ impl LiveWorld {
         for node in self.nodes.clone() {
             let after = self.context(node).map_or(&[][..], |context| &context.role().after);
             let blocks = |state: &NodeState| {
-                !state.ready
+                !state.startup.is_ready()
                     && self.context(state.node).is_some_and(|context| after.contains(&context.position().0))
             };
-            if self.states[&node].incarnation > 0 || self.states.values().any(blocks) {
+            if self.states[&node].startup.incarnation() > 0 || self.states.values().any(blocks) {
                 continue;
             }
-            let Some(role) = self.context(node).map(NodeContext::role).filter(|role| !role.hosts.is_empty())
-            else {
-                self.launch(node)?;
-                continue;
-            };
-            let (ready, ready_by) = (role.ready.is_none(), self.clock.now() + role.timeout);
-            let state = self.state_mut(node);
-            (state.process, state.incarnation, state.ready, state.ready_by) =
-                (ProcessState::External, 1, ready, ready_by);
-            self.start_checks(node);
+            self.launch(node)?;
         }
         Ok(())
     }
@@ -79,7 +63,7 @@ impl LiveWorld {
     /// What the next supervisor of a node runs, if it is one of a program.
     pub(super) fn supervised(&mut self, node: NodeId) -> Result<Option<SupervisedProgram>, WorldError> {
         let (Some(context), state) = (self.context(node), &self.states[&node]) else { return Ok(None) };
-        if !state.is_prepared && !context.role().init.is_empty() {
+        if !state.storage.is_prepared() && context.process().is_some_and(|process| !process.init.is_empty()) {
             // A fault may have interrupted `init`.
             let dir = context.dir();
             state
@@ -87,9 +71,10 @@ impl LiveWorld {
                 .run(move || damage::wipe(&dir))
                 .map_err(doing(format!("emptying the folder of {node}")))?;
         }
-        let supervised = context.supervised(state.incarnation == 0, !state.is_prepared);
+        let supervised = context.supervised(state.startup.incarnation() == 0, !state.storage.is_prepared());
         let supervised = supervised.map_err(|error| WorldError::Node { node, reason: error.to_string() })?;
-        let (syncs, mut watch) = (state.disk.is_some() && !state.is_prepared, state.watch.clone());
+        let (syncs, mut watch) =
+            (state.storage.has_disk() && !state.storage.is_prepared(), state.watch.clone());
         watch.follow(context);
         self.state_mut(node).watch = watch;
         Ok(Some(SupervisedProgram { syncs, ..supervised }))
@@ -100,7 +85,9 @@ impl LiveWorld {
             NodeCondition::Log(_) => return None,
             NodeCondition::Command(command) => {
                 let task = self.task(context, command);
-                return Some(Box::new(move |cancelled| task.run(CHECK_TIMEOUT, cancelled).map(drop)));
+                return Some(Box::new(move |cancelled| {
+                    task.run(CHECK_TIMEOUT, cancelled).map(drop).map_err(|error| error.to_string())
+                }));
             }
             NodeCondition::Tcp(url) => (context.expand(url), None),
             NodeCondition::Http(url, tls) => (context.expand(url), tls.as_ref()),
@@ -113,11 +100,14 @@ impl LiveWorld {
     /// Checks a node until it is ready, unless its supervisor does that. Then checks again and again whether it leads.
     pub(super) fn start_checks(&mut self, node: NodeId) {
         let (Some(context), state) = (self.context(node), &self.states[&node]) else { return };
-        let ready =
-            context.role().ready.as_ref().filter(|_| state.is_external() || context.ready().is_none());
+        let ready = context
+            .role()
+            .ready
+            .as_ref()
+            .filter(|_| !self.backend(node).capabilities().supervised || context.ready().is_none());
         let [ready, leader] =
             [ready, context.role().leader.as_ref()].map(|condition| self.check(context, condition?));
-        let (notices, incarnation) = (self.notices_sender.clone(), state.incarnation);
+        let (notices, incarnation) = (self.notices_sender.clone(), state.startup.incarnation());
         let job = Job::start(&state.machine, move |cancelled| {
             let is_cancelled = || cancelled.load(Ordering::Relaxed);
             if let Some(ready) = ready {
@@ -183,7 +173,10 @@ impl LiveWorld {
         let tasks: Vec<Task> = context.program.setup.iter().map(task).collect();
         let timeout = context.program.setup_timeout.unwrap_or(context.program.start_timeout);
         let mut job = Job::start(&self.clients_machine, move |cancelled| {
-            tasks.iter().map(|task| task.repeat(timeout, cancelled)).collect()
+            tasks
+                .iter()
+                .map(|task| task.repeat(timeout, cancelled).map_err(|error| error.to_string()))
+                .collect()
         });
         loop {
             self.pump(self.clock.now() + POLL);
@@ -216,9 +209,14 @@ impl LiveWorld {
 pub(super) fn log(path: &Path, what: &str, result: &JobResult) {
     let (Ok(text) | Err(text)) = result;
     let file = std::fs::File::options().append(true).create(true).open(path);
-    let _: io::Result<()> = file.and_then(|mut file| {
+    match result {
+        Ok(_) => tracing::info!("{what} succeeded"),
+        Err(error) => tracing::warn!("{what} failed: {error}"),
+    }
+    file.and_then(|mut file| {
         writeln!(file, "{}{what}\n{:.65000}", crate::program::SUPERVISOR_PREFIX, text.trim_end())
-    });
+    })
+    .or_log(path.display());
 }
 
 #[cfg(test)]
@@ -227,13 +225,15 @@ mod tests {
 
     use super::*;
     use crate::Config;
+    use crate::world::node::ProcessState;
 
     #[test]
     fn a_process_that_has_ended_cannot_claim_to_lead() {
         let (dir, node) = (tempfile::tempdir().unwrap(), NodeId(1));
         let config = Config::named("test", |_| unreachable!(), 1, Seed(1), RunId(1), dir.path().to_owned());
         let mut world = LiveWorld::prepare(config).unwrap();
-        world.state_mut(node).incarnation = 2;
+        world.state_mut(node).startup.next_incarnation();
+        world.state_mut(node).startup.next_incarnation();
         for (process, incarnation, leader) in [
             (ProcessState::Killed, 2, None),
             (ProcessState::External, 1, None),

@@ -5,12 +5,12 @@ use std::time::Duration;
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
     DurationRange, Event, FaultActions, FaultId, FaultKind, FaultRecord, Impact, Killed, Link, NodeId, Skew,
-    Time, WorldError,
+    WorldError,
 };
 
 use super::node::ProcessState;
 use super::{LiveWorld, doing};
-use crate::control::{ClockState, Order};
+use crate::control::Order;
 use crate::program::damage;
 use crate::program::disk::Disk;
 use crate::wal;
@@ -64,7 +64,7 @@ impl FaultActions for LiveWorld {
                 .map_err(doing(format!("making the power of {node} fail")))?;
             // A process that was paused may not have known that its disk is slow.
             if killed.lost_bytes > 0 && !was_paused {
-                self.state_mut(node).count_interrupted_sync();
+                self.state_mut(node).syncs.count_interrupted_sync();
             }
         }
         Ok(killed)
@@ -99,17 +99,15 @@ impl FaultActions for LiveWorld {
             process.resume().map_err(doing(format!("resuming {node}")))?;
         }
         state.paused = false;
-        state.ready_by = state.ready_by.max(ready_by);
-        if state.ready {
+        state.startup.set_deadline(state.startup.deadline().max(ready_by));
+        if state.startup.is_ready() {
             self.returned(node);
         }
         Ok(())
     }
 
     fn set_disk(&mut self, node: NodeId, delay: Option<DurationRange>) {
-        let state = self.state_mut(node);
-        state.disk_delay = delay;
-        state.slow_syncs_before = state.counters().slow_syncs;
+        self.state_mut(node).syncs.set_delay(delay);
         self.order(node, |id| Order::SlowDisk { id, delay });
     }
 
@@ -129,7 +127,7 @@ impl FaultActions for LiveWorld {
     fn wipe_disk(&mut self, node: NodeId) -> Result<(), WorldError> {
         let state = self.state_mut(node);
         let (log, data) = (state.dir.join("wal"), state.dir.join("data"));
-        (state.is_prepared, state.damage) = (false, Vec::new());
+        state.storage.mark_wiped();
         let wiped = if log.exists() {
             std::fs::remove_dir_all(log)
         } else {
@@ -140,17 +138,16 @@ impl FaultActions for LiveWorld {
 
     fn set_slowdown(&mut self, node: NodeId, factor: u8) {
         let state = self.state_mut(node);
-        state.slowdown = factor;
+        state.throttle.set_factor(factor);
         if state.program.is_none() {
             return self.order(node, |id| Order::SlowNode { id, factor });
         }
-        state.was_throttled &= factor > 1;
-        state.throttle.get_or_insert((false, Time::ZERO));
+        state.throttle.activate();
         self.throttle(node, self.clock.now());
     }
 
     fn was_throttled(&self, node: NodeId) -> bool {
-        self.states[&node].was_throttled
+        self.states[&node].throttle.took_effect()
     }
 
     fn begin_operation(&mut self, id: FaultId, kind: FaultKind, node: NodeId) -> Result<(), WorldError> {
@@ -168,10 +165,8 @@ impl FaultActions for LiveWorld {
 
     fn set_clock(&mut self, node: NodeId, skews: Vec<Skew>) {
         let now = self.clock.now();
-        let state = self.state_mut(node);
-        state.wall.set(now, skews);
-        let wall = state.wall.clone();
-        self.state_mut(node).clock_order = self.next_order;
+        let order = self.next_order;
+        let wall = self.state_mut(node).orders.set_clock(order, now, skews);
         self.order(node, |id| Order::Clock { id, wall });
     }
 
@@ -185,14 +180,14 @@ impl FaultActions for LiveWorld {
     }
 
     fn slow_syncs(&self, node: NodeId) -> u64 {
-        self.states[&node].counters().slow_syncs
+        self.states[&node].syncs.counters().slow_syncs
     }
 
     fn clock_uses(&self, node: NodeId) -> u64 {
         match self.config.program {
             // It acknowledges nothing, but its reads are observed.
-            Some(_) => self.states[&node].counters().clock_reads,
-            None => self.states[&node].clock_uses,
+            Some(_) => self.states[&node].syncs.counters().clock_reads,
+            None => self.states[&node].orders.clock_uses(),
         }
     }
 }
@@ -245,12 +240,12 @@ impl LiveWorld {
         }
         for state in self.states.values() {
             let problem = match &state.process {
-                ProcessState::Killed if state.has_left => continue,
+                ProcessState::Killed if state.membership.has_left() => continue,
                 ProcessState::Killed => "is not running",
                 ProcessState::Crashed(reason) => reason,
                 ProcessState::Running(_) if state.has_lost_control => "is being ended by the harness",
                 ProcessState::Running(_) if state.paused => "is paused",
-                ProcessState::Running(_) if state.ready && state.clock != ClockState::CORRECT => {
+                ProcessState::Running(_) if state.startup.is_ready() && state.orders.is_clock_wrong() => {
                     "its clock is wrong"
                 }
                 ProcessState::Running(_) | ProcessState::Exited(_) | ProcessState::External => continue,

@@ -26,7 +26,9 @@ impl Job {
         let cancelled = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&cancelled);
         Job {
-            thread: Some(machine.run(|| Builder::new().name("job".to_owned()).spawn(move || work(&flag)))),
+            thread: Some(machine.run(|| {
+                Builder::new().name("job".to_owned()).spawn(crate::logging::inherit(move || work(&flag)))
+            })),
             cancelled,
         }
     }

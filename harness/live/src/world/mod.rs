@@ -1,5 +1,6 @@
 //! The cluster of real processes, on the side of the harness.
 
+mod backend;
 mod faults;
 mod node;
 mod processes;
@@ -29,18 +30,18 @@ use tokio::sync::mpsc::{Receiver, channel};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::address::MAX_NODES;
+use crate::address::{MAX_NODES, NodeAddresses};
 use crate::clients::{AnyServer, ClientEnvironment, ClientPool};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::control::NodeCounters;
 use crate::fabric::{self, Fabric, FabricKind, JournalPlan, JournalSummary, Traffic};
 use crate::log_watch::LogFindings;
+use crate::logging::OrLog;
 use crate::machine::Machine;
 use crate::notice::{Notice, Notices};
 use crate::output::excerpt;
 use crate::presence::Presence;
-use crate::program::NodeAddresses;
 use crate::program::context::NodeContext;
 use crate::program::disk::{Disk, own_mounts};
 use crate::program::redactor::Redactor;
@@ -266,7 +267,7 @@ impl LiveWorld {
                 let mut disk = Disk::create(&data)?;
                 disk.share_with(clients).map(|()| disk)
             });
-            state.disk = Some(disk.map_err(doing(format!("preparing the disk of {node}")))?);
+            state.storage.attach(disk.map_err(doing(format!("preparing the disk of {node}")))?);
         }
         Ok(())
     }
@@ -295,8 +296,12 @@ impl LiveWorld {
         Ok(Network {
             links,
             machines,
-            nodes: self.states.values().map(|state| (state.node, state.counters())).collect(),
-            starts: self.states.values().map(|state| (state.node, state.incarnation.into())).collect(),
+            nodes: self.states.values().map(|state| (state.node, state.syncs.counters())).collect(),
+            starts: self
+                .states
+                .values()
+                .map(|state| (state.node, state.startup.incarnation().into()))
+                .collect(),
             strays,
             ..Network::default()
         })
@@ -412,7 +417,7 @@ impl World for LiveWorld {
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
         let impact = FaultRecord::heal(self, id);
         let ready_by = self.clock.now() + self.restart_timeout;
-        self.states.values_mut().for_each(|state| state.ready_by = ready_by);
+        self.states.values_mut().for_each(|state| state.startup.set_deadline(ready_by));
         impact
     }
 
@@ -424,7 +429,7 @@ impl World for LiveWorld {
         let at = self.clock.now() + processes::RESTART_DELAY;
         let state = self.state_mut(node);
         if let ProcessState::Crashed(_) = state.process {
-            if state.is_beyond_repair {
+            if state.storage.is_beyond_repair() {
                 return false;
             }
             state.process = ProcessState::Exited(at);
@@ -439,7 +444,7 @@ impl World for LiveWorld {
     }
 
     fn damaged(&self) -> Vec<NodeId> {
-        self.states.values().filter(|state| !state.damage.is_empty()).map(|state| state.node).collect()
+        self.states.values().filter(|state| state.storage.has_damage()).map(|state| state.node).collect()
     }
 
     fn process_ids(&self) -> Vec<i32> {
@@ -447,15 +452,11 @@ impl World for LiveWorld {
     }
 
     fn running(&self) -> Vec<NodeId> {
-        self.states
-            .values()
-            .filter(|state| state.is_running() && state.stopping.is_none() || state.is_external())
-            .map(|state| state.node)
-            .collect()
+        self.states.values().filter(|state| state.is_up()).map(|state| state.node).collect()
     }
 
     fn ready(&self) -> Vec<NodeId> {
-        self.running().into_iter().filter(|node| self.states[node].ready).collect()
+        self.running().into_iter().filter(|node| self.states[node].startup.is_ready()).collect()
     }
 
     fn delivered(&mut self) -> Vec<(Link, u64)> {
@@ -500,6 +501,6 @@ impl Drop for LiveWorld {
         self.end_processes();
         drop(self.redactor.take());
         // `shutdown` reports errors of the journal.
-        let _ = self.fabric.stop();
+        self.fabric.stop().or_log("stopping the network");
     }
 }

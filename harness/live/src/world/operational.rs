@@ -14,14 +14,13 @@ use rustix::process::Signal;
 use super::node::ProcessState;
 use super::{LiveWorld, doing};
 use crate::control::Order;
+use crate::logging::OrLog;
 use crate::program::context::NodeContext;
 use crate::program::damage::Damage;
 use crate::program::tree;
 
 /// How long a node serves before a rolling restart stops the next one.
 const ROLLING_PAUSE: Duration = Duration::from_millis(500);
-/// How long a slow node runs at a time.
-const SLICE: Duration = Duration::from_millis(10);
 
 /// The operational faults that are active.
 #[derive(Debug, Default)]
@@ -62,8 +61,7 @@ impl LiveWorld {
             }
             FaultKind::BitFlip | FaultKind::Truncate => self.damage(id, kind, node)?,
             FaultKind::FsyncError => {
-                let state = self.state_mut(node);
-                state.failing_syncs = Some(state.counters().failed_syncs);
+                self.state_mut(node).syncs.start_failing();
                 self.order(node, |id| Order::FailSyncs { id, fail: true });
             }
             FaultKind::Custom(_) => self.start_command(id, kind, node)?,
@@ -109,7 +107,7 @@ impl LiveWorld {
     pub(super) fn needs_polling(&self) -> bool {
         !self.operational.impacts.is_empty()
             || self.commands.is_busy()
-            || self.states.values().any(|state| state.stopping.is_some() || state.throttle.is_some())
+            || self.states.values().any(|state| state.stopping.is_some() || state.throttle.is_active())
     }
 
     pub(super) fn advance_faults(&mut self) {
@@ -123,14 +121,16 @@ impl LiveWorld {
     }
 
     fn ask_to_stop(&mut self, fault: FaultId, node: NodeId) {
-        let Some(role) = self.context(node).filter(|_| self.states[&node].is_alive()).map(NodeContext::role)
+        let Some(process) =
+            self.context(node).filter(|_| self.states[&node].is_alive()).and_then(NodeContext::process)
         else {
             return;
         };
-        let (signal, timeout, sent) = (role.stop_signal, role.stop_timeout, self.clock.now());
+        let (signal, timeout, sent) = (process.stop_signal, process.stop_timeout, self.clock.now());
         let state = self.state_mut(node);
-        state.stopping = Some(Stopping { fault, signal, timeout, sent, was_disturbed: !state.ready });
-        self.order(node, |id| Order::Signal { id, signal });
+        state.stopping =
+            Some(Stopping { fault, signal, timeout, sent, was_disturbed: !state.startup.is_ready() });
+        self.signal(node, signal);
         self.count(fault, |impact| impact.counts.add(Counter::Stops, 1));
     }
 
@@ -148,13 +148,15 @@ impl LiveWorld {
         }
         if was_disturbed {
             (stopping.sent, stopping.was_disturbed) = (now, false);
-            return self.order(node, |id| Order::Signal { id, signal });
+            return self.signal(node, signal);
         }
         let log = self.last_output(node);
         let report = format!("{node} did not stop within {timeout:?} (`stop-timeout`), and was killed{log}");
         self.events.push_back(Event::NotStopped { timeout, report });
         // Verifying that all faults are healed reports a node that stays down.
-        let _ = self.kill_process(node, false).and_then(|_| self.start_unless_down(node));
+        self.kill_process(node, false)
+            .and_then(|_| self.start_unless_down(node))
+            .or_log("restarting a node that did not stop");
         self.state_mut(node).stopping = None;
     }
 
@@ -187,26 +189,28 @@ impl LiveWorld {
     /// Stops or continues the processes of a slow node, if that is due.
     pub(super) fn throttle(&mut self, node: NodeId, now: Time) {
         let state = self.state_mut(node);
-        let Some((was_stopped, _)) = state.throttle.filter(|(_, until)| *until <= now || state.slowdown == 1)
-        else {
-            return;
-        };
-        let stops = !was_stopped && state.slowdown > 1;
-        let until = now + if stops { SLICE * u32::from(state.slowdown - 1) } else { SLICE };
-        state.throttle = (state.slowdown > 1).then_some((stops, until));
+        let Some(stops) = state.throttle.advance(now) else { return };
         if let (ProcessState::Running(process), false) = (&state.process, state.paused) {
             let sent = if stops { tree::signal(process.pid(), Signal::STOP) } else { process.resume() };
-            state.was_throttled |= stops && sent.is_ok();
+            if stops && sent.is_ok() {
+                state.throttle.record_stop();
+            }
+            sent.or_log(format_args!("throttling {node}"));
         }
     }
 
     fn damage(&mut self, id: FaultId, kind: FaultKind, node: NodeId) -> Result<(), WorldError> {
         self.kill_process(node, false)?;
         let Some(context) = self.context(node) else { return Ok(()) };
-        let (dir, pattern) =
-            (context.dir(), context.role().data_files.as_ref().map(|pattern| context.regex(pattern)));
+        let (dir, pattern) = (
+            context.dir(),
+            context
+                .process()
+                .and_then(|process| process.data_files.as_ref())
+                .map(|pattern| context.regex(pattern)),
+        );
         let rendered: Vec<PathBuf> =
-            context.role().files.iter().map(|file| context.expand(&file.path).into()).collect();
+            context.role().files().iter().map(|file| context.expand(&file.path).into()).collect();
         let is_data = move |path: &Path| match &pattern {
             Some(pattern) => pattern.is_match(&path.to_string_lossy()),
             None => rendered.iter().all(|other| other != path),
@@ -222,30 +226,15 @@ impl LiveWorld {
                 damage.as_ref().map_or("no data file has any content", |damage| &damage.description)
             ));
         });
-        self.state_mut(node).damage.extend(damage);
+        self.state_mut(node).storage.add_damage(damage);
         self.start_unless_down(node)
-    }
-
-    /// Restores the files of a node that has refused to run with them. Returns whether there was anything to restore.
-    pub(super) fn repair_files(&mut self, node: NodeId) -> bool {
-        let state = self.state_mut(node);
-        let (mut damage, dir) = (std::mem::take(&mut state.damage), state.dir.join("data"));
-        let before = damage.len();
-        let left = state.machine.run(move || {
-            damage.reverse();
-            damage.retain(|damage| !damage.repair(&dir).unwrap_or(false));
-            damage.reverse();
-            Ok(damage)
-        });
-        state.damage = left.unwrap_or_default();
-        state.damage.len() < before
     }
 
     /// Ends the failures. A node that had one restarts, and loses what it has not synced: Linux does not write that again.
     fn repair_syncs(&mut self, node: NodeId, impact: &mut Impact) -> Result<(), WorldError> {
         let state = self.state_mut(node);
-        let Some(before) = state.failing_syncs.take() else { return Ok(()) };
-        let (failed, has_disk) = (state.counters().failed_syncs - before, state.disk.is_some());
+        let Some(failed) = state.syncs.stop_failing() else { return Ok(()) };
+        let has_disk = state.storage.has_disk();
         if failed == 0 {
             self.order(node, |id| Order::FailSyncs { id, fail: false });
             return Ok(());

@@ -11,12 +11,14 @@ use rashomon_core::{
 
 use super::node::{NodeState, ProcessState};
 use super::{LiveWorld, doing};
-use crate::control::{NodeCounters, Order, Report};
+use crate::control::{Order, Report};
+use crate::logging::OrLog;
 use crate::node::{NodeConfig, Peer, VERSION};
 use crate::notice::{Notice, OutputLine};
 use crate::process::{NodeProcess, StartRequest, describe, fatal_signal};
-use crate::program::Restart;
-use crate::program::supervisor::SUPERVISOR;
+use crate::program::context::NodeContext;
+use crate::program::file::launch::Restart;
+use crate::program::supervisor::{SUPERVISOR, SupervisedProgram};
 
 /// The pause before a program that has exited is started again.
 pub(super) const RESTART_DELAY: Duration = Duration::from_millis(200);
@@ -27,10 +29,13 @@ impl LiveWorld {
     }
 
     /// Starts a node's process. It reports later that it is ready.
-    pub(super) fn launch(&mut self, node: NodeId) -> Result<(), WorldError> {
-        let program = self.supervised(node)?;
+    pub(super) fn spawn(
+        &mut self,
+        node: NodeId,
+        program: Option<&SupervisedProgram>,
+    ) -> Result<(), WorldError> {
         let now = self.clock.now();
-        let is_first = self.states[&node].incarnation == 0;
+        let is_first = self.states[&node].startup.incarnation() == 0;
         let ready_by = now + if is_first { self.start_timeout(node) } else { self.restart_timeout };
         let link = |from, to| Link { from, to };
         let others = self.nodes.iter().filter(|other| **other != node);
@@ -41,16 +46,15 @@ impl LiveWorld {
             listen: addresses.receive_address(link(*peer, node)),
         });
         let state = self.states.get_mut(&node).expect("every node has a state");
-        state.incarnation += 1;
+        state.startup.next_incarnation();
         // The configuration contains the disk and the clock as all orders so far have set them.
-        state.configured = self.next_order - 1;
-        state.ordered = state.configured;
+        state.orders.configure(self.next_order - 1);
         let config = NodeConfig {
             version: VERSION,
             run: self.config.run,
             me: node,
             nodes: self.nodes.clone(),
-            incarnation: state.incarnation,
+            incarnation: state.startup.incarnation(),
             parent: state.machine.harness_pid(),
             clock: self.clock,
             seed: self.config.seed,
@@ -59,10 +63,10 @@ impl LiveWorld {
             bugs: self.config.bugs.clone(),
             options: self.config.options.clone(),
             log: state.dir.join("wal"),
-            disk_delay: state.disk_delay,
-            slowdown: state.slowdown,
-            wall: state.wall.clone(),
-            syncs_fail: state.failing_syncs.is_some(),
+            disk_delay: state.syncs.delay(),
+            slowdown: state.throttle.factor(),
+            wall: state.orders.wall_clock(),
+            syncs_fail: state.syncs.are_failing(),
         };
         let path = state.dir.join("config.json");
         serde_json::to_vec_pretty(&config)
@@ -73,20 +77,16 @@ impl LiveWorld {
             executable: &self.config.executable,
             system: self.config.program.as_deref().map_or(self.config.system.as_str(), |_| SUPERVISOR),
             node,
-            incarnation: state.incarnation,
+            incarnation: state.startup.incarnation(),
             dir: &state.dir,
-            program: program.as_ref(),
+            program,
             watch: &state.watch,
             clock: self.clock,
         };
         let process = NodeProcess::launch(&state.machine, &launch, self.notices_sender.clone())
             .map_err(doing(format!("spawning {node}")))?;
         state.process = ProcessState::Running(process);
-        state.ready = false;
-        state.ready_by = ready_by;
-        state.started_at = now;
-        state.ready_at = Time::MAX;
-        state.has_served = false;
+        state.startup.begin(now, ready_by);
         Ok(())
     }
 
@@ -95,7 +95,7 @@ impl LiveWorld {
         loop {
             self.launch_unblocked()?;
             self.check_start(interrupted)?;
-            if self.states.values().all(|state| state.ready) {
+            if self.states.values().all(|state| state.startup.is_ready()) {
                 return Ok(());
             }
             self.pump(self.clock.now() + RESTART_DELAY);
@@ -119,7 +119,7 @@ impl LiveWorld {
             let end = format!("wrote a line to its standard output that is not a probe: `{line}`");
             let reason = match self.state_mut(node).process() {
                 Some(process) => {
-                    let _ = process.kill();
+                    process.kill().or_log("killing a node");
                     process.exit_report(&end)
                 }
                 None => end,
@@ -141,7 +141,7 @@ impl LiveWorld {
         self.states
             .values()
             .filter(|state| state.is_starting() && !self.faults.is_disruptive())
-            .map(|state| state.ready_by)
+            .map(|state| state.startup.deadline())
             .min()
     }
 
@@ -152,10 +152,10 @@ impl LiveWorld {
         if first > now {
             return;
         }
-        let late = |state: &&NodeState| state.is_starting() && state.ready_by <= now;
+        let late = |state: &&NodeState| state.is_starting() && state.startup.deadline() <= now;
         let late: Vec<NodeId> = self.states.values().filter(late).map(|state| state.node).collect();
         for node in late {
-            let is_first = self.states[&node].incarnation == 1;
+            let is_first = self.states[&node].startup.incarnation() == 1;
             let timeout = if is_first { self.start_timeout(node) } else { self.restart_timeout };
             let key = match (&self.config.program, is_first) {
                 (Some(_), false) => " (`recovery-timeout`)",
@@ -168,10 +168,11 @@ impl LiveWorld {
             );
             if let Some(process) = self.state_mut(node).process() {
                 // The node stays down either way.
-                let _ = process.kill();
+                process.kill().or_log("killing a node");
                 report = process.exit_report(&report);
             }
             self.remove_process(node, ProcessState::Crashed(report.clone()));
+            tracing::warn!("{node} {report}");
             self.events.push_back(Event::NotReady { node, report });
         }
     }
@@ -182,12 +183,17 @@ impl LiveWorld {
         while let Some(state) =
             self.states.values().find(|state| state.restart_at().is_some_and(|at| at <= now))
         {
-            let (node, ready_by) = (state.node, state.ready_by);
-            if self.faults.keeps_dead(node) || self.launch(node).is_err() {
+            let (node, ready_by) = (state.node, state.startup.deadline());
+            if self.faults.keeps_dead(node)
+                || self
+                    .launch(node)
+                    .inspect_err(|error| tracing::warn!("restarting {node}: {error}"))
+                    .is_err()
+            {
                 // Verifying that all faults are healed reports this as a failure of the harness.
                 self.state_mut(node).process = ProcessState::Killed;
             }
-            self.state_mut(node).ready_by = ready_by;
+            self.state_mut(node).startup.set_deadline(ready_by);
         }
     }
 
@@ -214,33 +220,42 @@ impl LiveWorld {
         }
         let mut exit = ProcessExit {
             node,
-            started: state.started_at,
+            started: state.startup.started_at(),
             at: now,
             signal: fatal_signal(status),
-            ready_for: now.since(state.ready_at),
-            has_served: state.has_served,
-            has_failed_sync: state.latest.failed_syncs > 0,
-            has_damage: !state.damage.is_empty(),
+            ready_for: state.startup.ready_for(now),
+            has_served: state.startup.has_served(),
+            has_failed_sync: state.syncs.has_failure(),
+            has_damage: state.storage.has_damage(),
             stop_request: state.stopping.map(|stopping| (stopping.fault, stopping.signal)),
-            last_outside: if state.has_left { Some(now) } else { state.joined_at },
+            last_outside: state.membership.last_outside(now),
             restarts: false,
         };
-        let is_restored =
-            exit.has_damage && state.stopping.is_none() && !state.has_left && self.repair_files(node);
+        let is_restored = exit.has_damage
+            && state.stopping.is_none()
+            && !state.membership.has_left()
+            && self.state_mut(node).repair_files();
         let (restarts, timeout) = (self.restarts_after(node, status), self.restart_timeout);
         let has_faults = self.faults.is_disruptive();
         let state = self.state_mut(node);
-        if state.ready || is_restored || state.stopping.is_some() {
-            state.ready_by = now + timeout;
+        if state.startup.is_ready() || is_restored || state.stopping.is_some() {
+            state.startup.set_deadline(now + timeout);
         }
-        state.is_beyond_repair = exit.has_damage && !is_restored && !exit.has_served;
-        let (next, when) = if state.has_left {
+        state.storage.set_beyond_repair(exit.has_damage && !is_restored && !exit.has_served);
+        let (next, when) = if state.membership.has_left() {
             (Some(ProcessState::Killed), " after `leave`")
         } else if state.stopping.is_some() {
             (Some(ProcessState::Exited(now)), " while it stopped")
-        } else if !restarts || state.is_beyond_repair {
-            (None, if state.ready || state.incarnation == 1 { "" } else { " while it restarted" })
-        } else if has_faults || now + timeout / 4 < state.ready_by {
+        } else if !restarts || state.storage.is_beyond_repair() {
+            (
+                None,
+                if state.startup.is_ready() || state.startup.incarnation() == 1 {
+                    ""
+                } else {
+                    " while it restarted"
+                },
+            )
+        } else if has_faults || now + timeout / 4 < state.startup.deadline() {
             exit.restarts = true;
             (Some(ProcessState::Exited(now + RESTART_DELAY)), "")
         } else {
@@ -249,6 +264,7 @@ impl LiveWorld {
         };
         let Some(process) = state.process() else { return };
         let report = process.exit_report(&(describe(status) + when));
+        tracing::info!("{node} {report}");
         self.remove_process(node, next.unwrap_or_else(|| ProcessState::Crashed(report.clone())));
         self.events.push_back(match self.config.program {
             Some(_) => Event::Exit { exit: Box::new(exit), report },
@@ -259,8 +275,12 @@ impl LiveWorld {
     /// Whether `restart` in the system file applies to this exit. It never does to a failed `init`.
     fn restarts_after(&self, node: NodeId, status: ExitStatus) -> bool {
         let state = &self.states[&node];
-        match self.context(node).map_or(Restart::Never, |context| context.role().restart) {
-            _ if state.incarnation == 1 && !state.is_prepared => false,
+        match self
+            .context(node)
+            .and_then(NodeContext::process)
+            .map_or(Restart::Never, |process| process.restart)
+        {
+            _ if state.startup.incarnation() == 1 && !state.storage.is_prepared() => false,
             Restart::Never => false,
             Restart::OnFailure => !status.success(),
             Restart::Always => true,
@@ -275,12 +295,11 @@ impl LiveWorld {
         self.clients.process_ended(node);
         self.set_leads(node, false);
         let state = self.state_mut(node);
-        state.ready = false;
+        state.startup.end();
         (state.stopping, state.checks) = (None, None);
         // A pause ends with the process.
         state.paused = false;
-        state.past = state.counters();
-        state.latest = NodeCounters::default();
+        state.syncs.end_incarnation();
         if let ProcessState::Running(process) = std::mem::replace(&mut state.process, next) {
             // A thread that has ended keeps its stack for as long as there is a handle to it.
             self.threads.retain(|thread| !thread.is_finished());
@@ -293,6 +312,7 @@ impl LiveWorld {
         self.fabric.read_drops().map_err(doing("reading the counters of the kernel"))?;
         let Some(process) = self.state_mut(node).process() else { return Ok(false) };
         let Some(status) = process.kill().map_err(doing(format!("killing {node}")))? else {
+            tracing::info!("{node} was killed");
             self.remove_process(node, ProcessState::Killed);
             return Ok(true);
         };
@@ -312,8 +332,7 @@ impl LiveWorld {
         match notice {
             Notice::Completion(process, outcome) => {
                 if let Outcome::Ok(node, _) = outcome {
-                    let state = self.state_mut(node);
-                    state.has_served |= state.ready;
+                    self.state_mut(node).startup.record_reply();
                 }
                 self.events.push_back(Event::Completion { process, outcome });
             }
@@ -356,13 +375,13 @@ impl LiveWorld {
                 self.events.push_back(Event::LostControl { node });
             }
             Report::Prepared => {
-                state.is_prepared = true;
+                state.storage.mark_prepared();
                 self.start_checks(node);
             }
             Report::Ready => {
-                state.ready = true;
-                state.ready_at = now;
-                state.acknowledge(state.configured);
+                tracing::info!("{node} is ready");
+                state.startup.mark_ready(now);
+                state.orders.acknowledge_configuration();
                 if !state.paused {
                     self.returned(node);
                 }
@@ -373,11 +392,10 @@ impl LiveWorld {
             }
             Report::Sync => self.emit(node, ProbeKind::SYNC.record()),
             Report::Done { id, counters, clock } => {
-                state.acknowledge(id);
-                state.clock = clock;
-                state.latest = counters;
+                state.orders.record_done(id, clock);
+                state.syncs.update(counters);
             }
-            Report::Counters { counters } => state.latest = counters,
+            Report::Counters { counters } => state.syncs.update(counters),
         }
     }
 
@@ -393,8 +411,13 @@ impl LiveWorld {
         self.next_order += 1;
         let state = self.state_mut(node);
         // A broken pipe belongs to a process that has just ended.
-        if state.process().is_some_and(|process| process.order(&order(id)).is_ok()) {
-            state.ordered = id;
+        if state.process().is_some_and(|process| {
+            process
+                .order(&order(id))
+                .inspect_err(|error| tracing::warn!("sending an order to {node}: {error}"))
+                .is_ok()
+        }) {
+            state.orders.record_sent(id);
         }
     }
 
@@ -402,7 +425,7 @@ impl LiveWorld {
     pub(super) fn await_orders(&mut self, nodes: &[NodeId], timeout: Duration) -> Vec<NodeId> {
         let until = self.clock.now() + timeout;
         loop {
-            let waits = |state: &NodeState| state.is_running() && state.acknowledged < state.ordered;
+            let waits = |state: &NodeState| state.is_running() && state.orders.are_pending();
             let open: Vec<NodeId> = nodes.iter().copied().filter(|node| waits(&self.states[node])).collect();
             if open.is_empty() || self.clock.now() >= until {
                 return open;
@@ -426,13 +449,13 @@ impl LiveWorld {
         self.notices.close();
         for state in self.states.values_mut() {
             if let Some(mut checks) = state.checks.take() {
-                let _ = checks.finish();
+                checks.finish().or_log(format_args!("waiting for {}", state.node));
             }
             if let ProcessState::Running(mut process) =
                 std::mem::replace(&mut state.process, ProcessState::Killed)
             {
                 // A process that cannot be killed ends with its machine.
-                let _ = process.kill();
+                process.kill().or_log("killing a node");
                 self.threads.extend(process.into_threads());
             }
             state.machine.stop();

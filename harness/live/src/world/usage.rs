@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::Usage;
 use rashomon_core::switch::LinkCounts;
 
-use super::{LAST_COUNTERS, LiveWorld, NodeState};
+use super::{LAST_COUNTERS, LiveWorld};
 use crate::fabric::FabricKind;
 use crate::program::tree;
 
@@ -15,7 +15,7 @@ const TICK: u64 = 10_000_000;
 
 impl LiveWorld {
     pub(super) fn read_usage(&mut self) -> Usage {
-        if self.states.values().any(NodeState::is_external) {
+        if self.nodes.iter().any(|node| !self.backend(*node).capabilities().supervised) {
             return Usage::default();
         }
         let is_program = self.config.program.is_some();
@@ -38,7 +38,7 @@ impl LiveWorld {
         Usage {
             messages: between_nodes(|counts| counts.sent),
             bytes: between_nodes(|counts| counts.bytes),
-            syncs: has_counters.then(|| self.states.values().map(|state| state.counters().syncs).sum()),
+            syncs: has_counters.then(|| self.states.values().map(|state| state.syncs.counters().syncs).sum()),
             cpu: of_nodes(cpu_time).reduce(u64::saturating_add),
             memory: of_nodes(peak_memory).max(),
         }

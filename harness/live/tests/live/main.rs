@@ -31,7 +31,6 @@ use std::process::ExitCode;
 use libtest_mimic::{Arguments, Trial};
 use rashomon_live::FabricKind;
 use rashomon_live::program::supervisor::{self, PIPES, SUPERVISOR};
-use rashomon_live::program::{check_clocks, check_own_disks};
 
 /// The name of a test, a function that panics if it fails, and the checks of its requirements.
 type Test = (&'static str, fn(), &'static [fn() -> Result<(), String>]);
@@ -119,6 +118,14 @@ fn trial((name, test, checks): Test) -> Trial {
     let possible = possible.inspect_err(|reason| eprintln!("SKIPPED {name}: {reason}"));
     let is_ignored = possible.is_err() && std::env::var_os("RASHOMON_NO_SKIPS").is_none();
     Trial::test(name, move || Ok(possible.map(|()| test())?)).with_ignored_flag(is_ignored)
+}
+
+fn check_clocks() -> Result<(), String> {
+    rashomon_live::program::check_clocks().map_err(|error| error.to_string())
+}
+
+fn check_own_disks() -> Result<(), String> {
+    rashomon_live::program::check_own_disks().map_err(|error| error.to_string())
 }
 
 fn check_loopback() -> Result<(), String> {

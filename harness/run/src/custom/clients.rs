@@ -116,8 +116,11 @@ impl Clients {
             .map_or_else(|| LineProtocol::start(task, timeout), Ok)
             .map_err(|error| error.to_string())?;
         let question = json!({ "thread": thread, "random": rng.random::<u32>(), "completed": std::mem::take(&mut self.completed) });
-        let line =
-            self.line_protocol.insert(line_protocol).ask(&self.redactions.restore(question).to_string())?;
+        let line = self
+            .line_protocol
+            .insert(line_protocol)
+            .ask(&self.redactions.restore(question).to_string())
+            .map_err(|error| error.to_string())?;
         let wrong = |reason: &str| format!("printed `{line:.200}`: {reason}");
         let answer: Value = line.parse().map_err(|_| wrong("that is not JSON"))?;
         if answer.is_null() {

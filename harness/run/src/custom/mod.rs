@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
 use rashomon_core::{History, Value, Verdict};
-use rashomon_live::program::{CommandTemplate, CustomWorkload, LineProtocol, Program, Task, secrets};
+use rashomon_live::program::{
+    CommandTemplate, CustomWorkload, LineProtocol, Program, Task, TaskError, secrets,
+};
 use rashomon_workloads::Workload;
 
 use crate::Plan;
@@ -69,7 +71,7 @@ impl CustomTest {
     }
 
     /// Runs the check on the history as it was before secrets were redacted. Returns its output.
-    fn run_check(&self, task: &Task, history: &History, timeout: Duration) -> Result<String, String> {
+    fn run_check(&self, task: &Task, history: &History, timeout: Duration) -> Result<String, TaskError> {
         if self.redactions.is_empty() {
             return task.run(timeout, &AtomicBool::new(false));
         }
@@ -83,7 +85,9 @@ impl CustomTest {
     pub(crate) fn verdicts(&self, history: &History, limits: Limits) -> Vec<Verdict> {
         let generator = self.failure.get().map(|reason| failed("generator", reason));
         let check = self.check.as_ref().map(|task| {
-            let output = self.run_check(task, history, self.workload.timeout.unwrap_or(limits.time));
+            let output = self
+                .run_check(task, history, self.workload.timeout.unwrap_or(limits.time))
+                .map_err(|error| error.to_string());
             let verdict = output.and_then(|output| {
                 custom::verdict_of_check(&output, history)
                     .map_err(|reason| format!("{} {reason}", task.place))
@@ -126,10 +130,10 @@ fn check_redacted(
         .and_then(|mut model| {
             let ask = move |question: &str| {
                 if redactions.is_empty() {
-                    return model.ask(question);
+                    return model.ask(question).map_err(|error| error.to_string());
                 }
                 let question = redactions.restore(question.parse().expect("a question is JSON"));
-                let line = model.ask(&question.to_string())?;
+                let line = model.ask(&question.to_string()).map_err(|error| error.to_string())?;
                 // The verdict may show states of the model.
                 let Ok(mut answer) = line.parse::<Value>() else { return Ok(line) };
                 if let Some(states) = answer.get_mut("states") {

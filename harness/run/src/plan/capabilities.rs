@@ -56,10 +56,10 @@ impl Capabilities {
         }
         if program {
             // Programs have real disks and clocks, so their faults depend on the machine.
-            world.power = program::check_own_disks().map_err(Cow::Owned);
+            world.power = program::check_own_disks().map_err(|error| error.to_string().into());
             world.space.clone_from(&world.power);
-            world.disks = program::check_slow_disks().map_err(Cow::Owned);
-            world.clocks = program::check_clocks().map_err(Cow::Owned);
+            world.disks = program::check_slow_disks().map_err(|error| error.to_string().into());
+            world.clocks = program::check_clocks().map_err(|error| error.to_string().into());
         }
         if fabric == FabricKind::Loopback {
             world.client_links = Err(Cow::Borrowed(

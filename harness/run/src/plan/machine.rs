@@ -25,7 +25,7 @@ impl Choice {
         let (fabric, tun_error) = match asked.fabric {
             None if prefers_tun => match rashomon_live::check_tun(has_user) {
                 Ok(()) => (FabricKind::Tun, None),
-                Err(error) => (FabricKind::Loopback, Some(error)),
+                Err(error) => (FabricKind::Loopback, Some(error.to_string())),
             },
             fabric => (fabric.unwrap_or_default(), None),
         };
@@ -60,6 +60,6 @@ impl Choice {
 impl Plan {
     /// Whether all its runs use the same cluster, so that only one can run at a time.
     pub fn is_exclusive(&self) -> bool {
-        self.system.kind.program().is_some_and(Program::has_hosts)
+        self.system.kind.program().is_some_and(|program| program.capabilities().exclusive)
     }
 }

@@ -78,7 +78,7 @@ pub(super) fn complete(
     if let Some(nemesis) = &mut asked.nemesis {
         prefer_custom(nemesis, &custom);
     }
-    if program.has_hosts() && *asked.fabric.get_or_insert(FabricKind::Loopback) == FabricKind::Tun {
+    if !program.capabilities().tun && *asked.fabric.get_or_insert(FabricKind::Loopback) == FabricKind::Tun {
         return refuse("has `hosts`, which cannot be reached from the tun fabric");
     }
     if faults.environment == Environment::Simulation && !program.custom_workloads.is_empty() {

@@ -90,7 +90,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         membership: roles.iter().any(|role| role.operations.contains(&FaultKind::Membership)),
         roles,
         // Nodes that run already have no other faults.
-        extra_faults: if program.has_hosts() { program.custom_faults() } else { Vec::new() },
+        extra_faults: if program.capabilities().supervised { Vec::new() } else { program.custom_faults() },
         durable: program.durable,
         isolation: program.isolation.clone(),
         settle: program.settle,

@@ -5,7 +5,8 @@ use std::sync::{Mutex, PoisonError};
 
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
-use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, RunId, Validity};
+use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, RunId, Validity, WorldError};
+use rashomon_live::logging::{self, OrLog};
 use rashomon_live::{Config, LiveWorld, program};
 use rashomon_results::RunFolder;
 
@@ -14,20 +15,20 @@ use crate::SystemKind;
 use crate::custom::CustomTest;
 use crate::follow::Follower;
 use crate::plan::Plan;
-use crate::progress::Observer;
+use crate::progress::{Logged, Observer};
 
 /// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its failure.
-/// A run on `hosts` first waits for the end of any other.
+/// A run on an exclusive cluster first waits for the end of any other.
 pub fn live(
     plan: &Plan,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
-    static HOSTS: Mutex<()> = Mutex::new(());
-    let _exclusive = plan.is_exclusive().then(|| HOSTS.lock().unwrap_or_else(PoisonError::into_inner));
+    static CLUSTER: Mutex<()> = Mutex::new(());
+    let _exclusive = plan.is_exclusive().then(|| CLUSTER.lock().unwrap_or_else(PoisonError::into_inner));
     // A failure may have two suspected causes, and each repetition removes one.
-    run(plan, 2, settings, observer, interrupted)
+    run(plan, 2, settings, &mut Logged(observer), interrupted)
 }
 
 pub(super) fn run(
@@ -38,6 +39,7 @@ pub(super) fn run(
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+    let _log = start_log(&folder)?;
     let rules = CustomTest::new(plan, folder.path(), &settings.executable);
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     let subject = Subject { repeats, ..subject };
@@ -77,16 +79,27 @@ pub(super) fn run(
             ..config
         };
         Ok(Box::new(LiveWorld::start_unless(config, interrupted)?))
-    })?;
+    });
+    let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
     if outcome.verdict.valid == Validity::Valid && settings.afterwards == Afterwards::CleanUp {
         for node in NodeId::first(plan.nodes) {
             for data in ["data", "wal"] {
-                // What stays only takes space.
-                let _ = std::fs::remove_dir_all(outcome.folder.path().join(format!("nodes/{node}/{data}")));
+                let path = outcome.folder.path().join(format!("nodes/{node}/{data}"));
+                if path.exists() {
+                    std::fs::remove_dir_all(&path).or_log(path.display());
+                }
             }
         }
     }
     Ok(outcome)
+}
+
+/// Logs to the run's folder until the guard is dropped.
+pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::DefaultGuard, RunError> {
+    logging::start(folder.path()).map_err(|source| RunError::Start {
+        source: WorldError::Io { context: "creating harness.log".to_owned(), source },
+        folder: folder.path().to_owned(),
+    })
 }
 
 fn needs_own_disk(kind: FaultKind) -> bool {

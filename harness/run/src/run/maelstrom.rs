@@ -6,10 +6,10 @@ use rashomon_live::maelstrom::{MaelstromConfig, MaelstromWorld};
 use rashomon_results::RunFolder;
 use rashomon_workloads::Workload;
 
-use super::live::fresh_id;
+use super::live::{fresh_id, start_log};
 use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::plan::Plan;
-use crate::progress::Observer;
+use crate::progress::{Logged, Observer};
 
 /// A test of a program that speaks Maelstrom's protocol.
 pub struct MaelstromTest {
@@ -34,9 +34,10 @@ pub fn maelstrom(
 ) -> Result<FinishedRun, RunError> {
     let MaelstromTest { plan, clients, checkers, availability, config } = test;
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+    let _log = start_log(&folder)?;
     let subject =
         Subject { rules: None, repeats: 0, invariants: Vec::new(), clients, checkers, availability };
-    execute(Source::Plan(&plan), subject, folder, settings, observer, interrupted, |folder| {
+    execute(Source::Plan(&plan), subject, folder, settings, &mut Logged(observer), interrupted, |folder| {
         let (seed, run, dir) = (plan.seed, fresh_id(&plan), folder.to_owned());
         let executable = settings.executable.clone();
         Ok(Box::new(MaelstromWorld::start(MaelstromConfig { executable, seed, run, dir, ..config })?))

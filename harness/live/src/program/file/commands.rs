@@ -120,7 +120,8 @@ impl CustomFault {
     pub(super) fn read(field: &Field, all: &[Role]) -> Result<CustomFault, ProgramError> {
         let name = super::plain_name(field, &field.name)?;
         // Nodes that run already have no built-in faults, so their names are free.
-        let is_taken = name.parse::<FaultKind>().is_ok() && all.iter().any(|role| role.hosts.is_empty());
+        let is_taken =
+            name.parse::<FaultKind>().is_ok() && all.iter().any(|role| role.launch.capabilities().supervised);
         if is_taken || ["none", "default", "packet", "all"].contains(&name.as_str()) {
             return Err(field.error("Rashomon has a fault of this name; choose another"));
         }

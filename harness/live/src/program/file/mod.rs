@@ -1,6 +1,7 @@
 //! Reads a system file.
 
 pub(crate) mod commands;
+pub(crate) mod launch;
 mod layers;
 pub(crate) mod roles;
 pub(super) mod workload;
@@ -12,8 +13,9 @@ use rashomon_adapters::ClientProtocol;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::unknown;
 
+use super::definition::{PlanDefault, Program, WorkloadRequests};
 use super::installation::Installation;
-use super::{PlanDefault, Program, WorkloadRequests, templates};
+use super::templates;
 use commands::{CommandTemplate, CustomFault};
 use layers::Selected;
 pub use layers::{Folder, Selection};
@@ -58,7 +60,7 @@ pub(super) fn parse(
         let selection = Selection { variant: Some(field.checked_text()?), ..selection.clone() };
         let (upgrade, _) = parse_variant(folder, name, &selection, known)
             .map_err(|error| if error.line.is_none() { field.error(error.reason) } else { error })?;
-        let shape = |role: &roles::Role| (role.name.clone(), role.count, role.hosts.clone());
+        let shape = |role: &roles::Role| (role.name.clone(), role.count, role.launch.addresses().to_vec());
         if !program.roles.iter().map(shape).eq(upgrade.roles.iter().map(shape)) {
             return Err(field.error("that variant has other roles or nodes"));
         }

@@ -4,86 +4,37 @@ use std::time::Duration;
 
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_adapters::{ClientProtocol, Template};
-use rashomon_core::{Value, Wipes, unknown};
+use rashomon_core::{Value, unknown};
 
 use super::Folder;
 use super::commands::{CommandTemplate, NodeCondition, Pattern};
+use super::launch::{Common, Launch, PROCESS_KEYS, ProcessSpec, Restart, count, restart};
 use crate::address::MAX_NODES;
+use crate::program::definition::WorkloadRequests;
 use crate::program::templates::FileTemplate;
 use crate::program::user::User;
-use crate::program::{Restart, WorkloadRequests};
 
 /// The keys that every role can have.
 pub(in crate::program) const KEYS: [&str; 10] =
     ["hosts", "count", "clients", "serves", "after", "env", "peer", "ready", "timeout", "leader"];
-/// The keys of a role whose nodes the harness starts.
-pub(in crate::program) const PROCESS_KEYS: [&str; 16] = [
-    "command",
-    "first-command",
-    "restart-command",
-    "init",
-    "files",
-    "user",
-    "restart",
-    "fatal-log",
-    "events",
-    "stop-signal",
-    "stop-timeout",
-    "join",
-    "leave",
-    "faults",
-    "survives-wipes",
-    "data-files",
-];
-const SIGNALS: [(&str, i32); 6] = [
-    ("SIGTERM", libc::SIGTERM),
-    ("SIGINT", libc::SIGINT),
-    ("SIGQUIT", libc::SIGQUIT),
-    ("SIGHUP", libc::SIGHUP),
-    ("SIGUSR1", libc::SIGUSR1),
-    ("SIGUSR2", libc::SIGUSR2),
-];
 
 /// A role. Its fields are the keys in `docs/reference/system-files.md`.
 #[derive(Clone, Debug)]
 pub(crate) struct Role {
     pub(crate) name: String,
     pub(crate) count: u16,
-    /// Where its nodes run already. Empty if it has a command.
-    pub(crate) hosts: Vec<String>,
+    pub(crate) launch: Launch,
     pub(crate) clients: bool,
     /// The types of the requests that it gets, unless it gets all.
     pub(crate) serves: Option<Vec<String>>,
     pub(crate) faults: bool,
     /// The positions of the roles that must be ready before it starts.
     pub(crate) after: Vec<usize>,
-    pub(crate) user: Option<User>,
     pub(crate) env: Vec<(String, Template)>,
-    pub(crate) init: Vec<CommandTemplate>,
-    pub(crate) files: Vec<FileTemplate>,
-    pub(crate) command: Option<CommandTemplate>,
-    pub(crate) first_command: Option<CommandTemplate>,
-    pub(crate) restart_command: Option<CommandTemplate>,
     pub(crate) peer: Option<Template>,
     pub(crate) ready: Option<NodeCondition>,
     pub(crate) timeout: Duration,
     pub(crate) leader: Option<NodeCondition>,
-    pub(crate) events: Vec<(String, Pattern)>,
-    pub(crate) restart: Restart,
-    pub(crate) fatal_log: Option<Pattern>,
-    pub(crate) stop_signal: i32,
-    pub(crate) stop_timeout: Duration,
-    pub(crate) join: Option<CommandTemplate>,
-    pub(crate) leave: Option<CommandTemplate>,
-    pub(crate) survives_wipes: Wipes,
-    pub(crate) data_files: Option<Pattern>,
-}
-
-/// What the top of the file says for every role that does not say it itself.
-struct Common {
-    count: u16,
-    restart: Restart,
-    fatal_log: Option<Pattern>,
 }
 
 /// Takes the roles out of a file.
@@ -146,7 +97,8 @@ pub(super) fn read(
     if let Some(request) = requests.iter().find(|request| !roles.iter().any(|role| role.gets(request))) {
         return Err(fields[0].error(format!("no role serves the request `{request}`")));
     }
-    if roles.iter().any(|role| !role.faults) && !roles.iter().any(|role| role.faults && role.hosts.is_empty())
+    if roles.iter().any(|role| !role.faults)
+        && !roles.iter().any(|role| role.faults && role.launch.capabilities().supervised)
     {
         return Err(fields[0].error("`faults = false` leaves no node for faults"));
     }
@@ -203,20 +155,9 @@ impl Role {
         folder: &Folder,
         client: &ClientProtocol,
     ) -> Result<Role, ProgramError> {
-        let hosts = table.read("hosts", hosts)?.unwrap_or_default();
-        check_keys(table.clone(), !hosts.is_empty())?;
-        let count = if hosts.is_empty() {
-            table.read("count", count)?.unwrap_or(common.count)
-        } else {
-            hosts.len() as u16
-        };
-        if let Some(field) = table.take("count")
-            && self::count(&field)? != count
-        {
-            return Err(field.error(format!("the role has {count} `hosts`")));
-        }
+        let (launch, count) = Launch::read(&mut table, common, folder)?;
         let condition = |field: &Field| match NodeCondition::read(field, client)? {
-            NodeCondition::Log(_) if !hosts.is_empty() => {
+            NodeCondition::Log(_) if !launch.capabilities().supervised => {
                 Err(field.error("the harness has no log of `hosts`"))
             }
             condition => Ok(condition),
@@ -227,42 +168,23 @@ impl Role {
             serves: None,
             faults: table.read("faults", Field::flag)?.unwrap_or(true),
             clients: table.read("clients", Field::flag)?.unwrap_or(true),
-            user: table.read("user", User::read)?,
             env: table.entries("env")?.iter().map(variable).collect::<Result<_, _>>()?,
-            init: table.read("init", CommandTemplate::read_list)?.unwrap_or_default(),
-            files: table
-                .entries("files")?
-                .iter()
-                .map(|file| FileTemplate::read(file, folder))
-                .collect::<Result<_, _>>()?,
-            command: table.read("command", CommandTemplate::read)?,
-            first_command: table.read("first-command", CommandTemplate::read)?,
-            restart_command: table.read("restart-command", CommandTemplate::read)?,
             peer: table.read("peer", peer)?,
             ready: table.read("ready", condition)?,
             timeout: table.read("timeout", Field::duration)?.unwrap_or(Duration::from_secs(30)),
             leader: table.read("leader", condition)?,
-            events: table
-                .entries("events")?
-                .iter()
-                .map(|event| Ok((event.name.clone(), Pattern::read(event)?)))
-                .collect::<Result<_, _>>()?,
-            restart: table.read("restart", restart)?.unwrap_or(common.restart),
-            fatal_log: table.read("fatal-log", Pattern::read)?.or_else(|| common.fatal_log.clone()),
-            stop_signal: table
-                .read("stop-signal", |field| field.choice("signal", SIGNALS))?
-                .unwrap_or(libc::SIGTERM),
-            stop_timeout: table.read("stop-timeout", Field::duration)?.unwrap_or(Duration::from_secs(10)),
-            join: table.read("join", CommandTemplate::read)?,
-            leave: table.read("leave", CommandTemplate::read)?,
-            survives_wipes: table
-                .read("survives-wipes", |field| field.number(0..MAX_NODES + 1))?
-                .map_or(Wipes::Minority, |wipes| Wipes::Of(wipes, count)),
-            data_files: table.read("data-files", Pattern::read)?,
             count,
-            hosts,
+            launch,
         };
         table.end(&[&KEYS[..], &PROCESS_KEYS].concat()).map(|()| role)
+    }
+
+    pub(crate) fn user(&self) -> Option<&User> {
+        self.launch.process()?.user.as_ref()
+    }
+
+    pub(crate) fn files(&self) -> &[FileTemplate] {
+        self.launch.process().map_or(&[], |process| &process.files)
     }
 
     fn gets(&self, request: &String) -> bool {
@@ -271,53 +193,9 @@ impl Role {
 
     /// The commands that start its nodes, unless it looks for them in a `PATH` of its own.
     pub(in crate::program) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
-        let all =
-            self.command.iter().chain(&self.first_command).chain(&self.restart_command).chain(&self.init);
+        let all = self.launch.process().into_iter().flat_map(ProcessSpec::commands);
         all.filter(|_| self.env.iter().all(|(name, _)| name != "PATH"))
     }
-}
-
-/// Checks the keys that need or exclude each other.
-fn check_keys(mut table: Table, has_hosts: bool) -> Result<(), ProgramError> {
-    if has_hosts {
-        let field = PROCESS_KEYS.iter().find_map(|key| table.take(key));
-        return field.map_or(Ok(()), |field| {
-            Err(field.error("a role with `hosts` runs already, so it cannot have this"))
-        });
-    }
-    let command = table.need("command")?;
-    let names_others = |name: &&str| !table.has("peer") && ["peers", "all"].contains(name);
-    if let Some(name) = command.command(&[])?.iter().flat_map(Template::placeholders).find(names_others) {
-        return Err(command.error(format!(
-            "`{{{name}}}` needs a line `peer` that says how one node is written, such as \"{{ip}}:8000\""
-        )));
-    }
-    if table.has("join") || table.has("leave") {
-        table.need("join")?;
-        table.need("leave")?;
-    }
-    table.need("ready").map(drop)
-}
-
-fn count(field: &Field) -> Result<u16, ProgramError> {
-    field.number(1..MAX_NODES + 1)
-}
-
-fn restart(field: &Field) -> Result<Restart, ProgramError> {
-    field.choice(
-        "restart policy",
-        [("never", Restart::Never), ("on-failure", Restart::OnFailure), ("always", Restart::Always)],
-    )
-}
-
-/// An element may be several hosts with commas, so that a setting can have them all.
-fn hosts(field: &Field) -> Result<Vec<String>, ProgramError> {
-    let elements: Vec<String> = field.list()?.iter().map(Field::checked_text).collect::<Result<_, _>>()?;
-    let hosts: Vec<String> = elements.join(",").split(',').map(|host| host.trim().to_owned()).collect();
-    if hosts.iter().any(String::is_empty) || hosts.len() > MAX_NODES.into() {
-        return Err(field.error(format!("it needs 1 to {MAX_NODES} names or addresses")));
-    }
-    Ok(hosts)
 }
 
 fn variable(field: &Field) -> Result<(String, Template), ProgramError> {

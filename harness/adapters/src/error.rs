@@ -1,0 +1,35 @@
+//! The errors of this crate, except those that name a line of a system file.
+
+use rashomon_core::client::Attempt;
+
+/// Why a client configuration cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AdapterError {
+    /// The client cannot express a request of the workload.
+    #[error("{0}")]
+    Request(String),
+    /// The address of a node is invalid or cannot be resolved.
+    #[error("{0}")]
+    Address(String),
+}
+
+/// A string has invalid placeholders or quotes.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct TemplateError(pub(crate) String);
+
+/// A secret is missing from the environment.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the variable {0} is not set in the environment")]
+pub struct MissingSecret(pub(crate) String);
+
+/// A stream broke or carried an invalid reply, so the outcome of the request is unknown.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct StreamError(pub(crate) String);
+
+impl From<StreamError> for Attempt {
+    fn from(error: StreamError) -> Attempt {
+        error.0.into()
+    }
+}

@@ -1,0 +1,47 @@
+//! A command with its environment, after placeholders are expanded.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde::{Deserialize, Serialize};
+
+use super::user::Account;
+
+/// Environment variable that passes a command to a supervisor. A file could expose the command's secrets.
+pub(crate) const PROGRAM_VARIABLE: &str = "RASHOMON_PROGRAM";
+
+/// A command without placeholders.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct CommandLine {
+    /// The program and its arguments.
+    pub(crate) words: Vec<String>,
+    /// The folder in which it runs.
+    pub(crate) folder: PathBuf,
+    /// What comes before the folders of `PATH`.
+    pub(crate) path: Vec<PathBuf>,
+    pub(crate) env: Vec<(String, String)>,
+    pub(crate) account: Option<Account>,
+}
+
+impl CommandLine {
+    pub(crate) fn new(words: Vec<String>, folder: PathBuf) -> CommandLine {
+        CommandLine { words, folder, path: Vec::new(), env: Vec::new(), account: None }
+    }
+
+    pub(super) fn command(&self) -> Command {
+        let name = self.words.first().map_or("", String::as_str);
+        let mut command = Command::new(if name.contains('/') { self.folder.join(name) } else { name.into() });
+        command.args(self.words.iter().skip(1)).current_dir(&self.folder).env_remove(PROGRAM_VARIABLE);
+        if !self.path.is_empty() {
+            let inherited = std::env::var_os("PATH").unwrap_or_default();
+            let path =
+                std::env::join_paths(self.path.iter().cloned().chain(std::env::split_paths(&inherited)));
+            command.env("PATH", path.unwrap_or(inherited));
+        }
+        if let Some(account) = &self.account {
+            account.apply(&mut command);
+        }
+        command.envs(self.env.iter().cloned());
+        command
+    }
+}

@@ -1,0 +1,232 @@
+//! The keys of a role that say where its nodes come from. Each [`Launch`] has a backend in `world/backend.rs`.
+
+use std::time::Duration;
+
+use rashomon_adapters::Template;
+use rashomon_adapters::fields::{Field, ProgramError, Table};
+use rashomon_core::Wipes;
+
+use super::commands::{CommandTemplate, Pattern};
+use super::layers::Folder;
+use crate::address::MAX_NODES;
+use crate::program::templates::FileTemplate;
+use crate::program::user::User;
+
+/// The keys of a role whose nodes the harness starts.
+pub(in crate::program) const PROCESS_KEYS: [&str; 16] = [
+    "command",
+    "first-command",
+    "restart-command",
+    "init",
+    "files",
+    "user",
+    "restart",
+    "fatal-log",
+    "events",
+    "stop-signal",
+    "stop-timeout",
+    "join",
+    "leave",
+    "faults",
+    "survives-wipes",
+    "data-files",
+];
+const SIGNALS: [(&str, i32); 6] = [
+    ("SIGTERM", libc::SIGTERM),
+    ("SIGINT", libc::SIGINT),
+    ("SIGQUIT", libc::SIGQUIT),
+    ("SIGHUP", libc::SIGHUP),
+    ("SIGUSR1", libc::SIGUSR1),
+    ("SIGUSR2", libc::SIGUSR2),
+];
+
+/// How the nodes of a role are started.
+#[derive(Clone, Debug)]
+pub(crate) enum Launch {
+    /// The harness runs a command on this machine.
+    Command(Box<ProcessSpec>),
+    /// The nodes are already running at these addresses.
+    Hosts(Vec<String>),
+}
+
+/// The properties of a backend on which plans and the world depend.
+#[derive(Clone, Copy, Debug)]
+pub struct BackendCapabilities {
+    /// The harness reads the nodes' output and resource usage, and can inject built-in faults.
+    pub supervised: bool,
+    /// The nodes outlive a run and all runs share them, so runs must not overlap or leave a fault active.
+    pub exclusive: bool,
+    /// The nodes can be reached from the `tun` fabric.
+    pub tun: bool,
+}
+
+impl BackendCapabilities {
+    pub(crate) const LOCAL: Self = Self { supervised: true, exclusive: false, tun: true };
+    pub(crate) const HOSTS: Self = Self { supervised: false, exclusive: true, tun: false };
+}
+
+impl Launch {
+    /// Takes the launch and the number of nodes from the table of a role.
+    pub(super) fn read(
+        table: &mut Table,
+        common: &Common,
+        folder: &Folder,
+    ) -> Result<(Launch, u16), ProgramError> {
+        let hosts = table.read("hosts", hosts)?;
+        check_keys(table.clone(), hosts.is_some())?;
+        let Some(hosts) = hosts else {
+            let count = table.read("count", count)?.unwrap_or(common.count);
+            return Ok((Launch::Command(Box::new(ProcessSpec::read(table, count, common, folder)?)), count));
+        };
+        let nodes = hosts.len() as u16;
+        if let Some(field) = table.take("count")
+            && count(&field)? != nodes
+        {
+            return Err(field.error(format!("the role has {nodes} `hosts`")));
+        }
+        Ok((Launch::Hosts(hosts), nodes))
+    }
+
+    pub(crate) fn capabilities(&self) -> BackendCapabilities {
+        match self {
+            Launch::Command(_) => BackendCapabilities::LOCAL,
+            Launch::Hosts(_) => BackendCapabilities::HOSTS,
+        }
+    }
+
+    /// The settings of the process, if the harness starts one.
+    pub(crate) fn process(&self) -> Option<&ProcessSpec> {
+        match self {
+            Launch::Command(process) => Some(process),
+            Launch::Hosts(_) => None,
+        }
+    }
+
+    /// The fixed addresses of the nodes. Empty if the fabric assigns them.
+    pub(crate) fn addresses(&self) -> &[String] {
+        match self {
+            Launch::Command(_) => &[],
+            Launch::Hosts(hosts) => hosts,
+        }
+    }
+}
+
+/// How the harness runs a node's process. The fields are keys in `docs/reference/system-files.md`.
+#[derive(Clone, Debug)]
+pub(crate) struct ProcessSpec {
+    pub(crate) command: CommandTemplate,
+    pub(crate) first_command: Option<CommandTemplate>,
+    pub(crate) restart_command: Option<CommandTemplate>,
+    pub(crate) init: Vec<CommandTemplate>,
+    pub(crate) files: Vec<FileTemplate>,
+    pub(crate) user: Option<User>,
+    pub(crate) events: Vec<(String, Pattern)>,
+    pub(crate) restart: Restart,
+    pub(crate) fatal_log: Option<Pattern>,
+    pub(crate) stop_signal: i32,
+    pub(crate) stop_timeout: Duration,
+    pub(crate) join: Option<CommandTemplate>,
+    pub(crate) leave: Option<CommandTemplate>,
+    pub(crate) survives_wipes: Wipes,
+    pub(crate) data_files: Option<Pattern>,
+}
+
+/// After which exits a node is started again. Any other exit is a crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Restart {
+    Never,
+    /// After a signal, or a status other than 0.
+    OnFailure,
+    Always,
+}
+
+/// What the top of the file says for every role that does not say it itself.
+pub(super) struct Common {
+    pub(super) count: u16,
+    pub(super) restart: Restart,
+    pub(super) fatal_log: Option<Pattern>,
+}
+
+impl ProcessSpec {
+    fn read(table: &mut Table, count: u16, common: &Common, folder: &Folder) -> Result<Self, ProgramError> {
+        Ok(ProcessSpec {
+            command: CommandTemplate::read(&table.need("command")?)?,
+            first_command: table.read("first-command", CommandTemplate::read)?,
+            restart_command: table.read("restart-command", CommandTemplate::read)?,
+            init: table.read("init", CommandTemplate::read_list)?.unwrap_or_default(),
+            files: table
+                .entries("files")?
+                .iter()
+                .map(|file| FileTemplate::read(file, folder))
+                .collect::<Result<_, _>>()?,
+            user: table.read("user", User::read)?,
+            events: table
+                .entries("events")?
+                .iter()
+                .map(|event| Ok((event.name.clone(), Pattern::read(event)?)))
+                .collect::<Result<_, _>>()?,
+            restart: table.read("restart", restart)?.unwrap_or(common.restart),
+            fatal_log: table.read("fatal-log", Pattern::read)?.or_else(|| common.fatal_log.clone()),
+            stop_signal: table
+                .read("stop-signal", |field| field.choice("signal", SIGNALS))?
+                .unwrap_or(libc::SIGTERM),
+            stop_timeout: table.read("stop-timeout", Field::duration)?.unwrap_or(Duration::from_secs(10)),
+            join: table.read("join", CommandTemplate::read)?,
+            leave: table.read("leave", CommandTemplate::read)?,
+            survives_wipes: table
+                .read("survives-wipes", |field| field.number(0..MAX_NODES + 1))?
+                .map_or(Wipes::Minority, |wipes| Wipes::Of(wipes, count)),
+            data_files: table.read("data-files", Pattern::read)?,
+        })
+    }
+
+    pub(super) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
+        std::iter::once(&self.command)
+            .chain(&self.first_command)
+            .chain(&self.restart_command)
+            .chain(&self.init)
+    }
+}
+
+/// Checks the keys that need or exclude each other.
+fn check_keys(mut table: Table, has_hosts: bool) -> Result<(), ProgramError> {
+    if has_hosts {
+        let field = PROCESS_KEYS.iter().find_map(|key| table.take(key));
+        return field.map_or(Ok(()), |field| {
+            Err(field.error("a role with `hosts` runs already, so it cannot have this"))
+        });
+    }
+    let command = table.need("command")?;
+    let names_others = |name: &&str| !table.has("peer") && ["peers", "all"].contains(name);
+    if let Some(name) = command.command(&[])?.iter().flat_map(Template::placeholders).find(names_others) {
+        return Err(command.error(format!(
+            "`{{{name}}}` needs a line `peer` that says how one node is written, such as \"{{ip}}:8000\""
+        )));
+    }
+    if table.has("join") || table.has("leave") {
+        table.need("join")?;
+        table.need("leave")?;
+    }
+    table.need("ready").map(drop)
+}
+
+pub(super) fn restart(field: &Field) -> Result<Restart, ProgramError> {
+    field.choice(
+        "restart policy",
+        [("never", Restart::Never), ("on-failure", Restart::OnFailure), ("always", Restart::Always)],
+    )
+}
+
+/// An element may be several hosts with commas, so that a setting can have them all.
+fn hosts(field: &Field) -> Result<Vec<String>, ProgramError> {
+    let elements: Vec<String> = field.list()?.iter().map(Field::checked_text).collect::<Result<_, _>>()?;
+    let hosts: Vec<String> = elements.join(",").split(',').map(|host| host.trim().to_owned()).collect();
+    if hosts.iter().any(String::is_empty) || hosts.len() > MAX_NODES.into() {
+        return Err(field.error(format!("it needs 1 to {MAX_NODES} names or addresses")));
+    }
+    Ok(hosts)
+}
+
+pub(super) fn count(field: &Field) -> Result<u16, ProgramError> {
+    field.number(1..MAX_NODES + 1)
+}

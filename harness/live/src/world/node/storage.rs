@@ -1,0 +1,88 @@
+//! The data folder of a program: its disk, and the damage that faults have done.
+
+use std::io;
+
+use super::NodeState;
+use crate::program::damage::Damage;
+use crate::program::disk::Disk;
+
+#[derive(Debug, Default)]
+pub(crate) struct Storage {
+    disk: Option<Disk>,
+    is_prepared: bool,
+    damage: Vec<Damage>,
+    is_beyond_repair: bool,
+}
+
+impl Storage {
+    pub(crate) fn attach(&mut self, disk: Disk) {
+        self.disk = Some(disk);
+    }
+
+    pub(crate) fn has_disk(&self) -> bool {
+        self.disk.is_some()
+    }
+
+    pub(crate) fn mark_prepared(&mut self) {
+        self.is_prepared = true;
+    }
+
+    pub(crate) fn mark_wiped(&mut self) {
+        self.is_prepared = false;
+        self.damage.clear();
+    }
+
+    /// Whether the folder is initialised.
+    pub(crate) fn is_prepared(&self) -> bool {
+        self.is_prepared
+    }
+
+    pub(crate) fn add_damage(&mut self, damage: Option<Damage>) {
+        self.damage.extend(damage);
+    }
+
+    pub(crate) fn has_damage(&self) -> bool {
+        !self.damage.is_empty()
+    }
+
+    pub(crate) fn set_beyond_repair(&mut self, is_beyond_repair: bool) {
+        self.is_beyond_repair = is_beyond_repair;
+    }
+
+    /// Whether the program has refused to start from a damaged file that cannot be restored.
+    pub(crate) fn is_beyond_repair(&self) -> bool {
+        self.is_beyond_repair
+    }
+}
+
+impl NodeState {
+    /// Does something with the disk of its machine, on the machine.
+    pub(crate) fn with_disk<T: Send + 'static>(
+        &mut self,
+        act: impl FnOnce(&mut Disk) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let mut disk =
+            self.storage.disk.take().ok_or_else(|| io::Error::other("it has no disk of its own"))?;
+        let (disk, result) = self.machine.run(move || {
+            let result = act(&mut disk);
+            Ok((disk, result))
+        })?;
+        self.storage.disk = Some(disk);
+        result
+    }
+
+    /// Restores the damaged files. Returns whether any was restored.
+    pub(crate) fn repair_files(&mut self) -> bool {
+        let (mut damage, dir) = (std::mem::take(&mut self.storage.damage), self.dir.join("data"));
+        let before = damage.len();
+        let log = |error: &io::Error| tracing::warn!("restoring a damaged file: {error}");
+        let left = self.machine.run(move || {
+            damage.reverse();
+            damage.retain(|damage| !damage.repair(&dir).inspect_err(log).unwrap_or(false));
+            damage.reverse();
+            Ok(damage)
+        });
+        self.storage.damage = left.inspect_err(log).unwrap_or_default();
+        self.storage.damage.len() < before
+    }
+}

@@ -1,0 +1,68 @@
+//! The slow and failing syncs of a node, and the counters that show their effect.
+
+use rashomon_core::DurationRange;
+
+use crate::control::NodeCounters;
+
+#[derive(Debug, Default)]
+pub(crate) struct Syncs {
+    disk_delay: Option<DurationRange>,
+    /// The number of slow syncs when the delay was last set.
+    slow_syncs_before: u64,
+    /// While syncs fail: the number that had failed before.
+    failed_before: Option<u64>,
+    /// The counters of earlier incarnations.
+    past: NodeCounters,
+    latest: NodeCounters,
+}
+
+impl Syncs {
+    /// The counters of all incarnations.
+    pub(crate) fn counters(&self) -> NodeCounters {
+        let mut all = self.past;
+        all += self.latest;
+        all
+    }
+
+    pub(crate) fn update(&mut self, counters: NodeCounters) {
+        self.latest = counters;
+    }
+
+    pub(crate) fn end_incarnation(&mut self) {
+        self.past += std::mem::take(&mut self.latest);
+    }
+
+    pub(crate) fn set_delay(&mut self, delay: Option<DurationRange>) {
+        self.disk_delay = delay;
+        self.slow_syncs_before = self.counters().slow_syncs;
+    }
+
+    pub(crate) fn delay(&self) -> Option<DurationRange> {
+        self.disk_delay
+    }
+
+    /// Counts a slow sync that a power failure interrupted before the process could report it.
+    pub(crate) fn count_interrupted_sync(&mut self) {
+        if self.disk_delay.is_some() && self.counters().slow_syncs == self.slow_syncs_before {
+            self.past.slow_syncs += 1;
+        }
+    }
+
+    pub(crate) fn start_failing(&mut self) {
+        self.failed_before = Some(self.counters().failed_syncs);
+    }
+
+    /// Returns the number of syncs that failed during the fault, if one was active.
+    pub(crate) fn stop_failing(&mut self) -> Option<u64> {
+        self.failed_before.take().map(|before| self.counters().failed_syncs - before)
+    }
+
+    pub(crate) fn are_failing(&self) -> bool {
+        self.failed_before.is_some()
+    }
+
+    /// Whether a sync of the current process has failed.
+    pub(crate) fn has_failure(&self) -> bool {
+        self.latest.failed_syncs > 0
+    }
+}
