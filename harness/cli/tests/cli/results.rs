@@ -97,7 +97,7 @@ fn the_command_for_a_replay_names_the_run_that_was_replayed() {
     let folder = folder.path();
     expect(folder, 0, "test echo --time-limit 200ms --seed 1");
     let run = std::fs::read_link(folder.join("runs/latest")).unwrap();
-    let replayed = format!("test echo --replay runs/{}", run.display());
+    let replayed = format!("test echo --seed 1 --replay runs/{}", run.display());
     assert!(expect(folder, 0, "test --replay runs/latest").contains(&replayed));
     // `latest` is another run now.
     assert!(expect(folder, 0, &replayed).contains(&replayed));

@@ -142,7 +142,7 @@ fn a_failover_under_load_cuts_links_while_nodes_are_down() {
 fn scenarios_that_cannot_run_are_refused() {
     for (system, fields, reason) in [
         ("raft", r#""nodes": 2, "scenarios": ["failover"]"#, "promises no failover"),
-        ("two_phase_commit", r#""scenarios": ["failover"]"#, "promises no failover"),
+        ("two_phase_commit", r#""scenarios": ["failover"]"#, "unknown scenario `failover`"),
         ("raft", r#""scenarios": ["slow-disk"]"#, "did you mean `slow-disks`"),
     ] {
         assert!(try_plan(system, fields).unwrap_err().reason.contains(reason), "{fields}");
