@@ -40,7 +40,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
     let exit = match Arguments::read() {
         Ok(arguments) => {
             rashomon_live::logging::set_verbose(arguments.verbose);
-std::panic::catch_unwind(|| dispatch(arguments.command).unwrap_or_else(|error| error.report()))
+            std::panic::catch_unwind(|| dispatch(arguments.command).unwrap_or_else(|error| error.report()))
                 .unwrap_or(Exit::Harness)
         }
         Err(error) => {

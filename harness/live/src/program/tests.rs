@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use proptest::prelude::*;
+use rashomon_adapters::ClientProtocol;
 use rashomon_core::rpc::RequestExample;
 use rashomon_core::{NodeId, Value};
 
