@@ -287,7 +287,7 @@ impl LiveWorld {
         }
     }
 
-    /// Removes a process that has ended from its state.
+    /// Cleans up after a process has ended.
     fn remove_process(&mut self, node: NodeId, next: ProcessState) {
         // Its last output comes before the event of its end.
         self.handle_notices();

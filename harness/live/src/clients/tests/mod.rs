@@ -15,7 +15,8 @@ use tokio::sync::mpsc::{Receiver, channel};
 use super::*;
 use crate::lines::lines;
 use crate::machine::{Isolation, Machine};
-use crate::program::{NodeAddresses, Program};
+use crate::program::{Program};
+use crate::address::NodeAddresses;
 
 mod command;
 mod http;
