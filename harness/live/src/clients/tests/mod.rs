@@ -13,10 +13,10 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
 
 use super::*;
+use crate::address::NodeAddresses;
 use crate::lines::lines;
 use crate::machine::{Isolation, Machine};
-use crate::program::{Program};
-use crate::address::NodeAddresses;
+use crate::program::Program;
 
 mod command;
 mod http;
