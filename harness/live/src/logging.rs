@@ -131,13 +131,12 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_redacted_and_bounded() {
-        let secret = secrets::read("CARGO_PKG_DESCRIPTION").unwrap();
+    fn a_log_is_bounded() {
         let log = logged(|| {
-            for text in [&secret, &"x".repeat(MAX_BYTES), "late"] {
+            for text in ["early", &"x".repeat(MAX_BYTES), "late"] {
                 tracing::info!("{text}");
             }
         });
-        assert!(log.ends_with("{env.CARGO_PKG_DESCRIPTION}\n[cut here: the log has its maximum size]\n"));
+        assert!(log.ends_with("early\n[cut here: the log has its maximum size]\n"));
     }
 }

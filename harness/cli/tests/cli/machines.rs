@@ -85,3 +85,12 @@ fn parallel_runs_have_their_own_harness_logs() {
         assert_eq!(log.matches(line).count(), 1, "{log}");
     }
 }
+
+#[test]
+fn the_harness_log_has_no_secrets() {
+    let folder = system(&format!("{NODE}\nenv.TOKEN = '{{env.TOKEN}}'"));
+    let mut test = crate::support::command(&folder, &format!("{TEST} --nemesis none"));
+    test.env("TOKEN", "starting nodes").output().unwrap();
+    let log = read_to_string(folder.path().join("runs/latest/harness.log")).unwrap();
+    assert!(log.contains("phase: {env.TOKEN}"), "{log}");
+}

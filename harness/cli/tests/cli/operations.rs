@@ -21,7 +21,7 @@ fn drain() -> Value {
 }
 
 fn test(folder: impl AsRef<Path>) -> Ended {
-    store::run(&mut command(folder, TEST)).ended
+    store::run(&mut command(&folder, TEST)).ended
 }
 
 /// A process that is killed when it is dropped.
@@ -101,7 +101,8 @@ fn a_custom_fault_must_start_and_heal() {
     test(folder("", &plan)).exits(0).prints("503: drained");
     for (key, cause) in [("start", "vacuous"), ("heal", "harness")] {
         let file = format!("recovery-timeout = '2s'\n[faults.drain]\ntimeout = '2s'\n{key} = 'false'");
-        let outcome = store::run(&mut command(folder(&file, &plan), TEST));
+        let folder = folder(&file, &plan);
+        let outcome = store::run(&mut command(&folder, TEST));
         outcome.ended.exits(2).prints("drain");
         assert_eq!(outcome.verdicts[0]["problems"][0]["cause"], cause);
     }

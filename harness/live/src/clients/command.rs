@@ -154,6 +154,13 @@ impl CommandClient {
         running.map_or_else(|| last_lines.clone(), |process| process.stderr.last_lines(Duration::ZERO))
     }
 
+    /// Ends the processes that no call is using.
+    pub(super) fn end_processes(&self) {
+        let mut processes = self.processes();
+        processes.idle.clear();
+        processes.late.clear();
+    }
+
     fn processes(&self) -> MutexGuard<'_, Processes> {
         // A panic cannot leave a list of processes half-changed.
         self.processes.lock().unwrap_or_else(PoisonError::into_inner)

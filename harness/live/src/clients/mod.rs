@@ -159,6 +159,15 @@ impl ClientPool {
         client.last_lines()
     }
 
+    /// Ends the client programs. One that serves an open call ends when the runtime is dropped.
+    pub(crate) fn end_processes(&self) {
+        for server in self.shared.servers.values() {
+            if let AnyServer::Command(client) = server {
+                client.end_processes();
+            }
+        }
+    }
+
     /// Closes the idle connections to a node whose process has ended.
     pub(crate) fn process_ended(&self, node: NodeId) {
         self.shared.servers[&node].process_ended();

@@ -447,6 +447,7 @@ impl LiveWorld {
     pub(super) fn end_processes(&mut self) {
         // From now on, no thread waits for room in the channel.
         self.notices.close();
+        self.clients.end_processes();
         for state in self.states.values_mut() {
             if let Some(mut checks) = state.checks.take() {
                 checks.finish().or_log(format_args!("waiting for {}", state.node));
