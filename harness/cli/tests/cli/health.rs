@@ -47,7 +47,7 @@ impl Test {
         let plan = format!(
             r#"{{"version": 1, "time-limit": "2s", "rate": 200, "nemesis": {{"script": [{script}]}}}}"#
         );
-        rashomon(&mut command(folder(&file, &plan), "test store.toml --plan plan.json --seed 4"))
+        rashomon(&mut command(&folder(&file, &plan), "test store.toml --plan plan.json --seed 4"))
     }
 }
 
@@ -194,7 +194,7 @@ fn a_target_that_cannot_be_resolved_is_refused() {
         .exits(2)
         .shows("targets the leader, and there was none");
     let plan = r#"{"version": 1, "nemesis": {"script": [{"at": "1s", "do": {"fault": "partition", "shape": "leader"}}]}}"#;
-    rashomon(&mut command(folder("", plan), "sim dynamo --plan plan.json"))
+    rashomon(&mut command(&folder("", plan), "sim dynamo --plan plan.json"))
         .exits(254)
         .shows("cannot be resolved");
 }

@@ -16,7 +16,7 @@ pub(crate) fn example(name: &str) -> PathBuf {
 }
 
 /// The command, with three pipes.
-pub(crate) fn command(folder: impl AsRef<Path>, arguments: &str) -> Command {
+pub(crate) fn command(folder: &(impl AsRef<Path> + ?Sized), arguments: &str) -> Command {
     let mut command = Command::new(BINARY);
     command.args(arguments.split_whitespace()).current_dir(folder).env("RUST_BACKTRACE", "0");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
