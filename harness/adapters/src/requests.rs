@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::rpc::{Body, RequestExample};
 
+use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError};
 use crate::template::Template;
 
@@ -24,7 +25,7 @@ pub(crate) struct RequestType {
 }
 
 impl RequestType {
-    pub(crate) fn of(example: &RequestExample) -> (String, RequestType) {
+    pub(crate) fn of(example: &RequestExample<'_>) -> (String, RequestType) {
         let body = |text: &str| -> Body { serde_json::from_str(text).expect("an example is a JSON object") };
         let (request, reply) = (body(example.request), body(example.reply));
         let kind = |body: &Body| body["type"].as_str().expect("an example has a type").to_owned();
@@ -80,7 +81,7 @@ impl RequestType {
 pub(crate) struct RequestTypes(BTreeMap<String, RequestType>);
 
 impl RequestTypes {
-    pub(crate) fn of<'a>(examples: impl IntoIterator<Item = &'a RequestExample>) -> RequestTypes {
+    pub(crate) fn of<'a>(examples: impl IntoIterator<Item = &'a RequestExample<'a>>) -> RequestTypes {
         let mut all: BTreeMap<String, RequestType> = BTreeMap::new();
         for (kind, example) in examples.into_iter().map(RequestType::of) {
             let known = all.entry(kind).or_default();
@@ -108,8 +109,11 @@ impl RequestTypes {
 }
 
 /// How a system file defines the requests of this type.
-pub(crate) fn defined<'a, R>(requests: &'a BTreeMap<String, R>, kind: &str) -> Result<&'a R, String> {
-    requests.get(kind).ok_or_else(|| format!("it needs `{kind}`, which the client does not define"))
+pub(crate) fn defined<'a, R>(requests: &'a BTreeMap<String, R>, kind: &str) -> Result<&'a R, AdapterError> {
+    requests
+        .get(kind)
+        .ok_or_else(|| format!("it needs `{kind}`, which the client does not define"))
+        .map_err(AdapterError::Request)
 }
 
 /// The requests of a register.

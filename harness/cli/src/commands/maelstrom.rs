@@ -1,21 +1,22 @@
 //! `rashomon maelstrom test`: runs a program that speaks Maelstrom's protocol.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{Family, FaultKind, Map, Need, NodeId, Recovery, RunId, Seed, SystemInfo};
 use rashomon_live::FabricKind;
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
-use rashomon_run::check::Limits;
-use rashomon_run::plan::{self, Random, Simulation};
+use rashomon_run::plan::{self, Environment, Random, Simulation};
 use rashomon_run::registry::{self, unknown};
-use rashomon_run::{MaelstromTest, Nemesis, Plan, Settings};
+use rashomon_run::{MaelstromTest, Nemesis, Plan, System, SystemKind};
 use rashomon_workloads::{Contention, Register, Transactions, Workload};
 
+use super::driver::Driver;
 use super::plan::{fresh_seed, program, quoted};
-use super::results::{conclude, interruption};
+use super::results::conclude;
 use crate::args::{Distribution, MaelstromTestArguments, Shape};
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit};
 use crate::progress;
 
 /// How long a program may take to answer `init`.
@@ -56,30 +57,16 @@ const WORKLOADS: [Known; 10] = [
     known("unique-ids", "unique-ids"),
 ];
 
-pub(crate) fn test(arguments: &MaelstromTestArguments) -> Exit {
-    let test = match planned(arguments) {
-        Ok(test) => test,
-        Err(error) => return fail(Exit::Usage, &error),
-    };
-    let interrupted = match interruption() {
-        Ok(interrupted) => interrupted,
-        Err(error) => return fail(Exit::Harness, &error),
-    };
-    let settings = Settings {
-        out: arguments.output.out.clone(),
-        executable: PathBuf::from("/proc/self/exe"),
-        command: command(test.plan.seed),
-        system_version: arguments.output.version(None),
-        keep_packets: false,
-        afterwards: rashomon_run::Afterwards::default(),
-        keep_going: true,
-        limits: Limits::default(),
-    };
+pub(crate) fn test(arguments: &MaelstromTestArguments) -> Result<Exit, CommandError> {
+    let test = planned(arguments).map_err(|error| CommandError::usage(&error))?;
+    let mut driver = Driver::for_plan(Environment::Processes, &test.plan, &arguments.output)?;
+    driver.shared.full_length = true;
+    let settings = driver.settings(&test.plan, &command(test.plan.seed));
     let name = format!("maelstrom test {}", test.plan.system.name);
     let mut observer = progress::observer(&test.plan);
-    let outcome = rashomon_run::maelstrom(test, &settings, observer.as_mut(), &interrupted);
+    let outcome = rashomon_run::maelstrom(test, &settings, observer.as_mut(), &driver.interrupted);
     drop(observer);
-    conclude(outcome, &name, &arguments.output)
+    Ok(conclude(outcome, &name, &arguments.output))
 }
 
 fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> {
@@ -100,18 +87,18 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         None => NodeId::first(5),
     };
     let plan = Plan {
-        system: SystemInfo {
+        system: Arc::new(System {
             name: name(&arguments.bin),
-            summary: "a program that speaks Maelstrom's protocol",
+            summary: "a program that speaks Maelstrom's protocol".to_owned(),
             durable: false,
             recovery: Recovery { passes: 1, ..Recovery::PROGRAM },
             settle: if known.settles { arguments.settle } else { Duration::ZERO },
-            ..SystemInfo::DEFAULT
-        },
+            ..System::new(SystemKind::Maelstrom, &SystemInfo::DEFAULT)
+        }),
         nodes: nodes.len() as u16,
         fabric: FabricKind::default(),
         impossible_faults: Vec::new(),
-        workload: known.name,
+        workload: known.name.to_owned(),
         time_limit: arguments.time_limit,
         rate: arguments.rate,
         concurrency: arguments.concurrency.clients(nodes.len()),
@@ -120,11 +107,11 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         bugs: Vec::new(),
         control: None,
         both_sides: false,
-        black_box: false,
         keys: None,
         measure: None,
         input: None,
         scenarios: Vec::new(),
+        given: Box::default(),
         options: Map::new(),
         simulation: Simulation::default(),
         nemesis: Nemesis::Random(Random {
@@ -163,9 +150,9 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
     Ok(MaelstromTest { plan, clients, checkers, availability, config })
 }
 
-/// The name of a program in results. There is one for each run of this process.
-fn name(bin: &Path) -> &'static str {
-    bin.file_name().map_or_else(|| "program".into(), |name| name.to_string_lossy().into_owned()).leak()
+/// The name of a program in results.
+fn name(bin: &Path) -> String {
+    bin.file_name().map_or_else(|| "program".into(), |name| name.to_string_lossy().into_owned())
 }
 
 /// The path of the program, which runs in another folder.

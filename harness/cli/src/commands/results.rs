@@ -3,14 +3,12 @@
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_core::Validity;
 use rashomon_results::terminal::{Shown, render, wrap};
 use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdown, untested};
 use rashomon_run::sweep::{describe, is_vacuous};
-use rashomon_run::{Outcome, Plan, RunError};
+use rashomon_run::{FinishedRun, Plan, RunError};
 
 use crate::args::{FileArguments, OutputArguments};
 use crate::exit::{Exit, fail};
@@ -19,20 +17,8 @@ use crate::terminal;
 /// How many failed cases of a suite are listed on the terminal.
 const FAILURES: usize = 10;
 
-/// A flag that the first Ctrl-C sets, so that the run ends in order. The second Ctrl-C ends the program.
-pub(super) fn interruption() -> Result<Arc<AtomicBool>, ctrlc::Error> {
-    let interrupted = Arc::new(AtomicBool::new(false));
-    let flag = Arc::clone(&interrupted);
-    ctrlc::set_handler(move || {
-        if flag.swap(true, Ordering::Relaxed) {
-            std::process::exit(255);
-        }
-    })?;
-    Ok(interrupted)
-}
-
 /// Prints the verdict on a run for people.
-pub(super) fn print(outcome: &Outcome) {
+pub(super) fn print(outcome: &FinishedRun) {
     let report = outcome.folder.report_file();
     let shrunk = outcome.folder.shrunk().ok().flatten();
     let shown = Shown {
@@ -49,7 +35,7 @@ pub(super) fn print(outcome: &Outcome) {
 }
 
 /// Prints the result of a command with one run, and writes the files that were asked for.
-pub(super) fn conclude(outcome: Result<Outcome, RunError>, name: &str, output: &OutputArguments) -> Exit {
+pub(super) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, output: &OutputArguments) -> Exit {
     let outcome = match outcome {
         Ok(outcome) => outcome,
         Err(error) => return fail((&error).into(), &error),

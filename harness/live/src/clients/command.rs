@@ -16,11 +16,12 @@ use rustix::process::Signal;
 use tokio::net::unix::pipe::{Receiver, Sender};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::logging::OrLog;
 use crate::machine::Machine;
 use crate::output::PipeReader;
 use crate::process::{describe, piped, pipes};
-use crate::program::host::{PIPES, PROGRAM_VARIABLE, PipedProgram};
-use crate::program::task::CommandLine;
+use crate::program::command_line::{CommandLine, PROGRAM_VARIABLE};
+use crate::program::supervisor::{PIPES, PipedProgram};
 use crate::program::tree;
 
 /// How many processes of one node may owe a reply before requests wait for one of them, and no other is started.
@@ -34,10 +35,10 @@ const LAST_OUTPUT: Duration = Duration::from_secs(1);
 
 /// Where the client processes of a node run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ClientHost<'a> {
+pub(crate) struct ClientEnvironment<'a> {
     /// Spawns them.
     pub(crate) machine: &'a Arc<Machine>,
-    /// The program that runs their host processes as `PROGRAM node program-pipes --config FILE`.
+    /// The program that runs their supervisors as `PROGRAM node program-pipes --config FILE`.
     pub(crate) executable: &'a Path,
     /// The node's folder, for their files.
     pub(crate) dir: &'a Path,
@@ -49,7 +50,7 @@ pub(crate) struct ClientHost<'a> {
 #[derive(Debug)]
 pub(crate) struct CommandClient {
     command: Vec<String>,
-    /// What that command runs, if it is a host process.
+    /// What that command runs, if it is a supervisor.
     program: String,
     machine: Arc<Machine>,
     log: PathBuf,
@@ -67,15 +68,18 @@ struct Processes {
 }
 
 impl CommandClient {
-    /// Clients that run `command`, each below a host process.
-    pub(super) fn hosted(command: CommandLine, host: ClientHost<'_>) -> io::Result<CommandClient> {
-        let ClientHost { machine, executable, dir, .. } = host;
+    /// Clients that run `command`, each below a supervisor.
+    pub(super) fn supervised(
+        command: CommandLine,
+        environment: ClientEnvironment<'_>,
+    ) -> io::Result<CommandClient> {
+        let ClientEnvironment { machine, executable, dir, .. } = environment;
         let parent = machine.harness_pid();
         let program = serde_json::to_string(&PipedProgram { parent, command, detaches: false })?;
-        let host = [&*executable.to_string_lossy(), "node", PIPES, "--config", "-"].map(str::to_owned);
+        let supervisor = [&*executable.to_string_lossy(), "node", PIPES, "--config", "-"].map(str::to_owned);
         Ok(CommandClient {
             program,
-            ..CommandClient::new(host.to_vec(), Arc::clone(machine), dir.join("client.log"))
+            ..CommandClient::new(supervisor.to_vec(), Arc::clone(machine), dir.join("client.log"))
         })
     }
 
@@ -95,7 +99,9 @@ impl CommandClient {
             }
         };
         let sent = timeout_at(*until, json_lines::send(&mut process.stdin, request)).await;
-        if let Err(reason) = sent.unwrap_or_else(|_| Err("timed out".to_owned())) {
+        if let Err(reason) =
+            sent.map_or_else(|_| Err("timed out".to_owned()), |sent| sent.map_err(|error| error.to_string()))
+        {
             return self.end(process, &reason);
         }
         if let Some(spawned) = process.spawned.take() {
@@ -119,7 +125,7 @@ impl CommandClient {
                 self.processes().idle.push(process);
                 attempt.or_missing_key(request)
             }
-            Ok(Err(reason)) => self.end(process, &reason),
+            Ok(Err(reason)) => self.end(process, &reason.to_string()),
             Err(_) => {
                 // It may wait for a node that a fault has paused, so it is kept.
                 self.processes().late.push((msg_id, *until, process));
@@ -146,6 +152,13 @@ impl CommandClient {
         let Processes { idle, late, last_lines } = &*self.processes();
         let running = idle.last().or(late.last().map(|(_, _, process)| process));
         running.map_or_else(|| last_lines.clone(), |process| process.stderr.last_lines(Duration::ZERO))
+    }
+
+    /// Ends the processes that no call is using.
+    pub(super) fn end_processes(&self) {
+        let mut processes = self.processes();
+        processes.idle.clear();
+        processes.late.clear();
     }
 
     fn processes(&self) -> MutexGuard<'_, Processes> {
@@ -218,7 +231,9 @@ impl Process {
         loop {
             match self.stdout.try_read_buf(&mut self.input.0) {
                 Ok(0) => return Err("end of stream".to_owned()),
-                Ok(_) if self.input.reply(msg_id)?.is_some() => return Ok(true),
+                Ok(_) if self.input.reply(msg_id).map_err(|error| error.to_string())?.is_some() => {
+                    return Ok(true);
+                }
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) => return Err(error.to_string()),
@@ -233,13 +248,13 @@ impl Process {
 
     /// Ends it and everything that it has started.
     fn kill(&mut self) -> io::Result<ExitStatus> {
-        tree::kill_with_host(&mut self.child)
+        tree::kill_with_supervisor(&mut self.child)
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
         // What cannot be killed ends with the harness.
-        let _ = self.kill();
+        self.kill().or_log("killing a client");
     }
 }

@@ -1,14 +1,15 @@
 //! What plans need to know about a program.
 
-use rashomon_core::{FaultKind, ProbeKind, RoleInfo, Serves, Wipes};
+use rashomon_core::{FaultKind, Serves, Wipes};
 
-use super::{Program, Role};
+use super::file::roles::Role;
+use super::{BackendCapabilities, Program};
 
 impl Program {
     /// Its roles. Only a single one that the harness starts can have any number of nodes.
-    pub fn role_infos(&'static self) -> Vec<RoleInfo> {
-        let info = |(position, role): (usize, &'static Role)| {
-            let is_started = role.hosts.is_empty();
+    pub fn role_infos(&self) -> Vec<rashomon_core::Role> {
+        let info = |(position, role): (usize, &Role)| {
+            let is_started = role.launch.capabilities().supervised;
             let (at_least, at_most) =
                 if is_started && self.roles.len() == 1 { (1, u16::MAX) } else { (role.count, role.count) };
             let builtin = FaultKind::builtin()
@@ -19,22 +20,22 @@ impl Program {
                 .iter()
                 .filter(|fault| fault.role.map_or(role.faults, |role| role == position))
                 .map(|fault| fault.kind);
-            let membership = (role.faults && role.join.is_some()).then_some(FaultKind::Membership);
-            RoleInfo {
+            let target = role.launch.process().filter(|_| role.faults);
+            let membership =
+                target.is_some_and(|process| process.join.is_some()).then_some(FaultKind::Membership);
+            rashomon_core::Role {
+                name: role.name.clone(),
+                summary: if role.clients { "serves clients" } else { "gets no requests of clients" },
                 at_least,
                 at_most,
                 serves: match &role.serves {
-                    Some(types) => Serves::Only(Vec::leak(types.iter().map(String::as_str).collect())),
+                    Some(types) => Serves::Only(types.clone()),
                     None if role.clients => Serves::Everything,
                     None => Serves::Nothing,
                 },
                 faults: is_started && role.faults,
-                survives_wipes: if is_started && role.faults { role.survives_wipes } else { Wipes::UpTo(0) },
-                operations: Vec::leak(builtin.chain(custom).chain(membership).collect()),
-                ..RoleInfo::new(
-                    &role.name,
-                    if role.clients { "serves clients" } else { "gets no requests of clients" },
-                )
+                survives_wipes: target.map_or(Wipes::UpTo(0), |process| process.survives_wipes),
+                operations: builtin.chain(custom).chain(membership).collect(),
             }
         };
         self.roles.iter().enumerate().map(info).collect()
@@ -45,14 +46,19 @@ impl Program {
         self.faults.iter().map(|fault| fault.kind).collect()
     }
 
-    /// Whether some of its nodes run already.
-    pub fn has_hosts(&self) -> bool {
-        self.roles.iter().any(|role| !role.hosts.is_empty())
+    /// The combined capabilities of the backends of all roles.
+    pub fn capabilities(&self) -> BackendCapabilities {
+        let roles = || self.roles.iter().map(|role| role.launch.capabilities());
+        BackendCapabilities {
+            supervised: roles().all(|role| role.supervised),
+            exclusive: roles().any(|role| role.exclusive),
+            tun: roles().all(|role| role.tun),
+        }
     }
 
     /// Whether a role or a fault has the key `user`.
     pub fn has_user(&self) -> bool {
-        self.roles.iter().any(|role| role.user.is_some())
+        self.roles.iter().any(|role| role.user().is_some())
             || self.faults.iter().any(|fault| fault.user.is_some())
     }
 
@@ -61,13 +67,14 @@ impl Program {
         self.roles.iter().any(|role| role.leader.is_some())
     }
 
-    /// The `events` of its file.
-    pub fn probes(&'static self) -> Vec<ProbeKind> {
-        let events = self.roles.iter().flat_map(|role| &role.events);
-        let events = events.map(|(name, pattern)| ProbeKind {
-            name,
-            fields: Vec::leak(pattern.example.capture_names().flatten().collect()),
-        });
-        events.collect()
+    /// The fields of an event, if the system file defines that event.
+    pub fn event_fields(&self, event: &str) -> Option<Vec<&str>> {
+        let (_, pattern) = self
+            .roles
+            .iter()
+            .filter_map(|role| role.launch.process())
+            .flat_map(|process| &process.events)
+            .find(|(name, _)| *name == event)?;
+        Some(pattern.example.capture_names().flatten().collect())
     }
 }

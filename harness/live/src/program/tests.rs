@@ -1,33 +1,40 @@
 //! System files: what they mean, and how a mistake in one is reported.
 
-use proptest::prelude::*;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::Duration;
 
+use proptest::prelude::*;
+use rashomon_adapters::ClientProtocol;
+use rashomon_core::rpc::RequestExample;
+use rashomon_core::{NodeId, Value};
+
+use super::context::NodeContext;
 use super::ready::Ready;
-use super::site::Site;
 use super::*;
 
-const REGISTER: &[RequestExample] = &[
+const REGISTER: &[RequestExample<'_>] = &[
     RequestExample { request: r#"{"type":"read","key":"0"}"#, reply: r#"{"type":"read_ok","value":3}"# },
     RequestExample { request: r#"{"type":"write","key":"0","value":3}"#, reply: r#"{"type":"write_ok"}"# },
 ];
-const CAS: RequestExample =
+const CAS: RequestExample<'_> =
     RequestExample { request: r#"{"type":"cas","key":"0","from":3,"to":4}"#, reply: r#"{"type":"cas_ok"}"# };
-const COUNTER: &[RequestExample] = &[
+const COUNTER: &[RequestExample<'_>] = &[
     RequestExample { request: r#"{"type":"add","key":"0","delta":3}"#, reply: r#"{"type":"add_ok"}"# },
     REGISTER[0],
 ];
-const SET: &[RequestExample] =
+const SET: &[RequestExample<'_>] =
     &[RequestExample { request: r#"{"type":"add","key":"0","element":7}"#, reply: r#"{"type":"add_ok"}"# }];
-const APPEND: &[RequestExample] = &[RequestExample {
+const APPEND: &[RequestExample<'_>] = &[RequestExample {
     request: r#"{"type":"txn","txn":[["r",3,null],["append",3,2]]}"#,
     reply: r#"{"type":"txn_ok","txn":[["r",3,[1]],["append",3,2]]}"#,
 }];
 const KNOWN: &[WorkloadRequests<'_>] = &[
-    WorkloadRequests { name: "read-write", requests: REGISTER },
-    WorkloadRequests { name: "register", requests: &[REGISTER[0], REGISTER[1], CAS] },
-    WorkloadRequests { name: "counter", requests: COUNTER },
-    WorkloadRequests { name: "set", requests: SET },
-    WorkloadRequests { name: "append", requests: APPEND },
+    WorkloadRequests { name: "read-write", needs_settle: None, requests: REGISTER },
+    WorkloadRequests { name: "register", needs_settle: None, requests: &[REGISTER[0], REGISTER[1], CAS] },
+    WorkloadRequests { name: "counter", needs_settle: None, requests: COUNTER },
+    WorkloadRequests { name: "set", needs_settle: None, requests: SET },
+    WorkloadRequests { name: "append", needs_settle: None, requests: APPEND },
 ];
 
 const KV: &str = r#"name = "my-kv"
@@ -65,23 +72,23 @@ fn error(from: &str, to: &str) -> String {
     parse(&KV.replace(from, to)).unwrap_err().to_string()
 }
 
-/// What the host process of a node runs.
-fn hosted(program: &Program, node: u16, is_first: bool) -> host::HostedProgram {
+/// What the supervisor of a node runs.
+fn supervised(program: &Program, node: u16, is_first: bool) -> supervisor::SupervisedProgram {
     let addresses =
         (1..=program.nodes).map(|number| (NodeId(number), Ipv4Addr::new(127, 7, 9, number as u8))).collect();
-    Site { program, addresses: &addresses, run: Path::new("/run"), node: NodeId(node) }
-        .hosted(is_first, is_first)
+    NodeContext { program, addresses: &addresses, run: Path::new("/run"), node: NodeId(node) }
+        .supervised(is_first, is_first)
         .unwrap()
 }
 
 #[test]
 fn placeholders_stand_for_the_node_and_its_peers() {
     let program = parse(KV).unwrap();
-    let command = hosted(&program, 2, true).command.words;
+    let command = supervised(&program, 2, true).command.words;
     let expected = "sh kv.sh --id 2 --listen 127.7.9.2:8000 --peers n1=127.7.9.1:8000,n3=127.7.9.3:8000 \
                     --all=n1=127.7.9.1:8000,n2=127.7.9.2:8000,n3=127.7.9.3:8000 --data /run/nodes/n2/data";
     assert_eq!(command.join(" "), expected);
-    let ready = hosted(&program, 3, true).ready.unwrap();
+    let ready = supervised(&program, 3, true).ready.unwrap();
     assert_eq!(ready, Ready::Http("http://127.7.9.3:8000/health".to_owned()));
     assert_eq!((program.nodes, program.durable, program.timeout), (3, true, Duration::from_secs(1)));
 }
@@ -98,7 +105,7 @@ fn a_file_may_change_settings_of_another() {
         parse(&format!("base = 'base.toml'\nname = 'other'\n[settings]\n{settings}\n{node}"))
     };
     let program = with("level = 'read committed'", "{node} {level}").unwrap();
-    let command = hosted(&program, 2, true).command.words;
+    let command = supervised(&program, 2, true).command.words;
     assert_eq!(command, ["sh", "n2", "read committed"]);
     let error = |settings, command| with(settings, command).unwrap_err().to_string();
     assert!(error("level = 'a'", "{levl}").contains("unknown placeholder `levl`; did you mean `level`?"));
@@ -163,7 +170,7 @@ fn a_command_expresses_everything() {
         parse(&format!("{start}[client.command]\ncommand = \"sh client.sh {{ip}} {{all}}\"")).unwrap();
     let ClientProtocol::Command(command) = &program.client else { panic!("{program:?}") };
     let addresses = &[(NodeId(1), Ipv4Addr::new(127, 7, 9, 1))].into();
-    let words = Site { program: &program, addresses, run: Path::new("/"), node: NodeId(1) }
+    let words = NodeContext { program: &program, addresses, run: Path::new("/"), node: NodeId(1) }
         .client_command(command)
         .words;
     assert_eq!(words, ["sh", "client.sh", "127.7.9.1", "n1=127.7.9.1:8000"]);
@@ -187,7 +194,7 @@ proptest! {
     fn no_text_panics(start in 0..KV.len(), length in 0..40_usize, text in "[a-z{}\\[\\]\"'=.,\n 0-9-]{0,8}") {
         let changed = format!("{}{text}{}", &KV[..start], &KV[(start + length).min(KV.len())..]);
         if let Ok(program) = parse(&changed) {
-            hosted(&program, 1, true);
+            supervised(&program, 1, true);
         }
     }
 }
@@ -239,23 +246,26 @@ buy = { post = "/{seat}", headers = { Via = "{node}" }, sold = "/sold" }
 #[test]
 fn roles_have_their_own_commands_and_files() {
     let shop = parse(SHOP).unwrap();
-    let command = |node, is_first| hosted(&shop, node, is_first).command.words.join(" ");
+    let command = |node, is_first| supervised(&shop, node, is_first).command.words.join(" ");
     assert_eq!(
         [command(2, true), command(3, true), command(2, false)],
         ["sh new", "sh join db://127.7.9.1:5432 2", "sh again"]
     );
-    let db = hosted(&shop, 1, true);
+    let db = supervised(&shop, 1, true);
     assert_eq!(db.files[0].text, "false 127.7.9.2,127.7.9.3 n2 n3");
     assert_eq!(db.ready, Some(Ready::Log(r"x{2} on (?:127\.7\.9\.1)".to_owned())));
-    assert_eq!((db.init.len(), hosted(&shop, 1, false).init.len()), (1, 0));
+    assert_eq!((db.init.len(), supervised(&shop, 1, false).init.len()), (1, 0));
 }
 
 #[test]
 fn a_role_can_serve_some_requests_and_be_spared_by_faults() {
     let shop = parse(&SHOP.replace("clients = false", "serves = ['buy']\nfaults = false")).unwrap();
-    let roles = Box::leak(Box::new(shop)).role_infos();
-    assert_eq!((roles[0].serves, roles[0].faults), (rashomon_core::Serves::Only(&["buy"]), false));
-    assert_eq!((roles[1].serves, roles[1].faults), (rashomon_core::Serves::Everything, true));
+    let roles = shop.role_infos();
+    assert_eq!(
+        (roles[0].serves.clone(), roles[0].faults),
+        (rashomon_core::Serves::Only(vec!["buy".to_owned()]), false)
+    );
+    assert_eq!((roles[1].serves.clone(), roles[1].faults), (rashomon_core::Serves::Everything, true));
 }
 
 #[test]
@@ -271,7 +281,7 @@ fn variants_and_settings_override_single_keys() {
     };
     let large = with("large", "url").unwrap();
     assert_eq!((large.name.as_str(), large.nodes), ("shop-large", 4));
-    assert_eq!(hosted(&large, 2, true).command.words, ["sh", "join", "n2", "1"]);
+    assert_eq!(supervised(&large, 2, true).command.words, ["sh", "join", "n2", "1"]);
     assert!(with("larg", "url").unwrap_err().reason.contains("did you mean `large`?"));
     assert!(with("large", "uri").unwrap_err().reason.contains("unknown setting `uri`"));
 }
@@ -282,7 +292,7 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
         (
             "clients = false",
             "after = ['app']",
-            "kv.toml:5: `after`: the roles wait in a circle: db after app after db",
+            "kv.toml:5: `after`: the roles wait in a cycle: db after app after db",
         ),
         ("[\"db\"]", "['bd']", "kv.toml:13: `after`: unknown role `bd`"),
         ("clients = false", "user = 'no-such'", "kv.toml:5: `user`: unknown user `no-such`"),
@@ -303,7 +313,7 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
         ("1..20", "20..1", "kv.toml:19: `seat`: `20..1` is not a range"),
         ("{history}", "{ip}", "kv.toml:20: `check`: it belongs to no node"),
         ("check =", "# ", "kv.toml:18: `seats`: it needs a `check` or a `model`"),
-        ("name =", "base = 'kv.toml'\nname =", "kv.toml:1: `base`: the bases form a circle"),
+        ("name =", "base = 'kv.toml'\nname =", "kv.toml:1: `base`: the bases form a cycle"),
     ] {
         let error = parse(&SHOP.replace(from, to)).unwrap_err().to_string();
         assert!(error.starts_with(expected), "{to}: {error}");
@@ -317,8 +327,8 @@ fn the_schema_has_the_keys_of_the_parser() {
     let schema: Value = SCHEMA.parse().unwrap();
     for (table, mut keys) in [
         (&schema, file::KEYS.to_vec()),
-        (&schema["definitions"]["role"], [&file::roles::KEYS[..], &file::roles::PROCESS_KEYS].concat()),
-        (&schema["definitions"]["fault"], CustomFault::KEYS.to_vec()),
+        (&schema["definitions"]["role"], [&file::roles::KEYS[..], &file::launch::PROCESS_KEYS].concat()),
+        (&schema["definitions"]["fault"], file::commands::CustomFault::KEYS.to_vec()),
         (&schema["definitions"]["workload"], CustomWorkload::KEYS.to_vec()),
     ] {
         keys.sort_unstable();
@@ -341,7 +351,7 @@ fn read_from_disk(folder: &Path, files: &[(&str, &str)]) -> Program {
 #[test]
 fn a_built_in_base_provides_the_scripts_that_the_folder_lacks() {
     let folder = tempfile::tempdir().unwrap();
-    let script = |files| hosted(&read_from_disk(folder.path(), files), 1, true).command.words.remove(1);
+    let script = |files| supervised(&read_from_disk(folder.path(), files), 1, true).command.words.remove(1);
     assert_eq!(script(&[("own.toml", "base = 'kv'")]), "/run/program/kv.sh");
     assert_eq!(script(&[("kv.sh", "")]), "kv.sh");
 }

@@ -2,12 +2,14 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use rashomon_core::{Counter, Event, FaultId, FaultKind, Map, MembershipChange, NodeId, Outcome, WorldError};
 
 use super::deployment::log;
 use super::job::{Job, JobResult};
 use super::{LiveWorld, POLL, doing};
+use crate::logging::OrLog;
 use crate::program::file::commands::CustomFault;
 use crate::program::task::Processes;
 use crate::program::{CommandTemplate, Task, ledger};
@@ -28,7 +30,7 @@ pub(super) struct Commands {
 struct ActiveCommand {
     id: FaultId,
     node: NodeId,
-    fault: &'static CustomFault,
+    fault: Arc<CustomFault>,
     stage: Stage,
     has_started: bool,
     is_ending: bool,
@@ -61,10 +63,10 @@ impl Commands {
 
 impl LiveWorld {
     fn fault_task(&self, fault: &CustomFault, command: &CommandTemplate, node: NodeId) -> Task {
-        let site = self.site(node).expect("only programs have custom faults");
-        let mut task = self.task(site, command);
+        let context = self.context(node).expect("only programs have custom faults");
+        let mut task = self.task(context, command);
         if let Some(user) = &fault.user {
-            task.line.account = user.for_folders(&site.dir(), &task.line.folder);
+            task.line.account = user.for_folders(&context.dir(), &task.line.folder);
         }
         task
     }
@@ -75,11 +77,14 @@ impl LiveWorld {
         kind: FaultKind,
         node: NodeId,
     ) -> Result<(), WorldError> {
-        let fault =
-            self.config.program.and_then(|program| program.faults.iter().find(|fault| fault.kind == kind));
+        let fault = self
+            .config
+            .program
+            .as_deref()
+            .and_then(|program| program.faults.iter().find(|fault| fault.kind == kind));
         let fault =
             fault.ok_or_else(|| WorldError::Node { node, reason: format!("it has no fault `{kind}`") })?;
-        let entry = fault.heal.as_ref().filter(|_| self.hosts[&node].is_external()).map(|heal| {
+        let entry = fault.heal.as_ref().filter(|_| self.backend(node).capabilities().exclusive).map(|heal| {
             ledger::record(
                 &self.config.dir,
                 &format!("{:06}-{kind}-{node}", id.0),
@@ -89,13 +94,14 @@ impl LiveWorld {
         });
         let entry = entry.transpose().map_err(doing("recording an active fault"))?;
         let task = self.fault_task(fault, &fault.start, node);
-        let stage = Stage::Starting(Job::start(&self.hosts[&node].machine, move |cancelled| {
-            task.run(fault.timeout, cancelled)
+        let timeout = fault.timeout;
+        let stage = Stage::Starting(Job::start(&self.states[&node].machine, move |cancelled| {
+            task.run(timeout, cancelled).map_err(|error| error.to_string())
         }));
         self.commands.faults.push(ActiveCommand {
             id,
             node,
-            fault,
+            fault: Arc::clone(fault),
             stage,
             has_started: false,
             is_ending: false,
@@ -137,7 +143,8 @@ impl LiveWorld {
 
     /// Returns false when the fault is over.
     fn advance_fault(&mut self, command: &mut ActiveCommand) -> bool {
-        let ActiveCommand { id, node, fault, has_started, .. } = *command;
+        let ActiveCommand { id, node, has_started, .. } = *command;
+        let fault = Arc::clone(&command.fault);
         match &mut command.stage {
             Stage::Starting(job) => {
                 let Some(result) = job.result() else { return true };
@@ -150,11 +157,11 @@ impl LiveWorld {
             }
             Stage::Active if command.is_ending => {
                 let Some(heal) = &fault.heal else { return false };
-                let task = self.fault_task(fault, heal, node);
+                let task = self.fault_task(&fault, heal, node);
                 // A `start` that has failed may have done a part of its work, or have left nothing to undo.
                 let run = if has_started { Task::repeat } else { Task::run };
-                command.stage = Stage::Healing(Job::start(&self.hosts[&node].machine, move |cancelled| {
-                    run(&task, fault.timeout, cancelled)
+                command.stage = Stage::Healing(Job::start(&self.states[&node].machine, move |cancelled| {
+                    run(&task, fault.timeout, cancelled).map_err(|error| error.to_string())
                 }));
             }
             Stage::Active => {}
@@ -162,7 +169,7 @@ impl LiveWorld {
                 let Some(result) = job.result() else { return true };
                 self.log_command(node, &format!("heal of {}", fault.kind), &result);
                 match (result, &command.entry) {
-                    (Ok(_), Some(entry)) => drop(std::fs::remove_file(entry)),
+                    (Ok(_), Some(entry)) => std::fs::remove_file(entry).or_log(entry.display()),
                     (Err(reason), Some(_)) => self.commands.failures.push(format!(
                         "{node}: {reason}\n`rashomon heal {}` tries again",
                         self.config.dir.display()
@@ -179,7 +186,11 @@ impl LiveWorld {
     }
 
     fn log_command(&self, node: NodeId, what: &str, result: &JobResult) {
-        log(&self.hosts[&node].dir.join("commands.log"), &format!("{}: {what}", self.clock.now()), result);
+        log(
+            &self.states[&node].dir.join("commands.log"),
+            &format!("{}: {what} at {node}", self.clock.now()),
+            result,
+        );
     }
 
     /// A node that was asked to leave may exit. It stays down until `join` has succeeded.
@@ -187,17 +198,23 @@ impl LiveWorld {
         let Some((process, change)) = self.commands.changes.front().copied() else { return };
         let (node, joins) = (change.node(), matches!(change, MembershipChange::Add(_)));
         let Some(job) = &mut self.commands.change else {
-            let site = self.site(node).expect("only programs have commands");
-            let (role, timeout) = (site.role(), site.role().timeout);
-            let mut task =
-                if joins { &role.join } else { &role.leave }.as_ref().map(|command| self.task(site, command));
+            let context = self.context(node).expect("only programs have commands");
+            let timeout = context.role().timeout;
+            let command = context
+                .process()
+                .and_then(|process| if joins { &process.join } else { &process.leave }.as_ref());
+            let mut task = command.map(|command| self.task(context, command));
             if let Some(Task { processes: processes @ Processes::Node(_), .. }) = &mut task {
                 // The command must not end with the node.
                 *processes = Processes::Isolated;
             }
-            self.host_mut(node).has_left |= !joins;
-            self.commands.change = Some(Job::start(&self.hosts[&node].machine, move |cancelled| {
-                task.ok_or("its role has no `join` and `leave`")?.run(timeout, cancelled)
+            if !joins {
+                self.state_mut(node).membership.leave();
+            }
+            self.commands.change = Some(Job::start(&self.states[&node].machine, move |cancelled| {
+                task.ok_or("its role has no `join` and `leave`")?
+                    .run(timeout, cancelled)
+                    .map_err(|error| error.to_string())
             }));
             return;
         };
@@ -207,11 +224,11 @@ impl LiveWorld {
         self.log_command(node, if joins { "join" } else { "leave" }, &result);
         if joins && result.is_ok() {
             let (now, timeout) = (self.clock.now(), self.restart_timeout);
-            let host = self.host_mut(node);
-            (host.has_left, host.ready_by) = (false, now + timeout);
-            host.joined_at = Some(now);
+            let state = self.state_mut(node);
+            state.membership.join(now);
+            state.startup.set_deadline(now + timeout);
             // The final reads report a node that stays down.
-            let _ = self.start_unless_down(node);
+            self.start_unless_down(node).or_log("starting a node after `join`");
         }
         let outcome = result.map_or_else(Outcome::Info, |_| Outcome::Ok(node, Map::new()));
         self.events.push_back(Event::Completion { process, outcome });

@@ -30,8 +30,7 @@ use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Trial};
 use rashomon_live::FabricKind;
-use rashomon_live::program::host::{self, HOST, PIPES};
-use rashomon_live::program::{check_clocks, check_own_disks};
+use rashomon_live::program::supervisor::{self, PIPES, SUPERVISOR};
 
 /// The name of a test, a function that panics if it fails, and the checks of its requirements.
 type Test = (&'static str, fn(), &'static [fn() -> Result<(), String>]);
@@ -40,13 +39,13 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words.as_slice() {
-        ["node", HOST, "--config", config] => {
-            let Err(error) = host::run(Path::new(config));
+        ["node", SUPERVISOR, "--config", config] => {
+            let Err(error) = supervisor::run(Path::new(config));
             eprintln!("{error}");
             ExitCode::FAILURE
         }
         ["node", PIPES, "--config", config] => {
-            let Err(error) = host::run_piped(Path::new(config));
+            let Err(error) = supervisor::run_piped(Path::new(config));
             eprintln!("{error}");
             ExitCode::FAILURE
         }
@@ -119,6 +118,14 @@ fn trial((name, test, checks): Test) -> Trial {
     let possible = possible.inspect_err(|reason| eprintln!("SKIPPED {name}: {reason}"));
     let is_ignored = possible.is_err() && std::env::var_os("RASHOMON_NO_SKIPS").is_none();
     Trial::test(name, move || Ok(possible.map(|()| test())?)).with_ignored_flag(is_ignored)
+}
+
+fn check_clocks() -> Result<(), String> {
+    rashomon_live::program::check_clocks().map_err(|error| error.to_string())
+}
+
+fn check_own_disks() -> Result<(), String> {
+    rashomon_live::program::check_own_disks().map_err(|error| error.to_string())
 }
 
 fn check_loopback() -> Result<(), String> {

@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value, unknown};
-use rashomon_live::program::{CustomWorkload, Dialogue, Domain, Operation, Task, plain};
+use rashomon_live::program::{CustomOperation, CustomWorkload, Domain, LineProtocol, Task, plain};
 use rashomon_workloads::{Request, Workload};
 use serde_json::json;
 
@@ -21,7 +21,7 @@ const MAX_READS: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(10);
 
 pub(super) struct Clients {
-    workload: &'static CustomWorkload,
+    workload: Arc<CustomWorkload>,
     last_unique: u64,
     /// The latest distinct values of each field in writes.
     written: BTreeMap<String, VecDeque<Value>>,
@@ -29,7 +29,7 @@ pub(super) struct Clients {
     open: BTreeMap<usize, (Invocation, bool)>,
     retries: VecDeque<Invocation>,
     generator: Option<Task>,
-    dialogue: Option<Dialogue>,
+    line_protocol: Option<LineProtocol>,
     /// The operations that have ended since the generator was last asked.
     completed: Vec<Value>,
     failure: Arc<OnceLock<String>>,
@@ -38,7 +38,7 @@ pub(super) struct Clients {
 
 impl Clients {
     pub(super) fn new(
-        workload: &'static CustomWorkload,
+        workload: Arc<CustomWorkload>,
         generator: Option<Task>,
         failure: Arc<OnceLock<String>>,
         redactions: Redactions,
@@ -51,7 +51,7 @@ impl Clients {
             open,
             retries,
             generator,
-            dialogue: None,
+            line_protocol: None,
             completed,
             failure,
             redactions,
@@ -65,7 +65,7 @@ impl Clients {
     /// A request with the `given` fields. The others are drawn.
     fn draw(
         &mut self,
-        operation: &'static Operation,
+        operation: &CustomOperation,
         mut given: Body,
         rng: &mut Rng,
     ) -> Result<Invocation, String> {
@@ -101,7 +101,8 @@ impl Clients {
 
     /// A new request for a thread, unless the generator has none now.
     fn generate(&mut self, thread: usize, rng: &mut Rng) -> Result<Option<Invocation>, String> {
-        let operations = &self.workload.operations;
+        let workload = Arc::clone(&self.workload);
+        let operations = &workload.operations;
         let Some(task) = &self.generator else {
             return operations
                 .choose(rng)
@@ -109,13 +110,17 @@ impl Clients {
                 .transpose();
         };
         let timeout = self.workload.timeout.unwrap_or(super::ANSWER_TIMEOUT);
-        let dialogue = self
-            .dialogue
+        let line_protocol = self
+            .line_protocol
             .take()
-            .map_or_else(|| Dialogue::start(task, timeout), Ok)
+            .map_or_else(|| LineProtocol::start(task, timeout), Ok)
             .map_err(|error| error.to_string())?;
         let question = json!({ "thread": thread, "random": rng.random::<u32>(), "completed": std::mem::take(&mut self.completed) });
-        let line = self.dialogue.insert(dialogue).ask(&self.redactions.restore(question).to_string())?;
+        let line = self
+            .line_protocol
+            .insert(line_protocol)
+            .ask(&self.redactions.restore(question).to_string())
+            .map_err(|error| error.to_string())?;
         let wrong = |reason: &str| format!("printed `{line:.200}`: {reason}");
         let answer: Value = line.parse().map_err(|_| wrong("that is not JSON"))?;
         if answer.is_null() {
@@ -147,8 +152,13 @@ impl Clients {
     }
 }
 
-fn invocation(operation: &'static Operation, fields: Body) -> Invocation {
-    Invocation { f: &operation.name, key: fields.get("key").map(plain), value: fields.into(), node: None }
+fn invocation(operation: &CustomOperation, fields: Body) -> Invocation {
+    Invocation {
+        f: operation.name.clone().into(),
+        key: fields.get("key").map(plain),
+        value: fields.into(),
+        node: None,
+    }
 }
 
 impl Generator<Invocation> for Clients {
@@ -193,8 +203,8 @@ impl Workload for Clients {
     fn request(&self, invocation: &Invocation) -> Request {
         let mut body =
             self.redactions.restore(invocation.value.clone()).as_object().cloned().unwrap_or_default();
-        body.insert("type".to_owned(), invocation.f.into());
-        Request { body, read_only: self.is_read(invocation.f) }
+        body.insert("type".to_owned(), invocation.f.clone().into());
+        Request { body, read_only: self.is_read(&invocation.f) }
     }
 
     fn response(&self, _: &Invocation, reply: &Body) -> Result<Value, String> {
@@ -204,7 +214,7 @@ impl Workload for Clients {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        let reads = |operation: &'static Operation| {
+        let reads = |operation: &CustomOperation| {
             let mut requests = vec![Body::new()];
             for (name, domain) in &operation.fields {
                 let values = self.final_values(name, domain);
@@ -217,7 +227,7 @@ impl Workload for Clients {
                     .take(MAX_READS)
                     .collect();
             }
-            requests.into_iter().map(move |fields| invocation(operation, fields))
+            requests.into_iter().map(|fields| invocation(operation, fields)).collect::<Vec<_>>()
         };
         self.workload
             .operations

@@ -11,25 +11,27 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
 use rashomon_core::{History, Value, Verdict};
-use rashomon_live::program::{CommandTemplate, CustomWorkload, Dialogue, Program, Task, secrets};
+use rashomon_live::program::{
+    CommandTemplate, CustomWorkload, LineProtocol, Program, Task, TaskError, secrets,
+};
 use rashomon_workloads::Workload;
 
+use crate::Plan;
 use crate::check::Limits;
-use crate::{Plan, registry};
 use redactions::Redactions;
 
 /// How long a model or a generator may take for one answer, unless the file says otherwise.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The workload of a plan with its program, if a system file defines it.
-pub(crate) fn of(plan: &Plan) -> Option<(&'static Program, &'static CustomWorkload)> {
-    let program = registry::program_of(&plan.system)?;
+pub(crate) fn of(plan: &Plan) -> Option<(&Program, &CustomWorkload)> {
+    let program = plan.system.kind.program()?;
     Some((program, program.custom_workloads.iter().find(|workload| workload.name == plan.workload)?))
 }
 
 /// The rules of a custom workload, in one run.
-pub(crate) struct Rules {
-    workload: &'static CustomWorkload,
+pub(crate) struct CustomTest {
+    workload: Arc<CustomWorkload>,
     check: Option<Task>,
     model: Option<Task>,
     generator: Option<Task>,
@@ -39,17 +41,17 @@ pub(crate) struct Rules {
     history_file: PathBuf,
 }
 
-impl Rules {
+impl CustomTest {
     /// The rules of the run in this folder, if its workload is custom.
-    pub(crate) fn new(plan: &Plan, run: &Path, executable: &Path) -> Option<Rules> {
+    pub(crate) fn new(plan: &Plan, run: &Path, executable: &Path) -> Option<CustomTest> {
         let (program, workload) = of(plan)?;
         let task = |command: &Option<CommandTemplate>| {
             command.as_ref().map(|command| program.task(command, run, executable))
         };
         let [check, model, generator] = [&workload.check, &workload.model, &workload.generator].map(task);
         let history_file = std::env::current_dir().unwrap_or_default().join(run).join("history.jsonl");
-        Some(Rules {
-            workload,
+        Some(CustomTest {
+            workload: Arc::new(workload.clone()),
             check,
             model,
             generator,
@@ -61,7 +63,7 @@ impl Rules {
 
     pub(crate) fn clients(&self) -> Box<dyn Workload> {
         Box::new(clients::Clients::new(
-            self.workload,
+            Arc::clone(&self.workload),
             self.generator.clone(),
             Arc::clone(&self.failure),
             self.redactions.clone(),
@@ -69,7 +71,7 @@ impl Rules {
     }
 
     /// Runs the check on the history as it was before secrets were redacted. Returns its output.
-    fn run_check(&self, task: &Task, history: &History, timeout: Duration) -> Result<String, String> {
+    fn run_check(&self, task: &Task, history: &History, timeout: Duration) -> Result<String, TaskError> {
         if self.redactions.is_empty() {
             return task.run(timeout, &AtomicBool::new(false));
         }
@@ -83,7 +85,9 @@ impl Rules {
     pub(crate) fn verdicts(&self, history: &History, limits: Limits) -> Vec<Verdict> {
         let generator = self.failure.get().map(|reason| failed("generator", reason));
         let check = self.check.as_ref().map(|task| {
-            let output = self.run_check(task, history, self.workload.timeout.unwrap_or(limits.time));
+            let output = self
+                .run_check(task, history, self.workload.timeout.unwrap_or(limits.time))
+                .map_err(|error| error.to_string());
             let verdict = output.and_then(|output| {
                 custom::verdict_of_check(&output, history)
                     .map_err(|reason| format!("{} {reason}", task.place))
@@ -121,15 +125,15 @@ fn check_redacted(
     budget: &Budget<'_>,
     redactions: Redactions,
 ) -> Verdict {
-    let model = Dialogue::start(task, timeout).map_err(|error| error.to_string());
+    let model = LineProtocol::start(task, timeout).map_err(|error| error.to_string());
     model
         .and_then(|mut model| {
             let ask = move |question: &str| {
                 if redactions.is_empty() {
-                    return model.ask(question);
+                    return model.ask(question).map_err(|error| error.to_string());
                 }
                 let question = redactions.restore(question.parse().expect("a question is JSON"));
-                let line = model.ask(&question.to_string())?;
+                let line = model.ask(&question.to_string()).map_err(|error| error.to_string())?;
                 // The verdict may show states of the model.
                 let Ok(mut answer) = line.parse::<Value>() else { return Ok(line) };
                 if let Some(states) = answer.get_mut("states") {
@@ -137,7 +141,7 @@ fn check_redacted(
                 }
                 Ok(answer.to_string())
             };
-            custom::check_model(Box::new(ask), reads, history, budget)
+            custom::check_model(Box::new(ask), reads, history, budget).map_err(|error| error.to_string())
         })
         .unwrap_or_else(|reason| failed(MODEL, &format!("{} {reason}", task.place)))
 }

@@ -4,29 +4,31 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use rashomon_core::client::Policy;
-use rashomon_core::{DataLoss, FaultKind, Need, NodeId, RunId, Validity};
+use rashomon_core::erased::ProbeParser;
+use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, RunId, Validity, WorldError};
+use rashomon_live::logging::{self, OrLog};
 use rashomon_live::{Config, LiveWorld, program};
 use rashomon_results::RunFolder;
 
-use super::{Afterwards, Outcome, RunError, Settings, Source, Subject, execute};
-use crate::custom::Rules;
+use super::{Afterwards, FinishedRun, RunError, Settings, Source, Subject, execute};
+use crate::SystemKind;
+use crate::custom::CustomTest;
 use crate::follow::Follower;
 use crate::plan::Plan;
-use crate::progress::Observer;
-use crate::registry;
+use crate::progress::{Logged, Observer};
 
 /// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its failure.
-/// A run on `hosts` first waits for the end of any other.
+/// A run on an exclusive cluster first waits for the end of any other.
 pub fn live(
     plan: &Plan,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
-    static HOSTS: Mutex<()> = Mutex::new(());
-    let _exclusive = plan.is_exclusive().then(|| HOSTS.lock().unwrap_or_else(PoisonError::into_inner));
+) -> Result<FinishedRun, RunError> {
+    static CLUSTER: Mutex<()> = Mutex::new(());
+    let _exclusive = plan.is_exclusive().then(|| CLUSTER.lock().unwrap_or_else(PoisonError::into_inner));
     // A failure may have two suspected causes, and each repetition removes one.
-    run(plan, 2, settings, observer, interrupted)
+    run(plan, 2, settings, &mut Logged(observer), interrupted)
 }
 
 pub(super) fn run(
@@ -35,24 +37,30 @@ pub(super) fn run(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
-    let folder = RunFolder::create_fresh(&settings.out, plan.system.name)?;
-    let rules = Rules::new(plan, folder.path(), &settings.executable);
+) -> Result<FinishedRun, RunError> {
+    let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+    let _log = start_log(&folder)?;
+    let rules = CustomTest::new(plan, folder.path(), &settings.executable);
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     let subject = Subject { repeats, ..subject };
     let mut follower;
-    let observer = if settings.keep_going {
+    let observer = if settings.full_length {
         observer
     } else {
         follower = Follower::new(observer, subject.checkers, plan.isolation);
         &mut follower
     };
     let outcome = execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |folder| {
-        let entry = registry::system(plan.system.name).expect("a plan names a system that exists");
-        let program = registry::program_of(&plan.system);
+        let (parse_probe, program): (ProbeParser, _) = match &plan.system.kind {
+            SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => {
+                (system.parse_probe, None)
+            }
+            SystemKind::Program { program, .. } => (AnyProbe::parse::<()>, Some(program)),
+            SystemKind::Maelstrom => unreachable!("programs for Maelstrom run in their own world"),
+        };
         let run = fresh_id(plan);
-        let (name, folder) = (plan.system.name, folder.to_owned());
-        let config = Config::named(name, entry.parse_probe, plan.nodes, plan.seed, run, folder);
+        let (name, folder) = (&plan.system.name, folder.to_owned());
+        let config = Config::named(name, parse_probe, plan.nodes, plan.seed, run, folder);
         let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
         let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {
             let attempt = program.timeout;
@@ -61,7 +69,7 @@ pub(super) fn run(
         let config = Config {
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
-            program,
+            program: program.cloned(),
             own_disks: program.is_some() && plan.kinds().into_iter().any(needs_own_disk),
             policy,
             ready_timeout,
@@ -71,16 +79,27 @@ pub(super) fn run(
             ..config
         };
         Ok(Box::new(LiveWorld::start_unless(config, interrupted)?))
-    })?;
+    });
+    let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
     if outcome.verdict.valid == Validity::Valid && settings.afterwards == Afterwards::CleanUp {
         for node in NodeId::first(plan.nodes) {
             for data in ["data", "wal"] {
-                // What stays only takes space.
-                let _ = std::fs::remove_dir_all(outcome.folder.path().join(format!("nodes/{node}/{data}")));
+                let path = outcome.folder.path().join(format!("nodes/{node}/{data}"));
+                if path.exists() {
+                    std::fs::remove_dir_all(&path).or_log(path.display());
+                }
             }
         }
     }
     Ok(outcome)
+}
+
+/// Logs to the run's folder until the guard is dropped.
+pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::DefaultGuard, RunError> {
+    logging::start(folder.path()).map_err(|source| RunError::Start {
+        source: WorldError::Io { context: "creating harness.log".to_owned(), source },
+        folder: folder.path().to_owned(),
+    })
 }
 
 fn needs_own_disk(kind: FaultKind) -> bool {

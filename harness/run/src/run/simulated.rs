@@ -10,12 +10,11 @@ use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError
 use rashomon_sim::Config;
 
 use super::watchdog::watch;
-use super::{Outcome, RunError, Settings, Source, Subject, execute};
+use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::check::{self, Limits};
 use crate::interpreter::{Interpreter, Sink};
 use crate::plan::Plan;
 use crate::progress::{NoObserver, Observer};
-use crate::registry::{self, SystemEntry};
 use crate::schedule::Schedule;
 use crate::verdict::{Guarantees, decide};
 
@@ -30,10 +29,10 @@ pub fn simulated(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
-    let folder = RunFolder::create_fresh(&settings.out, plan.system.name)?;
+) -> Result<FinishedRun, RunError> {
+    let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let source = Source::Plan(plan);
-    let start = |_: &Path| system(plan).simulate(config(source));
+    let start = |_: &Path| plan.system.simulate(config(source));
     execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
 }
 
@@ -43,8 +42,8 @@ pub fn scheduled(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
-    let folder = RunFolder::create_fresh(&settings.out, schedule.plan.system.name)?;
+) -> Result<FinishedRun, RunError> {
+    let folder = RunFolder::create_fresh(&settings.out, &schedule.plan.system.name)?;
     scheduled_in(folder, schedule, settings, observer, interrupted)
 }
 
@@ -55,17 +54,13 @@ pub fn scheduled_in(
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Outcome, RunError> {
+) -> Result<FinishedRun, RunError> {
     folder.write_shrunk(&schedule.to_text())?;
     let source = Source::Schedule(schedule);
     let subject = Subject::of(&schedule.script(), true);
     execute(source, subject, folder, settings, observer, interrupted, |_| {
-        system(&schedule.plan).simulate(Config { trace: MAX_TRACE_EVENTS, ..config(source) })
+        schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, ..config(source) })
     })
-}
-
-fn system(plan: &Plan) -> SystemEntry {
-    registry::system(plan.system.name).expect("a plan names a system that exists")
 }
 
 /// Runs the plan in virtual time and checks it, without writing files.
@@ -100,7 +95,7 @@ pub(crate) fn simulate(
     let Subject { invariants, clients, checkers, .. } = Subject::of(&plan, true);
     let trace = trace_from.map_or(0, |_| MAX_TRACE_EVENTS);
     let config = Config { trace, trace_from: trace_from.unwrap_or_default(), ..config(source) };
-    let mut world = system(&plan).simulate(config)?;
+    let mut world = plan.system.simulate(config)?;
     let names: Vec<&str> = invariants.iter().map(|invariant| invariant.name).collect();
     let mut clients = source.workload(clients);
     let mut memory = Memory::for_plan(&plan);
@@ -181,7 +176,7 @@ mod tests {
     use crate::progress::NoObserver;
 
     /// Simulates a seed, and checks a history in memory only if its file is at most this long.
-    fn checked(bugs: &[&str], in_memory: u64) -> Outcome {
+    fn checked(bugs: &[&str], in_memory: u64) -> FinishedRun {
         let bugs = bugs.iter().map(|bug| (*bug).to_owned()).collect();
         let (system, workload) = (Some("raft".to_owned()), Some("register".to_owned()));
         let flags = PlanFile { version: 1, system, workload, bugs, ..PlanFile::default() };
@@ -194,7 +189,7 @@ mod tests {
             command: String::new(),
             system_version: String::new(),
             keep_packets: false,
-            keep_going: true,
+            full_length: true,
             limits: Limits { in_memory, ..Limits::default() },
         };
         let outcome = simulated(&plan, &settings, &mut NoObserver, &AtomicBool::new(false)).unwrap();
@@ -206,7 +201,7 @@ mod tests {
     fn a_history_that_is_too_long_for_memory_gets_the_same_verdicts() {
         for bugs in [&[][..], &["retry-not-deduplicated"]] {
             let (short, long) = (checked(bugs, u64::MAX), checked(bugs, 0));
-            let verdicts = |outcome: &Outcome| -> Vec<(String, Validity)> {
+            let verdicts = |outcome: &FinishedRun| -> Vec<(String, Validity)> {
                 let checkers = outcome.verdict.checkers.iter();
                 checkers.map(|verdict| (verdict.checker.clone(), verdict.valid)).collect()
             };

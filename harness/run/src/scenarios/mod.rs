@@ -23,9 +23,10 @@ mod repeated_faults;
 mod shrink_and_grow;
 mod slow;
 
-use rashomon_core::{Cause, Rng, Scenario, SystemInfo, Validity, unknown};
+use rashomon_core::{Cause, Rng, Scenario, Validity, unknown};
 use rashomon_results::Ended;
 
+use crate::System;
 use crate::interpreter::{Halt, Interpreter, Step};
 use crate::plan::{Plan, PlanFile};
 use crate::progress::{Event, Phase};
@@ -61,7 +62,7 @@ fn needs_failover(scenario: Scenario) -> bool {
 }
 
 /// The scenarios that a system supports, in the order in which they run.
-pub fn supported(system: &SystemInfo) -> Vec<Scenario> {
+pub fn supported(system: &System) -> Vec<Scenario> {
     let mut all =
         vec![Scenario::RepeatedFaults, Scenario::FailoverUnderLoad, Scenario::Liveness, Scenario::Failover];
     all.extend(system.scenarios);
@@ -73,14 +74,21 @@ pub fn supported(system: &SystemInfo) -> Vec<Scenario> {
     all
 }
 
-/// The scenarios that a plan file asks for: by name, and with `liveness` and `failover`. An error has the wrong name and the
-/// reason. A failover that is not possible is left out, unless it `is_required`.
-pub(crate) fn select(
-    plan: &Plan,
-    asked: &PlanFile,
-    is_required: bool,
-) -> Result<Vec<Scenario>, (String, String)> {
-    let (system, mut scenarios) = (plan.system.name, supported(&plan.system));
+/// Replaces a list of scenarios that is just `all` or `none` with the groups that it selects.
+pub(crate) fn expand_groups(asked: &mut PlanFile) {
+    let is_all = asked.scenarios == ["all"];
+    if is_all || asked.scenarios == ["none"] {
+        asked.scenarios.clear();
+        asked.liveness = Some(is_all);
+        asked.failover = Some(is_all);
+    }
+}
+
+/// The scenarios that a plan asks for, by name or in groups. A group leaves out the impossible ones.
+/// An error has the wrong name and the reason.
+pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
+    let asked = &plan.given;
+    let (system, mut scenarios) = (&plan.system.name, supported(&plan.system));
     let impossible = |name: &str| {
         let reason = format!(
             "{system} promises no failover with {} nodes, this workload and these options",
@@ -89,9 +97,6 @@ pub(crate) fn select(
         Err((name.to_owned(), reason))
     };
     let can_fail = plan.can_fail_over();
-    if is_required && !can_fail {
-        return impossible("failover");
-    }
     for name in &asked.scenarios {
         match scenarios.iter().find(|scenario| scenario.name() == name) {
             Some(scenario) if needs_failover(*scenario) && !can_fail => return impossible(name),
@@ -121,7 +126,7 @@ pub(crate) struct ScenarioState {
     /// The event that the next kill of a failover waits for.
     pub(crate) trigger: Option<Trigger>,
     /// The last request of each operation, if the run has scenarios.
-    pub(crate) last_requests: std::collections::BTreeMap<&'static str, rashomon_core::rpc::Body>,
+    pub(crate) last_requests: std::collections::BTreeMap<String, rashomon_core::rpc::Body>,
 }
 
 /// Runs the scenarios of the plan that belong to this stage. None runs after a check has failed, or the run has ended early.

@@ -1,5 +1,6 @@
 //! Each scenario passes alone, and fails for a system that promises too much.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -47,10 +48,11 @@ fn finds(anomaly: &str, system: &str, scenario: Scenario, change: fn(&mut Plan))
 
 #[test]
 fn every_scenario_passes_alone_and_has_its_row() {
-    for system in crate::registry::systems().iter().map(|entry| entry.info).filter(|info| info.flaw.is_none())
+    for system in
+        crate::registry::systems().into_iter().map(crate::System::from).filter(|info| info.flaw.is_none())
     {
         for scenario in supported(&system) {
-            let verdict = verdict(&plan(system.name, scenario, 1));
+            let verdict = verdict(&plan(&system.name, scenario, 1));
             let has_row = verdict.checkers.iter().any(|row| row.checker == scenario.name());
             assert!(
                 has_row && verdict.class.is_none(),
@@ -93,14 +95,15 @@ fn a_custom_scenario_shows_a_request_that_is_not_refused() {
 fn liveness_shows_a_leader_that_changes() {
     // As if each commit began a term.
     finds("unstable-leader", "raft", Scenario::Liveness, |plan| {
-        plan.system.leads = Some(|probe| probe.record().fields.get("index")?.as_u64());
+        Arc::make_mut(&mut plan.system).leads = Some(|probe| probe.record().fields.get("index")?.as_u64());
     });
 }
 
 #[test]
 fn failovers_show_a_system_that_tolerates_less_than_it_promises() {
-    let boast: fn(&mut Plan) =
-        |plan| plan.system.tolerates = Some(|setup| Ok(vec![Tolerance::up_to(3, &setup.nodes)]));
+    let boast: fn(&mut Plan) = |plan| {
+        Arc::make_mut(&mut plan.system).tolerates = Some(|setup| Ok(vec![Tolerance::up_to(3, &setup.nodes)]));
+    };
     finds("unreadable", "raft", Scenario::Failover, boast);
     finds("not-served", "raft", Scenario::FailoverUnderLoad, boast);
 }
@@ -110,7 +113,7 @@ fn decommission_shows_data_that_stays_on_removed_nodes() {
     let loses_data = |seed| {
         let mut plan = plan("dynamo", Scenario::Decommission, seed);
         // Nodes get no time to hand over their keys.
-        plan.system.settle = Duration::ZERO;
+        Arc::make_mut(&mut plan.system).settle = Duration::ZERO;
         verdict(&plan).class == Some(Class::Safety)
     };
     assert!((0..20).any(loses_data));
@@ -139,7 +142,7 @@ fn a_failover_under_load_cuts_links_while_nodes_are_down() {
 fn scenarios_that_cannot_run_are_refused() {
     for (system, fields, reason) in [
         ("raft", r#""nodes": 2, "scenarios": ["failover"]"#, "promises no failover"),
-        ("two_phase_commit", r#""failover": true"#, "promises no failover"),
+        ("two_phase_commit", r#""scenarios": ["failover"]"#, "unknown scenario `failover`"),
         ("raft", r#""scenarios": ["slow-disk"]"#, "did you mean `slow-disks`"),
     ] {
         assert!(try_plan(system, fields).unwrap_err().reason.contains(reason), "{fields}");
@@ -149,7 +152,8 @@ fn scenarios_that_cannot_run_are_refused() {
 #[test]
 fn a_liveness_violation_is_shrunk_and_its_file_repeats_it() {
     // Clients wait so long for the lock that many give up.
-    let plan = try_plan("lock", r#""options": {"work": 100}, "liveness": true"#).unwrap();
+    let plan = try_plan("lock", r#""options": {"work": 100}, "scenarios": ["repeated-faults", "liveness"]"#)
+        .unwrap();
     let effort = Effort { jobs: 1, time: Duration::from_hours(1) };
     let schedule = shrink(&plan, "", &effort, &AtomicBool::new(false), &|_| {}).unwrap();
     assert_eq!((schedule.plan.scenarios.len(), schedule.plan.kinds().len()), (1, 0));

@@ -30,7 +30,7 @@ pub(crate) use profile::{Feature, Profile};
 
 /// A seed whose run is not valid, although its faults took effect.
 #[derive(Clone, Debug)]
-pub struct Failure {
+pub struct FailedSeed {
     /// The seed.
     pub seed: u64,
     /// The verdict on its run.
@@ -45,7 +45,7 @@ pub struct Sweep {
     /// How many runs showed each allowed behaviour that looks like a bug.
     pub controls: BTreeMap<String, u64>,
     /// The runs that are invalid or fell short, by seed.
-    pub failures: Vec<Failure>,
+    pub failures: Vec<FailedSeed>,
 }
 
 /// Gets the verdict on each seed from `run`, `jobs` at a time. No seed is begun after the first failure that `is_last`.
@@ -68,7 +68,7 @@ pub fn sweep(
             return ControlFlow::Continue(());
         }
         let is_last = is_last(&verdict);
-        sweep.failures.push(Failure { seed, verdict });
+        sweep.failures.push(FailedSeed { seed, verdict });
         if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     let mut sweep = sweep.into_inner().expect("no thread panicked while it counted");
@@ -120,7 +120,7 @@ pub(crate) fn plan_in(environment: Environment, seed: u64, flags: &PlanFile) -> 
 
 /// What a seed draws. `asked` is its plan if nothing is drawn, and `time_limit` the one that was given.
 pub fn draw_for(asked: &Plan, environment: Environment, time_limit: Option<Duration>) -> PlanFile {
-    if asked.black_box || environment == Environment::Processes {
+    if asked.system.kind.is_reference_as_black_box() || environment == Environment::Processes {
         observed::draw_observed(asked, environment)
     } else {
         draw(asked.seed.0, &asked.system, time_limit)

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::vary::{Variant, named_once};
 use super::wrong;
-use crate::commands::plan::{Request, quoted};
+use crate::commands::plan::{PlanRequest, quoted};
 
 pub(super) const DEFAULT_KINDS: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Partition, FaultKind::Pause];
 const STEADY_TIME: Duration = Duration::from_secs(2);
@@ -31,7 +31,7 @@ pub(super) struct Treatment {
 /// The treatments that a request asks for. `plans` are those that `test` would run for each system.
 pub(super) fn treatments(
     variant: &Variant,
-    request: &Request,
+    request: &PlanRequest,
     plans: &[Plan],
 ) -> Result<Vec<Treatment>, PlanError> {
     let arguments = &variant.arguments;
@@ -88,7 +88,7 @@ pub(super) fn treatments(
 }
 
 /// A trial without a fault, or with all the faults of the first system's plan.
-fn whole_run(variant: &Variant, request: &Request, first: &Plan) -> Result<Treatment, PlanError> {
+fn whole_run(variant: &Variant, request: &PlanRequest, first: &Plan) -> Result<Treatment, PlanError> {
     let arguments = &variant.arguments;
     if !arguments.target.is_empty()
         || arguments.steady_time.or(arguments.fault_time).is_some()
@@ -126,7 +126,7 @@ fn kinds(are_named: bool, plans: &[Plan]) -> Vec<FaultKind> {
     if !are_named && common.iter().any(|kind| DEFAULT_KINDS.contains(kind)) {
         common.retain(|kind| DEFAULT_KINDS.contains(kind));
     }
-    common.sort_by_key(|kind| kind.name());
+    common.sort_by(|one, other| one.name().cmp(other.name()));
     common
 }
 

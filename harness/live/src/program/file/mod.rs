@@ -1,18 +1,21 @@
 //! Reads a system file.
 
 pub(crate) mod commands;
+pub(crate) mod launch;
 mod layers;
 pub(crate) mod roles;
 pub(super) mod workload;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_adapters::ClientProtocol;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::unknown;
 
+use super::definition::{PlanDefault, Program, WorkloadRequests};
 use super::installation::Installation;
-use super::{PlanDefault, Program, WorkloadRequests, templates};
+use super::templates;
 use commands::{CommandTemplate, CustomFault};
 use layers::Selected;
 pub use layers::{Folder, Selection};
@@ -57,11 +60,11 @@ pub(super) fn parse(
         let selection = Selection { variant: Some(field.checked_text()?), ..selection.clone() };
         let (upgrade, _) = parse_variant(folder, name, &selection, known)
             .map_err(|error| if error.line.is_none() { field.error(error.reason) } else { error })?;
-        let shape = |role: &roles::Role| (role.name.clone(), role.count, role.hosts.clone());
+        let shape = |role: &roles::Role| (role.name.clone(), role.count, role.launch.addresses().to_vec());
         if !program.roles.iter().map(shape).eq(upgrade.roles.iter().map(shape)) {
             return Err(field.error("that variant has other roles or nodes"));
         }
-        program.upgrade = Some(Box::new(upgrade));
+        program.upgrade = Some(Arc::new(upgrade));
     }
     Ok(program)
 }
@@ -85,20 +88,23 @@ fn parse_variant(
     let custom: Vec<_> =
         file.entries("workload")?.iter().map(CustomWorkload::read).collect::<Result<_, _>>()?;
     let listed = if custom.is_empty() { Some(file.need("workloads")?) } else { file.take("workloads") };
-    let workloads = read_workloads(listed.as_ref(), &custom, known)?;
+    let examples: Vec<_> = custom.iter().map(CustomWorkload::requests).collect();
+    let own = custom.iter().zip(&examples).map(|(own, requests)| WorkloadRequests {
+        name: &own.name,
+        requests,
+        needs_settle: None,
+    });
+    let workloads = read_workloads(listed.as_ref(), own.collect(), known)?;
     let settle = file.read("settle", Field::duration)?;
-    // A hidden message would count as lost.
     if let (None, Some(listed)) = (settle, &listed)
-        && workloads.iter().any(|workload| workload.name == "ack-queue")
+        && let Some((name, meaning)) = workloads.iter().find_map(|one| Some((one.name, one.needs_settle?)))
     {
-        return Err(listed.error(
-            "ack-queue needs `settle`: a time after which a message without an ack is visible again",
-        ));
+        return Err(listed.error(format!("{name} needs `settle`: {meaning}")));
     }
     let client_field = file.need("client")?;
     let (timeout, client, missing) =
         read_client(client_field.table("[client]")?, &workloads, &custom, known)?;
-    for WorkloadRequests { name, requests } in &workloads {
+    for WorkloadRequests { name, requests, .. } in &workloads {
         let wrong = |reason| listed.as_ref().unwrap_or(&client_field).error(format!("`{name}`: {reason}"));
         requests.iter().try_for_each(|example| client.expresses(example)).map_err(wrong)?;
     }
@@ -129,7 +135,7 @@ fn parse_variant(
         faults: file
             .entries("faults")?
             .iter()
-            .map(|fault| CustomFault::read(fault, &roles))
+            .map(|fault| CustomFault::read(fault, &roles).map(Arc::new))
             .collect::<Result<_, _>>()?,
         selection: selection.clone(),
         folder: folder.clone(),
@@ -199,21 +205,19 @@ fn read_client(
         .iter()
         .flat_map(|workload| workload.requests)
         .filter(|example| !custom.iter().any(|own| own.redefines(example)));
-    let own = custom.iter().flat_map(|workload| &workload.requests);
+    let own: Vec<_> = custom.iter().flat_map(CustomWorkload::requests).collect();
     ClientProtocol::read(
         &protocol,
-        others.chain(own).chain(listed.iter().flat_map(|workload| workload.requests)),
+        others.chain(&own).chain(listed.iter().flat_map(|workload| workload.requests)),
     )
 }
 
 /// The workloads that the file lists, or else those that it defines.
 fn read_workloads<'a>(
     listed: Option<&Field>,
-    custom: &'a [CustomWorkload],
+    mut all: Vec<WorkloadRequests<'a>>,
     known: &[WorkloadRequests<'a>],
 ) -> Result<Vec<WorkloadRequests<'a>>, ProgramError> {
-    let mut all: Vec<_> =
-        custom.iter().map(|own| WorkloadRequests { name: &own.name, requests: &own.requests }).collect();
     let Some(field) = listed else { return Ok(all) };
     all.extend(known);
     let find = |element: &Field| {

@@ -17,7 +17,7 @@ pub struct CustomWorkload {
     /// Its name.
     pub name: String,
     /// What clients request.
-    pub operations: Vec<Operation>,
+    pub operations: Vec<CustomOperation>,
     /// The names of the operations without an effect.
     pub reads: Vec<String>,
     /// The share of requests that are sent again.
@@ -30,12 +30,13 @@ pub struct CustomWorkload {
     pub generator: Option<CommandTemplate>,
     /// How long the check, or one answer of model or generator, may take.
     pub timeout: Option<Duration>,
-    pub(super) requests: Vec<RequestExample>,
+    /// An example request and reply for each operation, as JSON.
+    examples: Vec<(String, String)>,
 }
 
 /// An operation of a custom workload.
 #[derive(Clone, Debug)]
-pub struct Operation {
+pub struct CustomOperation {
     /// Its name, which is the type of its request.
     pub name: String,
     /// The fields of its request.
@@ -61,8 +62,8 @@ impl CustomWorkload {
         let name = super::plain_name(field, &field.name)?;
         let mut table = field.table(format!("[workload.{name}]"))?;
         let generator = table.read("generator", |field| CommandTemplate::read_global(field, &[]))?;
-        let operation = |field| Operation::read(&field, generator.is_some());
-        let operations: Vec<Operation> =
+        let operation = |field| CustomOperation::read(&field, generator.is_some());
+        let operations: Vec<CustomOperation> =
             table.entries("operations")?.into_iter().map(operation).collect::<Result<_, _>>()?;
         let read = |field: &Field| {
             let (name, names) = (field.text()?, operations.iter().map(|operation| operation.name.as_str()));
@@ -82,7 +83,7 @@ impl CustomWorkload {
             check: table.read("check", |field| CommandTemplate::read_global(field, &["history"]))?,
             model: table.read("model", |field| CommandTemplate::read_global(field, &[]))?,
             timeout: table.read("timeout", Field::duration)?,
-            requests: operations.iter().map(Operation::example).collect(),
+            examples: operations.iter().map(CustomOperation::example).collect(),
             name,
             operations,
             generator,
@@ -108,15 +109,19 @@ impl CustomWorkload {
         }
     }
 
+    pub(super) fn requests(&self) -> Vec<RequestExample<'_>> {
+        self.examples.iter().map(|(request, reply)| RequestExample { request, reply }).collect()
+    }
+
     /// Whether it has an operation with the name of this request.
-    pub(super) fn redefines(&self, example: &RequestExample) -> bool {
+    pub(super) fn redefines(&self, example: &RequestExample<'_>) -> bool {
         let request: Value = example.request.parse().unwrap_or_default();
         self.operations.iter().any(|operation| request["type"] == operation.name)
     }
 }
 
-impl Operation {
-    fn read(field: &Field, has_generator: bool) -> Result<Operation, ProgramError> {
+impl CustomOperation {
+    fn read(field: &Field, has_generator: bool) -> Result<CustomOperation, ProgramError> {
         let fields = field.table("the operation")?.rest().map(|field| match Domain::read(&field)? {
             _ if ["type", "session", "sequence", "msg_id"].contains(&field.name.as_str()) => {
                 Err(field.error("every request has a field of this name; choose another"))
@@ -124,20 +129,19 @@ impl Operation {
             Domain::Choice(values) if values.is_empty() && !has_generator => Err(field.error("it is empty")),
             domain => Ok((field.name, domain)),
         });
-        Ok(Operation {
+        Ok(CustomOperation {
             name: super::plain_name(field, &field.name)?,
             fields: fields.collect::<Result<_, _>>()?,
         })
     }
 
-    /// It stays in memory, as the examples of built-in workloads do.
-    fn example(&self) -> RequestExample {
+    fn example(&self) -> (String, String) {
         let mut request = json!({ "type": self.name });
         for (name, _) in &self.fields {
             request[name] = 0.into();
         }
         let reply = json!({ "type": format!("{}_ok", self.name), ANY_FIELD: 0 });
-        RequestExample { request: request.to_string().leak(), reply: reply.to_string().leak() }
+        (request.to_string(), reply.to_string())
     }
 }
 

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{Disruption, Link, NodeId};
 
-use super::super::search::Search;
+use super::super::search::Shrinker;
 use super::faults::{with_disruption, with_nodes};
 use crate::plan::{Nemesis, Plan, RecordedFault};
 use crate::schedule::{Schedule, ScheduledOp};
 
 /// Runs the remaining faults and all operations of the original run in a smaller cluster. All random decisions differ
 /// there, so it fails in another way, if at all. That is why it is tried only once, and with all operations.
-pub(super) fn smaller(search: &Search<'_>, whole: &Schedule, current: Schedule) -> Schedule {
+pub(super) fn smaller(search: &Shrinker<'_>, whole: &Schedule, current: Schedule) -> Schedule {
     let nodes = current.plan.nodes;
     for left in [3, 4].into_iter().filter(|left| *left < nodes) {
         let groups = subsets(nodes, left);
@@ -89,7 +89,7 @@ fn within(current: &Schedule, nodes: &[NodeId]) -> Schedule {
 }
 
 /// Merges clients, and numbers the rest from 0, as long as the run still fails.
-pub(super) fn fewest_clients(search: &Search<'_>, mut current: Schedule) -> Schedule {
+pub(super) fn fewest_clients(search: &Shrinker<'_>, mut current: Schedule) -> Schedule {
     let clients = current.clients();
     for (place, (process, home)) in clients.iter().enumerate().rev() {
         let earlier = || clients[..place].iter();

@@ -6,14 +6,14 @@ use rashomon_core::Link;
 use rashomon_sim::Override;
 
 use super::super::minimize::minimize;
-use super::super::search::Search;
+use super::super::search::Shrinker;
 use crate::schedule::Schedule;
 
 /// The number of repetitions: a message that passes can cause others that faults then affect.
 const ROUNDS: u32 = 4;
 
 /// Delivers messages normally that faults dropped, delayed, duplicated or corrupted, unless the failure needs that.
-pub(super) fn untouched(search: &Search<'_>, mut current: Schedule) -> Schedule {
+pub(super) fn untouched(search: &Shrinker<'_>, mut current: Schedule) -> Schedule {
     let mut matter: BTreeSet<(Link, u64)> = BTreeSet::new();
     for _ in 0..ROUNDS {
         let touched: Vec<(Link, u64)> =

@@ -1,4 +1,4 @@
-//! The host process of a program: it stands between the harness and an external program.
+//! The supervisor of a program: it stands between the harness and an external program.
 //!
 //! The harness starts it like a node of a reference system, with a configuration and the same control protocol. It starts the
 //! program, reports when that is ready, and carries out orders on it. It ends as the program does: with the same status or
@@ -23,19 +23,22 @@ use rustix::process::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::ProgramError;
+use super::command_line::{CommandLine, PROGRAM_VARIABLE};
+use super::context::NodeContext;
 use super::faults::MachineFaults;
+use super::file::commands::NodeCondition;
 use super::ready::Ready;
-use super::task::CommandLine;
 use super::templates::RenderedFile;
 use super::tree;
 use crate::control::{Order, Report, report};
 use crate::node::{NodeConfig, NodeError, doing};
 use crate::sdk;
 
-/// What a host process runs. It is the first line of its standard input.
+/// What a supervisor runs. It is the first line of its standard input.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct HostedProgram {
+pub(crate) struct SupervisedProgram {
     /// The commands that prepare an empty data folder, each with its place in the system file.
     pub(crate) init: Vec<(String, CommandLine)>,
     pub(crate) files: Vec<RenderedFile>,
@@ -48,16 +51,12 @@ pub(crate) struct HostedProgram {
     pub(crate) ready: Option<Ready>,
 }
 
-/// The variable of a host process that has what no file may have, since it can contain secrets: a [`PipedProgram`], or the
-/// environment of a node.
-pub(crate) const PROGRAM_VARIABLE: &str = "RASHOMON_PROGRAM";
-
-/// The name that a host process has in the place of a system: `PROGRAM node program-host --config FILE`.
-pub const HOST: &str = "program-host";
-/// The name of a host process that leaves standard input and output to the program: `PROGRAM node program-pipes --config FILE`.
+/// The name that a supervisor has in the place of a system: `PROGRAM node program-supervisor --config FILE`.
+pub const SUPERVISOR: &str = "program-supervisor";
+/// The name of a supervisor that leaves standard input and output to the program: `PROGRAM node program-pipes --config FILE`.
 pub const PIPES: &str = "program-pipes";
 
-/// What a host process runs that leaves standard input and output to the program.
+/// What a supervisor runs that leaves standard input and output to the program.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PipedProgram {
@@ -106,13 +105,13 @@ fn open_parent(parent: i32) -> Result<OwnedFd, NodeError> {
     if getppid().map(Pid::as_raw_pid) == Some(parent) { Ok(harness) } else { Err(orphan()) }
 }
 
-/// Runs the program of a node until it ends or standard input ends. This is everything that a host process does.
+/// Runs the program of a node until it ends or standard input ends. This is everything that a supervisor does.
 pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     let output = config.with_file_name("stderr.log");
     let config = NodeConfig::read(config)?;
     let mut first = String::new();
     io::stdin().read_line(&mut first).map_err(doing("reading the program"))?;
-    let program: HostedProgram =
+    let program: SupervisedProgram =
         serde_json::from_str(&first).map_err(|error| NodeError::Config(error.to_string()))?;
     set_child_subreaper(Some(getpid())).map_err(|error| doing("becoming a child subreaper")(error.into()))?;
     if getpid() == Pid::INIT {
@@ -134,7 +133,9 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     })?;
     if let Err(error) = program.prepare() {
         log!("{error}");
-        let _ = tree::kill(own_pid());
+        if let Err(error) = tree::kill(own_pid()) {
+            log!("{error}");
+        }
         std::process::exit(1);
     }
     report(&Report::Prepared);
@@ -166,7 +167,7 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     end_tree()
 }
 
-impl HostedProgram {
+impl SupervisedProgram {
     /// Runs `init` and writes the files. Many programs initialise only an empty folder, so only the files that `init` names
     /// are there before it.
     fn prepare(&self) -> Result<(), String> {
@@ -282,4 +283,45 @@ fn end_like(status: WaitStatus) -> ! {
         std::process::exit(128 + signal.as_raw());
     }
     std::process::exit(status.exit_status().unwrap_or(1));
+}
+
+impl NodeContext<'_> {
+    /// The condition of readiness, if the supervisor can check it.
+    pub(crate) fn ready(self) -> Option<Ready> {
+        match self.role().ready.as_ref()? {
+            NodeCondition::Http(url, None) => Some(Ready::Http(self.expand(url))),
+            NodeCondition::Tcp(url) => Some(Ready::Tcp(self.expand(url))),
+            NodeCondition::Log(pattern) => Some(Ready::Log(self.regex(pattern).to_string())),
+            NodeCondition::Http(..) | NodeCondition::Command(_) => None,
+        }
+    }
+
+    /// What its supervisor runs. `is_empty` says whether its data folder is.
+    pub(crate) fn supervised(
+        self,
+        is_first_start: bool,
+        is_empty: bool,
+    ) -> Result<SupervisedProgram, ProgramError> {
+        let process = self.process().expect("only roles with a process have a supervisor");
+        let special = if is_first_start {
+            process.first_command.as_ref().filter(|_| self.position().1 == 0)
+        } else {
+            process.restart_command.as_ref()
+        };
+        let command = special.unwrap_or(&process.command);
+        let files = process.files.iter().filter(|file| is_empty || !file.once);
+        Ok(SupervisedProgram {
+            init: process
+                .init
+                .iter()
+                .filter(|_| is_empty)
+                .map(|init| (init.place.clone(), self.command(init)))
+                .collect(),
+            files: files.map(|file| file.render(self)).collect::<Result<_, _>>()?,
+            command: self.command(command),
+            dir: self.dir(),
+            syncs: false,
+            ready: self.ready(),
+        })
+    }
 }
