@@ -1,5 +1,5 @@
-//! Writes the page of an invented run: `cargo run -p rashomon-results --example sample_report -- OUT.html`. A second
-//! argument makes it a busy run of so many seconds.
+//! Writes the page of an invented run: `cargo run -p rashomon-results --example sample_report -- OUT.html`. A
+//! second argument selects a busy run and gives its length in seconds.
 
 #[path = "../tests/results/sample.rs"]
 mod sample;

@@ -8,9 +8,9 @@ use crate::describe;
 pub(crate) struct Group<'a> {
     pub(crate) checker: &'a str,
     pub(crate) first: &'a Anomaly,
-    /// The others that the verdict describes.
+    /// The other anomalies of this name that the verdict describes.
     pub(crate) others: Vec<&'a Anomaly>,
-    /// How many were found.
+    /// Number of anomalies found, including those that are not described.
     pub(crate) count: u64,
 }
 
@@ -42,7 +42,8 @@ pub(crate) fn total(verdict: &Verdict) -> u64 {
     groups(verdict).iter().map(|group| group.count).fold(0, u64::saturating_add)
 }
 
-/// What follows the first `shown` anomalies, if there are more: `and 240 more of set; in all 243 lost-element`.
+/// The line that follows the first `shown` anomalies, if there are more:
+/// `and 240 more of set; in all 243 lost-element`.
 pub(crate) fn rest(verdict: &Verdict, shown: usize) -> Option<String> {
     let more = total(verdict) - shown.min(verdict.anomalies.len()) as u64;
     let counted = |group: &Group<'_>| {

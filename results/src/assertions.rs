@@ -8,7 +8,7 @@ use crate::{Case, describe};
 
 /// The name of the verdict on the assertions of a program.
 pub const CHECK: &str = "assertions";
-/// The most assertions that are listed for people.
+/// Maximum number of assertions in a list.
 const MAX_LISTED: usize = 20;
 
 /// The assertions that held in no case of their system.
@@ -20,7 +20,7 @@ pub(crate) fn never_held(cases: &[Case]) -> Vec<Assertion> {
     systems.into_values().flat_map(Assertion::combine).filter(Assertion::never_held).collect()
 }
 
-/// A line for each of the first assertions.
+/// Formats a line for each assertion, up to a limit.
 pub fn listed(assertions: &[Assertion]) -> Vec<String> {
     let lines =
         assertions.iter().take(MAX_LISTED).map(|assertion| describe::clean(&assertion.to_string(), 500));

@@ -1,7 +1,7 @@
-//! Operations, values, faults and numbers in words, for the terminal and the report.
+//! Formats operations, values, faults and numbers for the terminal and the report.
 //!
-//! Text from outside is made safe for a terminal here: control characters become visible, and long text is cut, with its
-//! length. The report escapes markup itself.
+//! Untrusted text is sanitized for the terminal here: control characters are escaped, and long text is
+//! truncated with a note of its length. The report escapes markup itself.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -10,13 +10,13 @@ use std::time::Duration;
 use rashomon_core::{Anomaly, Counts, History, Kind, Op, Time, Verdict};
 use serde_json::Value;
 
-/// The longest description of a value, in characters.
+/// Maximum length of a formatted value, in characters.
 const LONGEST: usize = 60;
 
 /// How many items of a long list are shown at each end.
 const ITEMS: usize = 5;
 
-/// Text without control characters, on one line, at most `longest` characters long.
+/// Escapes control characters and line breaks, and truncates the text after `longest` characters.
 pub(crate) fn clean(text: &str, longest: usize) -> String {
     let mut out = String::new();
     for (position, c) in text.chars().enumerate() {
@@ -26,7 +26,7 @@ pub(crate) fn clean(text: &str, longest: usize) -> String {
         }
         match c {
             '\n' | '\t' => out.push(' '),
-            // Marks that change the direction of text could reverse a verdict.
+            // Bidirectional control characters could reorder the text of a verdict.
             c if c.is_control()
                 || ('\u{202a}'..='\u{202e}').contains(&c)
                 || ('\u{2066}'..='\u{2069}').contains(&c) =>
@@ -39,7 +39,7 @@ pub(crate) fn clean(text: &str, longest: usize) -> String {
     out
 }
 
-/// Text on one line that takes no more than `longest` characters, with an ellipsis where it is cut.
+/// Fits text on one line of at most `longest` characters, with an ellipsis if it is truncated.
 pub(crate) fn shortened(text: &str, longest: usize) -> String {
     // Only the part that may be shown needs cleaning.
     let start: String = text.chars().take(longest + 1).collect();
@@ -50,7 +50,7 @@ pub(crate) fn shortened(text: &str, longest: usize) -> String {
     text.chars().take(longest.saturating_sub(1)).chain(['…']).collect()
 }
 
-/// Text of several lines, cleaned line by line and cut after `longest` characters.
+/// Cleans multi-line text line by line, and truncates it after `longest` characters.
 pub(crate) fn lines(text: &str, longest: usize) -> String {
     let mut out = String::new();
     for line in text.lines() {
@@ -64,7 +64,7 @@ pub(crate) fn lines(text: &str, longest: usize) -> String {
     out
 }
 
-/// A value in short: `nil`, `5`, `"x"`, `[1 2]`.
+/// Formats a value compactly: `nil`, `5`, `"x"`, `[1 2]`.
 pub(crate) fn value(value: &Value) -> String {
     let mut out = String::new();
     write_value(&mut out, value, 0);
@@ -139,8 +139,8 @@ pub(crate) fn result(invoke: &Op, completion: Option<&Op>) -> String {
     }
 }
 
-/// The action and the result of an operation. A successful transaction is shown once, as it ended, since its result
-/// repeats its action.
+/// The action and the result of an operation. A successful transaction shows only its completion, which
+/// repeats the invocation.
 pub(crate) fn in_short(invoke: &Op, completion: Option<&Op>) -> (String, String) {
     let transaction = |op: &Op| {
         let list = op.value.as_array().filter(|list| !list.is_empty());
@@ -168,7 +168,7 @@ pub(crate) fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>>
         let (invoke, completion) = match (op.kind, history.partner_of(op)) {
             (Kind::Invoke, partner) => (op, partner),
             (_, Some(invoke)) => (invoke, Some(op)),
-            // An operation of the nemesis has no partner.
+            // A nemesis operation is a single event.
             (_, None) => (op, Some(op)),
         };
         pairs.insert(invoke.index, (invoke, completion));
@@ -233,7 +233,7 @@ pub(crate) fn count(number: u64) -> String {
     out
 }
 
-/// `3 messages`, `1 message`.
+/// Formats a count with its noun: `3 messages`, `1 message`.
 pub fn counted(number: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(number), if number == 1 { one } else { many })
 }

@@ -1,4 +1,4 @@
-//! Disruptions in words.
+//! Formats disruptions as text.
 
 use std::collections::BTreeSet;
 
@@ -63,7 +63,7 @@ pub fn resolved(disruption: &Disruption, nodes: &BTreeSet<NodeId>) -> String {
     }
 }
 
-/// The error of a clock.
+/// Describes a clock skew.
 fn clock(skew: Skew) -> String {
     match skew {
         Skew::Ahead(by) => format!("clock {} ahead", describe::span(by)),
@@ -80,7 +80,6 @@ fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
     nodes.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
 }
 
-/// Links in words.
 fn describe_links(links: &[Link], nodes: &BTreeSet<NodeId>) -> String {
     let nodes = endpoints(links, nodes);
     let common = common_nodes(links);
@@ -99,7 +98,8 @@ fn endpoints(links: &[Link], nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     nodes.iter().copied().chain(clients).collect()
 }
 
-/// A cut as its groups if it separates groups completely (`n1 n2 | n3 n4 n5`), otherwise link by link.
+/// Describes a cut by its groups if it separates groups completely (`n1 n2 | n3 n4 n5`), otherwise link by
+/// link.
 fn cut(links: &[Link], nodes: &BTreeSet<NodeId>) -> String {
     let nodes = endpoints(links, nodes);
     let cut: BTreeSet<Link> = links.iter().copied().collect();

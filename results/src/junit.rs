@@ -1,8 +1,8 @@
 //! Results as `JUnit` XML, which continuous integration shows.
 //!
-//! The file of a run has a case per checker, one for the coverage of faults and one for the run itself. The file of a
-//! [`Suite`] has a case for each of its own. Invalid is a failure (the system is wrong), unknown is an error (nothing was
-//! shown), and what proves nothing is skipped. Every case names the command that repeats it.
+//! The file of a run has a test case per checker, one for fault coverage and one for the run itself. The file
+//! of a [`Suite`] has a test case per case. Invalid maps to a failure, unknown to an error, and vacuous to
+//! skipped. Every test case names the command that repeats it.
 
 use std::fmt::Write as _;
 
@@ -40,7 +40,7 @@ struct TestCase {
 
 enum Outcome {
     Success,
-    /// The reason.
+    /// Skipped, with the reason.
     Skipped(String),
     Failure(Problem),
     Error(Problem),
@@ -166,7 +166,7 @@ fn clean(text: &str) -> String {
     clean
 }
 
-/// What is known of a run, by the names that the JSON documents use.
+/// The metadata of a run, with the field names of the JSON documents.
 fn properties(info: &RunInfo) -> Properties {
     let fields = [
         ("system", info.system.clone()),

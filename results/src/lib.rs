@@ -1,8 +1,9 @@
 //! The store of runs, and the output that is made from it.
 //!
-//! A run is a folder ([`RunFolder`]) with its plan, its history, its faults and its [`RunVerdict`]. From it come the text on
-//! the terminal ([`terminal`]) and a page that works offline ([`report`]). The results of several runs are a [`Suite`]. It
-//! is written for CI systems ([`junit`], [`markdown`]), and [`index`] lists all runs of a folder.
+//! A run is a folder ([`RunFolder`]) with its plan, its history, its faults and its [`RunVerdict`]. These are
+//! rendered as text ([`terminal`]) and as an offline page ([`report`]). The results of several runs are a
+//! [`Suite`], which is written for CI systems ([`junit`], [`markdown`]), and [`index`] lists all runs of a
+//! folder.
 //!
 //! Nothing here checks a history. Verdicts come from the checkers, and are only combined, shown and stored.
 

@@ -7,7 +7,7 @@ use rashomon_core::Validity;
 
 use crate::{Case, Suite, assertions, describe, untested};
 
-/// The most cases that are listed: a job page has little room, and the worst come first.
+/// Maximum number of cases listed: a job page has little room, and the worst come first.
 const CASES: usize = 100;
 
 /// The verdict, and a table of cases with the command that repeats each.
@@ -67,7 +67,7 @@ fn result(case: &Case) -> String {
     }
 }
 
-/// Text that stays text in a cell.
+/// Escapes text for a table cell.
 fn text(text: &str) -> String {
     let mut out = String::new();
     for next in describe::clean(text, 1000).chars() {
@@ -80,7 +80,7 @@ fn text(text: &str) -> String {
     out
 }
 
-/// A command in a cell. A bar would end the cell, even in code.
+/// Formats a command for a table cell. An unescaped `|` would end the cell, even in code.
 fn code(command: &str) -> String {
     format!("`{}`", describe::clean(command, 1000).replace('`', "'").replace('|', "\\|"))
 }

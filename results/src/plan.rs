@@ -54,7 +54,8 @@ impl<'a> PlanView<'a> {
         (!names.is_empty()).then(|| names.join(", "))
     }
 
-    /// The shell command that repeats the run. It is never cut, since a part of it would not run.
+    /// The shell command that repeats the run. It is never shortened to fit, since a partial command would
+    /// not run.
     pub(crate) fn command(self) -> Option<String> {
         self.plan.get("command")?.as_str().map(|command| describe::clean(command, 4096))
     }

@@ -1,7 +1,7 @@
 //! The results of several cases together: the seeds of a system, the bugs of the zoo, or recorded histories.
 //!
-//! A command that runs several cases leaves a [`Suite`] beside its runs. Those of several machines are joined by
-//! [`Suite::merge`], which also notices a shard that is missing.
+//! A command that runs several cases leaves a [`Suite`] beside its runs. Suites from several machines are
+//! joined by [`Suite::merge`], which also notices a shard that is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
@@ -19,13 +19,13 @@ use crate::{
     CaseFaults, RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, assertions, describe, untested,
 };
 
-/// One of several parts of the same work, such as `2/4`. Together the parts do all of it, each item once.
+/// One of several parts of the same work, such as `2/4`. Each item belongs to exactly one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Shard {
-    /// Counted from 1.
+    /// The 1-based index.
     index: u64,
-    /// How many shards there are.
+    /// Number of shards.
     of: u64,
 }
 
@@ -33,17 +33,17 @@ impl Shard {
     /// All of the work.
     pub const WHOLE: Shard = Shard { index: 1, of: 1 };
 
-    /// Itself, unless it is all of the work.
+    /// Returns `None` for [`Shard::WHOLE`], and otherwise this shard.
     pub fn part(self) -> Option<Shard> {
         (self != Shard::WHOLE).then_some(self)
     }
 
-    /// The positions, among so many items, of those that belong to this shard.
+    /// The positions in `0..items` that belong to this shard.
     pub fn positions(self, items: u64) -> impl Iterator<Item = u64> + Send {
         (self.index - 1..items).step_by(usize::try_from(self.of).unwrap_or(usize::MAX))
     }
 
-    /// How many of so many items belong to this shard.
+    /// Number of positions in `0..items` that belong to this shard.
     pub fn count(self, items: u64) -> u64 {
         (items + self.of - self.index) / self.of
     }
@@ -82,21 +82,22 @@ impl From<Shard> for String {
     }
 }
 
-/// The checkers whose findings come first: an invariant is nearer to the cause than what clients saw.
+/// The checkers whose findings come first: an invariant is nearer to the cause than an anomaly in the
+/// history.
 const INVARIANTS: [&str; 2] = ["invariants", assertions::CHECK];
 
-/// What is wrong in a case, without what differs from seed to seed. The same finding probably has the same cause.
+/// The seed-independent description of a failure. Cases with the same finding probably have the same cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signature {
-    /// The first violated invariant, or else the anomaly, with the number of operations' events that show it. Without
-    /// either, the first problem.
+    /// The first violated invariant, or else the anomaly, with the number of history events that show it.
+    /// Without either, the first problem.
     pub finding: String,
-    /// How many events had happened by then. The fewer, the simpler is the case.
+    /// Number of events before the failure. Fewer events mean a simpler case.
     pub events: u64,
 }
 
 impl Signature {
-    /// The finding of a run that is invalid or fell short.
+    /// The signature of a run that is invalid or has a problem.
     fn new(verdict: &RunVerdict) -> Option<Signature> {
         Signature::of_anomaly(verdict).or_else(|| {
             let problem = verdict.problems.iter().find(|problem| problem.cause != Cause::Vacuous)?;
@@ -112,7 +113,7 @@ impl Signature {
             verdict.checkers.iter().filter(|checker| INVARIANTS.contains(&checker.checker.as_str()));
         let (checker, class, anomaly) = invariants.chain(&verdict.checkers).find_map(found)?;
         let finding = match anomaly.events.len() {
-            // Nodes crash for many reasons.
+            // Nodes crash for many reasons, so include the reason.
             _ if class == Class::Crash => format!("{checker}: {}", pattern(&anomaly.because)),
             0 => format!("{checker}: {}", anomaly.name),
             events => format!("{checker}: {} of {events} events", anomaly.name),
@@ -136,28 +137,29 @@ fn pattern(text: &str) -> String {
 /// The result of one case.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Case {
-    /// Its name within the suite: `seed 7`.
+    /// The name within the suite: `seed 7`.
     pub name: String,
-    /// The verdict on it.
+    /// The verdict.
     pub valid: Validity,
     /// The verdict in one line.
     pub summary: String,
-    /// Where it is kept, and how to repeat it.
+    /// Where the run is stored, and how to repeat it.
     #[serde(flatten)]
     pub info: RunInfo,
-    /// Whether it proves nothing and counts neither way: a fault never took effect, or some kind of operation never succeeded.
+    /// Whether the case proves nothing and counts neither way: a fault never took effect, or some kind of
+    /// operation never succeeded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub vacuous: bool,
-    /// What is wrong, if the run failed.
+    /// The signature of the failure, if the run failed.
     #[serde(flatten, default, skip_serializing_if = "Option::is_none")]
     pub finding: Option<Signature>,
-    /// What became of each assertion of a program.
+    /// The result of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
-    /// Which faults it has tested.
+    /// The tested and untested kinds of fault.
     #[serde(flatten)]
     pub faults: CaseFaults,
-    /// What else the command found out.
+    /// Additional results, specific to the command.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub details: Map<String, Value>,
 }
@@ -184,19 +186,19 @@ impl Case {
 pub struct Suite {
     /// The version of the format.
     pub version: u64,
-    /// What ran: `test raft`.
+    /// The name of the command: `test raft`.
     pub name: String,
-    /// The worst of all, and no better than `unknown` if there are problems.
+    /// The worst verdict of the cases, and no better than `unknown` if there are problems.
     pub valid: Validity,
-    /// One line for people.
+    /// A one-line summary.
     pub summary: String,
-    /// What the cases have in common: `seed` is the first one, and `command` runs all shards.
+    /// Metadata common to all cases. `seed` is the first seed, and `command` runs all shards.
     #[serde(flatten)]
     pub info: RunInfo,
     /// Which part of the work this is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard: Option<Shard>,
-    /// How many cases there should be.
+    /// Expected number of cases.
     pub expected: u64,
     /// Why the results are incomplete.
     pub problems: Vec<String>,
@@ -212,7 +214,7 @@ pub struct Suite {
     pub cases: Vec<Case>,
 }
 
-/// Reports that most cases prove nothing, among all or among those of one workload.
+/// Returns a problem if most cases are vacuous, overall or for one workload.
 fn too_many_vacuous(cases: &[Case]) -> Option<String> {
     let (vacuous, all) = (cases.iter().filter(|case| case.vacuous).count(), cases.len());
     if vacuous * 2 <= all {
@@ -222,7 +224,7 @@ fn too_many_vacuous(cases: &[Case]) -> Option<String> {
     Some(format!("{vacuous} of {all} cases prove nothing: {why}"))
 }
 
-/// Names a workload of which hardly any case proves something, as when one of its operations never succeeds.
+/// Names a workload whose cases are nearly all vacuous, as when one of its operations never succeeds.
 fn untested_workload(cases: &[Case]) -> Option<String> {
     /// Fewer cases may all be vacuous by chance.
     const ENOUGH: usize = 20;
@@ -295,7 +297,8 @@ impl Suite {
         cases
     }
 
-    /// The failed cases by what is wrong in them, the worst and most frequent first. Each group begins with its simplest case.
+    /// Groups the failed cases by finding, the worst and most frequent first. Each group begins with its
+    /// simplest case.
     pub fn findings(&self) -> Vec<(&str, Vec<&Case>)> {
         let mut groups: Vec<(&str, Vec<&Case>)> = Vec::new();
         for case in self.cases.iter().filter(|case| case.valid != Validity::Valid) {
@@ -362,7 +365,7 @@ impl Suite {
         Suite::new(name, info, expected, cases, problems)
     }
 
-    /// Writes it beside the runs of a folder, as `suite-<name>-<time>.json`.
+    /// Writes the suite beside the runs of a folder, as `suite-<name>-<time>.json`.
     pub fn write_beside_runs(&self, out: &Path) -> Result<PathBuf, StoreError> {
         fs::create_dir_all(out).map_err(StoreError::io(out, "making the folder of runs"))?;
         let name =
@@ -376,7 +379,7 @@ impl Suite {
                     return match self.write(&file) {
                         Ok(()) => Ok(file),
                         Err(error) => {
-                            // An empty file would be an error for those who read the folder.
+                            // An empty file would make reading the folder fail.
                             let _ = fs::remove_file(&file);
                             Err(error)
                         }
@@ -389,7 +392,7 @@ impl Suite {
         unreachable!("the loop ends by returning")
     }
 
-    /// Writes it as this file.
+    /// Writes the suite to `file`.
     pub fn write(&self, file: &Path) -> Result<(), StoreError> {
         document::write(file, self)
     }
@@ -420,7 +423,7 @@ impl Suite {
     }
 }
 
-/// What several suites have in common, if they have.
+/// The value of `of`, if it is equal for all suites.
 fn common<T: PartialEq>(suites: &[Suite], of: impl Fn(&Suite) -> T) -> Option<T> {
     let first = suites.first().map(&of)?;
     suites.iter().all(|suite| of(suite) == first).then_some(first)

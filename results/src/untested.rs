@@ -7,24 +7,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Case, Coverage, RunVerdict, describe};
 
-/// A kind of fault that was wanted and never took effect.
+/// A kind of fault that was requested but never took effect.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UntestedFault {
     /// The kind.
     pub kind: FaultKind,
-    /// Whether the machine, the user and the fabric allowed it.
+    /// Whether the machine, the user and the fabric allowed the fault.
     pub possible: bool,
-    /// Why it was not tested, and how to get it.
+    /// Why the fault was not tested, and how to enable it.
     pub reason: String,
 }
 
-/// What became of the kinds of fault in one case of a suite.
+/// The fault coverage of one case of a suite.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CaseFaults {
     /// The kinds that took effect.
     #[serde(rename = "effective_faults", default, skip_serializing_if = "Vec::is_empty")]
     pub effective: Vec<FaultKind>,
-    /// The others.
+    /// The kinds that were not possible or had no effect.
     #[serde(rename = "untested_faults", default, skip_serializing_if = "Vec::is_empty")]
     pub untested: Vec<UntestedFault>,
 }
@@ -41,7 +41,7 @@ impl CaseFaults {
 
 /// The faults that are `known` to be untested, and those that had no effect in a run.
 pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFault> {
-    // A violation ends a run before every fault has had its turn.
+    // A violation ends a run before every fault is injected.
     let is_missing = |fault: &&Coverage| fault.took_effect == 0 && verdict.valid != Validity::Invalid;
     let missing = verdict.coverage.iter().filter(is_missing).map(|fault| {
         let reason = match (fault.injected, fault.idle) {
@@ -54,7 +54,7 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
     one_per_kind(known.iter().cloned().chain(missing).collect())
 }
 
-/// The faults that took effect in no case of a system that should have had them.
+/// The faults that were requested for a system but took effect in none of its cases.
 pub(crate) fn of_cases(cases: &[Case]) -> Vec<UntestedFault> {
     let effective: BTreeSet<_> = cases
         .iter()

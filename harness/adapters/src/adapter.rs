@@ -19,7 +19,7 @@ pub trait Adapter: Debug + Send + Sync {
     /// Whether clients can send requests like this one. An error says what is missing.
     fn expresses(&self, example: &RequestExample) -> Result<(), String>;
 
-    /// Its certificates, which checks of nodes over HTTPS use too.
+    /// The TLS configuration, which HTTPS checks of nodes also use.
     fn tls(&self) -> Option<&Tls> {
         None
     }
@@ -48,13 +48,13 @@ const ADAPTERS: &[(&str, ReadTable)] = &[
 pub enum ClientProtocol {
     /// The harness speaks the program's protocol.
     Adapter(Arc<dyn Adapter>),
-    /// `[client.command]`: a program that translates them. It takes all requests as they are.
+    /// `[client.command]`: a program that translates requests. It receives every request unchanged.
     Command(Vec<Template>),
 }
 
 impl ClientProtocol {
-    /// Reads a `[client.*]` table: the longest time for an operation, the rest, and why the command of clients cannot be
-    /// executed. `examples` are those of all workloads.
+    /// Parses a `[client.*]` table. Returns the operation timeout, the protocol, and an error if the client
+    /// command is not executable. `examples` are the example requests of all workloads.
     pub fn read<'a>(
         protocol: &Field,
         examples: impl IntoIterator<Item = &'a RequestExample>,
@@ -84,7 +84,7 @@ impl ClientProtocol {
     }
 }
 
-/// The address of a node, which the field `address` gives.
+/// Parses the `address` field.
 pub(crate) fn address(table: &mut Table) -> Result<Template, ProgramError> {
     let field = table.need("address")?;
     let address = field.template(&[])?;
@@ -112,7 +112,7 @@ pub(crate) fn socket_address(text: &str) -> Result<SocketAddrV4, String> {
 pub(crate) struct Login {
     pub(crate) user: Option<String>,
     pub(crate) password: String,
-    /// Where the file has the password.
+    /// The location of the password in the file, for error messages.
     place: String,
 }
 
@@ -125,7 +125,7 @@ impl Login {
         Ok(Some(Login { user, password: password.checked_text()?, place: password.place() }))
     }
 
-    /// Says that logging in has failed.
+    /// The error message for a failed login.
     pub(crate) fn failure(&self, reason: impl std::fmt::Display) -> String {
         format!("cannot log in with {}: {reason}", self.place)
     }

@@ -19,7 +19,7 @@ pub fn endpoint(address: std::net::SocketAddrV4) -> Box<dyn Endpoint> {
 #[derive(Debug)]
 pub(crate) struct JsonLines;
 
-/// A connection, and what was received on it.
+/// A connection with its receive buffer.
 #[derive(Debug)]
 pub(crate) struct LineConnection {
     stream: TcpStream,
@@ -50,7 +50,7 @@ impl Protocol for JsonLines {
     }
 }
 
-/// The number of a request.
+/// The `msg_id` of a request.
 pub fn number(request: &Body) -> u64 {
     request.get("msg_id").and_then(Value::as_u64).expect("every request has a number")
 }
@@ -77,7 +77,7 @@ pub async fn receive(
     }
 }
 
-/// What was received and not yet parsed.
+/// A buffer of received bytes that are not yet parsed.
 #[derive(Debug, Default)]
 pub struct Input(pub Vec<u8>);
 
@@ -101,10 +101,10 @@ impl Input {
     }
 }
 
-/// What a line is to the request that waits.
+/// How a received line relates to the pending request.
 #[derive(Debug, PartialEq)]
 enum Reply {
-    /// Its reply.
+    /// The reply to the pending request.
     Expected(Attempt),
     /// The reply to an earlier request.
     Late,

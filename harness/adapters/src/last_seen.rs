@@ -1,4 +1,4 @@
-//! What each client has seen of a store whose nodes may be behind.
+//! Tracks the latest change that each client has seen, for stores whose nodes may lag.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub struct LastSeen(Arc<Mutex<BTreeMap<u64, i64>>>);
 
 impl LastSeen {
-    /// Notes the last change that a node had applied when it answered a client. Returns false if the client has seen a later one
-    /// before.
+    /// Records the last change that a node had applied when it answered a client. Returns false if the client
+    /// has seen a later one before.
     pub(crate) fn note(&self, session: u64, change: i64) -> bool {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let last = all.entry(session).or_default();

@@ -1,7 +1,8 @@
-//! The protocols in which clients talk to the nodes of a system.
+//! Client adapters for the wire protocols of tested systems.
 //!
-//! Each protocol is one module. It reads its `[client.*]` table of a system file, encodes requests, decodes replies, and decides
-//! what each reply means for the outcome. To add one, implement [`Adapter`] and list it in `adapter.rs`.
+//! Each protocol is one module. It reads its `[client.*]` table of a system file, encodes requests, decodes
+//! replies, and decides what each reply means for the outcome. To add a protocol, implement [`Adapter`] and
+//! list it in `adapter.rs`.
 //!
 //! An attempt fails only if it certainly had no effect.
 

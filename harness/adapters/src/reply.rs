@@ -12,7 +12,8 @@ pub(crate) fn success(kind: &str, fields: impl IntoIterator<Item = (String, Valu
     Attempt::Reply(body)
 }
 
-/// The JSON in a string, and in the strings of a list. Many programs store everything as text, so 3 comes back as `"3"`.
+/// Parses the JSON in a string, and in the strings of a list. Many programs store everything as text, so 3
+/// comes back as `"3"`.
 pub(crate) fn without_text(value: Value) -> Value {
     let parsed = |value| match value {
         Value::String(text) => serde_json::from_str(&text).unwrap_or(Value::String(text)),
@@ -24,12 +25,12 @@ pub(crate) fn without_text(value: Value) -> Value {
     }
 }
 
-/// How many bytes of an invalid line are shown.
+/// Maximum number of bytes shown of an invalid line.
 const MAX_SHOWN: usize = 200;
 
-/// The beginning of a line, for people.
+/// The start of a line, with secrets redacted, for error messages.
 pub fn beginning(line: &[u8]) -> String {
-    // A secret that is cut in two would not be found any more.
+    // Redact first, since a truncated secret would no longer match.
     let text = crate::secrets::redact(&String::from_utf8_lossy(line));
     text[..text.floor_char_boundary(MAX_SHOWN)].to_owned()
 }
@@ -47,7 +48,7 @@ mod tests {
             (json!(["5", 7]), json!([5, 7])),
             (json!("[5, \"7\"]"), json!([5, 7])),
             (json!("three"), json!("three")),
-            // The key of a transaction's operation stays a text.
+            // The key of a transaction's operation stays a string.
             (json!([["r", "1", [5]]]), json!([["r", "1", [5]]])),
         ] {
             assert_eq!(without_text(stored), value);

@@ -13,7 +13,7 @@ const COMMON: [&str; 2] = ["session", "sequence"];
 /// In the example of a reply, this field says that the system file chooses the fields.
 pub const ANY_FIELD: &str = "*";
 
-/// What is known about the requests of one type, from examples.
+/// The schema of one request type, derived from examples.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RequestType {
     pub(crate) fields: BTreeSet<String>,
@@ -40,7 +40,8 @@ impl RequestType {
         (kind(&request), known)
     }
 
-    /// Whether a client that is written for one program has this request. `requests` has the type and all fields of each.
+    /// Checks that an adapter with fixed requests supports this request. Each entry of `requests` lists a
+    /// type and its fields.
     pub(crate) fn is_among(&self, kind: &str, requests: &[&str]) -> Result<(), String> {
         let fields = self.fields.iter().fold(kind.to_owned(), |text, field| text + " " + field);
         if requests.contains(&fields.as_str()) {
@@ -49,7 +50,8 @@ impl RequestType {
         Err(format!("its clients have no request `{fields}`"))
     }
 
-    /// Whether these templates name only fields of the request, and `fields` has all that its reply needs.
+    /// Checks that the templates use only fields of the request, and that `fields` covers the required reply
+    /// fields.
     pub(crate) fn fits<'a>(
         &self,
         kind: &str,
@@ -97,7 +99,7 @@ impl RequestTypes {
         self.0.values().flat_map(RequestType::placeholders).collect()
     }
 
-    /// What is known about the request that this field describes. `settings` are the other fields of its table.
+    /// The schema of the request that this field describes. `settings` are the other fields of its table.
     pub(crate) fn get(&self, field: &Field, settings: &[&str]) -> Result<&RequestType, ProgramError> {
         self.0.get(&field.name).ok_or_else(|| {
             let known: Vec<&str> =
@@ -107,7 +109,7 @@ impl RequestTypes {
     }
 }
 
-/// How a system file defines the requests of this type.
+/// Looks up the system file's definition of a request type.
 pub(crate) fn defined<'a, R>(requests: &'a BTreeMap<String, R>, kind: &str) -> Result<&'a R, String> {
     requests.get(kind).ok_or_else(|| format!("it needs `{kind}`, which the client does not define"))
 }

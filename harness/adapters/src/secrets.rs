@@ -6,13 +6,14 @@ use rashomon_core::Value;
 
 use crate::template::escaped;
 
-/// A shorter value is no secret, and replacing it would garble every log.
+/// Minimum length of a secret. Redacting shorter values would garble every log.
 const MIN_LENGTH: usize = 4;
 
-/// Each form of each secret with its placeholder, the longest first. Like the environment, they belong to the process.
+/// Each encoding of each secret with its placeholder, longest first. Global to the process, like the
+/// environment.
 static SECRETS: RwLock<Vec<(String, String)>> = RwLock::new(Vec::new());
 
-/// The value of a variable of the environment, which is a secret from now on.
+/// Reads an environment variable and registers its value as a secret.
 pub fn read(name: &str) -> Result<String, String> {
     let value =
         std::env::var(name).map_err(|_| format!("the variable {name} is not set in the environment"))?;
@@ -28,18 +29,19 @@ pub fn read(name: &str) -> Result<String, String> {
     Ok(value)
 }
 
-/// Whether there are any.
+/// Whether any secrets are registered.
 pub fn exist() -> bool {
     !SECRETS.read().unwrap_or_else(PoisonError::into_inner).is_empty()
 }
 
-/// The placeholders of all of them. Another process learns the same secrets when it [reveals](reveal) this text.
+/// The placeholders of all secrets. Another process learns the same secrets when it [reveals](reveal) this
+/// text.
 pub fn placeholders() -> String {
     let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
     secrets.iter().map(|(_, placeholder)| placeholder.as_str()).collect()
 }
 
-/// The text with a placeholder for each secret.
+/// Replaces each secret in `text` with its placeholder.
 pub fn redact(text: &str) -> String {
     let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
     secrets.iter().fold(text.to_owned(), |text, (secret, placeholder)| text.replace(secret, placeholder))

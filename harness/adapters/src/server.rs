@@ -1,4 +1,4 @@
-//! What all protocols over TCP have in common: connections, time limits, and what a failure means.
+//! Shared code of TCP protocols: connection pooling, timeouts and classification of failures.
 
 use std::fmt::Debug;
 use std::io;
@@ -12,9 +12,9 @@ use rustix::net::{RecvFlags, recv};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout_at};
 
-/// How many idle connections to one node are kept.
+/// Maximum number of idle connections per node.
 const MAX_IDLE: usize = 64;
-/// The longest reply.
+/// Maximum reply size in bytes.
 pub(crate) const MAX_REPLY: usize = 4 * 1024 * 1024;
 
 /// Creates a socket in the network of the clients.
@@ -27,7 +27,7 @@ pub trait Endpoint: Debug + Send + Sync {
     /// Sends a request and waits for its reply.
     fn request<'a>(&'a self, socket: NewSocket<'a>, request: &'a Body, until: Instant) -> PendingAttempt<'a>;
 
-    /// Closes the idle connections. Those in use are closed after their request.
+    /// Closes the idle connections. Connections in use are closed after their request.
     fn process_ended(&self);
 }
 
@@ -49,7 +49,7 @@ pub(crate) trait Protocol: Debug + Send + Sync {
 
 /// A connection that may serve several requests, one after the other.
 pub(crate) trait Connection: Debug + Send {
-    /// Its socket.
+    /// The socket.
     fn stream(&self) -> &TcpStream;
 
     /// Whether another request may follow, after a reply.
@@ -75,7 +75,7 @@ pub(crate) struct Server<P: Protocol> {
 #[derive(Debug)]
 struct Idle<C> {
     connections: Vec<C>,
-    /// How many processes of the node have ended. Connections to earlier ones are useless.
+    /// Number of the node's processes that have ended. Connections to these processes are discarded.
     ended_processes: u64,
 }
 
@@ -113,13 +113,13 @@ impl<P: Protocol> Server<P> {
             }
             Ok(Err(Attempt::Indeterminate(reason))) => reason,
             Ok(Err(attempt)) => return attempt,
-            // The connection is closed, so a late reply is never taken for another.
+            // The connection is closed, so a late reply is never mistaken for the next reply.
             Err(_) => "timed out".to_owned(),
         };
         if connection.may_have_effect() {
             Attempt::Indeterminate(reason)
         } else {
-            // Another node may serve the request, but this one has not said so.
+            // Another node may serve the request, but this node has not redirected the client.
             Attempt::Error(RpcError::new(ErrorCode::NodeNotFound, reason))
         }
     }
@@ -156,7 +156,7 @@ impl<P: Protocol> Server<P> {
 
 /// Whether the node has neither closed an idle connection nor sent anything more on it.
 ///
-/// The kernel is asked: tokio learns of an event only when it waits for one.
+/// Queries the kernel directly, because tokio sees an event only when it polls.
 fn has_nothing_to_read(stream: &TcpStream) -> bool {
     let peeked = recv(stream, &mut [0_u8], RecvFlags::PEEK | RecvFlags::DONTWAIT);
     peeked.is_err_and(|error| error == rustix::io::Errno::AGAIN)

@@ -3,7 +3,7 @@
 use bytes::BufMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// The room for each read.
+/// Buffer size of each read, in bytes.
 pub(crate) const CHUNK: usize = 4 * 1024;
 
 pub(crate) async fn send(mut writer: impl AsyncWrite + Unpin, bytes: &[u8]) -> Result<(), String> {
@@ -22,14 +22,14 @@ pub(crate) async fn read_more(
     }
 }
 
-/// Why bytes are not a message.
+/// Why a message could not be parsed.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Unparsed {
     Incomplete,
     Invalid(String),
 }
 
-/// Reads until `input` begins with a message of at most `limit` bytes, and removes that.
+/// Reads until `input` begins with a message of at most `limit` bytes, and consumes the message.
 pub(crate) async fn receive<T>(
     mut reader: impl AsyncRead + Unpin,
     input: &mut Vec<u8>,

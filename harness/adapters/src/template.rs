@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use rashomon_core::Value;
 use rashomon_core::rpc::Body;
 
-/// A text with placeholders: a name in braces stands for a value. `{{` and `}}` stand for single braces.
+/// A string with placeholders: a name in braces stands for a value. `{{` and `}}` stand for single braces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template(pub(crate) Vec<Part>);
 
@@ -18,7 +18,7 @@ pub(crate) enum Part {
 }
 
 impl Template {
-    /// Parses a text. An error says what is wrong with its braces.
+    /// Parses a template. Returns an error for invalid braces.
     pub(crate) fn parse(text: &str) -> Result<Template, String> {
         let (mut parts, mut plain, mut rest) = (Vec::new(), String::new(), text);
         while let Some(at) = rest.find(['{', '}']) {
@@ -58,7 +58,7 @@ impl Template {
         })
     }
 
-    /// Those that are fields of a request.
+    /// The placeholders that are fields of a request.
     pub(crate) fn fields(&self) -> impl Iterator<Item = &str> {
         self.0
             .iter()
@@ -81,7 +81,7 @@ impl Template {
         Template(parts)
     }
 
-    /// The text, with the value of each placeholder in its place. Every placeholder must have one.
+    /// Replaces each placeholder with its `value`.
     pub fn expand<T: AsRef<str>>(&self, mut value: impl FnMut(&str) -> T) -> String {
         self.0.iter().fold(String::new(), |text, part| match part {
             Part::Text(plain) => text + plain,
@@ -89,12 +89,12 @@ impl Template {
         })
     }
 
-    /// The text, with the fields of a request in place of the placeholders.
+    /// Expands the placeholders with the fields of a request.
     pub(crate) fn of_request(&self, request: &Body) -> String {
         self.expand(|name| plain(field(request, name)))
     }
 
-    /// The same for a URL: values are escaped.
+    /// Expands the placeholders with the percent-encoded fields of a request.
     pub(crate) fn url_of_request(&self, request: &Body) -> String {
         self.expand(|name| escaped(&plain(field(request, name))))
     }
@@ -111,7 +111,7 @@ pub(crate) enum JsonTemplate {
 }
 
 impl JsonTemplate {
-    /// The strings in it.
+    /// All string templates in the value.
     pub(crate) fn templates(&self) -> Vec<&Template> {
         match self {
             JsonTemplate::Fixed(_) => Vec::new(),
@@ -151,7 +151,7 @@ fn is_name(text: &str) -> bool {
 }
 
 fn field<'a>(request: &'a Body, name: &str) -> &'a Value {
-    // Which fields a request has is checked against the workload before it is run.
+    // Field names are validated against the workload before the run.
     request.get(name).unwrap_or(&Value::Null)
 }
 
@@ -163,7 +163,7 @@ pub fn plain(value: &Value) -> String {
     }
 }
 
-/// Replaces every byte that has, or may have, a meaning in a URL.
+/// Percent-encodes every byte that is not unreserved in a URL.
 pub(crate) fn escaped(text: &str) -> String {
     text.bytes().fold(String::new(), |mut escaped, byte| {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {

@@ -1,4 +1,4 @@
-//! The table `tls` of a client: which certificates it trusts, and which one it shows.
+//! The `tls` table of a client: the trusted authorities and the client certificate.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -14,19 +14,19 @@ use tokio_rustls::rustls::{self, ClientConfig, ClientConnection, RootCertStore, 
 use crate::fields::{Field, ProgramError};
 use crate::{Expand, Template};
 
-/// Where distributions keep the public authorities.
+/// Paths of the CA bundle in common distributions.
 const BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
-/// The most bytes that are read of a file.
+/// Maximum number of bytes read from a PEM file.
 const MAX_PEM: u64 = 4 << 20;
 
-/// How clients secure their connections.
+/// The TLS configuration of clients.
 #[derive(Clone, Debug)]
 pub struct Tls {
     config: Arc<ClientConfig>,
     server_name: Option<Template>,
     /// The name that the certificate must have, once the node is known.
     name: String,
-    /// Its file, line and key.
+    /// The file, line and key of the configuration, for error messages.
     pub place: String,
 }
 
@@ -75,7 +75,7 @@ impl Tls {
         Ok(Tls { config: Arc::new(config), server_name: None, name: String::new(), place: field.place() })
     }
 
-    /// The same for the node at this host, which may have a port.
+    /// The configuration for the node at `host`, which may include a port.
     pub fn of_node(&self, host: &str, expand: Expand<'_>) -> Tls {
         let host = || host.split(':').next().unwrap_or_default().to_owned();
         Tls { name: self.server_name.as_ref().map_or_else(host, expand), ..self.clone() }
@@ -85,7 +85,7 @@ impl Tls {
         ServerName::try_from(self.name.clone()).map_err(io::Error::other)
     }
 
-    /// Makes the handshake.
+    /// Performs the TLS handshake.
     pub(crate) async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
@@ -119,7 +119,7 @@ fn certificates(field: &Field) -> Result<Vec<CertificateDer<'static>>, ProgramEr
     all.ok().filter(|all| !all.is_empty()).ok_or_else(|| field.error("it has no certificate in PEM format"))
 }
 
-/// The PEM that a field contains, or that of the file that it names.
+/// Reads PEM data from the field itself, or from the file that it names.
 fn pem(field: &Field) -> Result<Vec<u8>, ProgramError> {
     let (text, mut bytes) = (field.checked_text()?, Vec::new());
     if text.contains("-----BEGIN") {

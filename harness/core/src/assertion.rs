@@ -1,4 +1,4 @@
-//! The assertions in the code of a program, and what became of them.
+//! The assertions in the code of a program, and their results.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AssertionKind {
-    /// It is evaluated, and is true each time.
+    /// The condition is evaluated at least once, and is always true.
     Always,
-    /// It is true each time that it is evaluated, if ever.
+    /// The condition is true whenever it is evaluated, which may be never.
     AlwaysOrUnreachable,
-    /// It is never reached.
+    /// The assertion is never reached.
     Unreachable,
-    /// It is true at least once.
+    /// The condition is true at least once.
     Sometimes,
-    /// It is reached at least once.
+    /// The assertion is reached at least once.
     Reachable,
 }
 
@@ -27,46 +27,47 @@ impl fmt::Display for AssertionKind {
     }
 }
 
-/// What became of an assertion. Of several evaluations, nodes or runs, the last one here counts.
+/// The result of an assertion. When results are combined, later variants take precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AssertionStatus {
-    /// The program has only declared it.
+    /// Declared but never evaluated.
     NotReached,
     /// A `sometimes` was evaluated, and was false each time.
     NeverTrue,
-    /// It was true.
+    /// The assertion held.
     Held,
-    /// It was false or reached, and must not be.
+    /// A required condition was false, or unreachable code was reached.
     Violated,
 }
 
 /// An assertion of a program. Its kind and its message identify it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assertion {
-    /// What it claims.
+    /// The kind of claim.
     pub kind: AssertionKind,
-    /// Its message.
+    /// The message.
     pub message: String,
-    /// Its place in the source code: `store.py:31`.
+    /// The location in the source code: `store.py:31`.
     pub location: String,
-    /// What became of it.
+    /// The result.
     pub status: AssertionStatus,
 }
 
 impl Assertion {
-    /// Whether it should have been true at some time, and was not. That shows a gap in the test, and is no violation.
+    /// Whether the assertion should have held at least once but never did. This is a coverage gap, not a
+    /// violation.
     pub fn never_held(&self) -> bool {
         use AssertionKind::{Always, Reachable, Sometimes};
         self.status < AssertionStatus::Held && matches!(self.kind, Always | Sometimes | Reachable)
     }
 
-    /// Its kind and its message: `always "the log is sorted"`.
+    /// The kind and the message: `always "the log is sorted"`.
     pub fn name(&self) -> String {
         format!("{} \"{}\"", self.kind, self.message)
     }
 
-    /// Combines what several nodes or runs have reported, so that each assertion appears once.
+    /// Combines the results of several nodes or runs, so that each assertion appears once.
     pub fn combine<'a>(all: impl IntoIterator<Item = &'a Assertion>) -> Vec<Assertion> {
         let mut combined = BTreeMap::new();
         for assertion in all {

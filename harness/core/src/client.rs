@@ -22,9 +22,9 @@ use crate::{NodeId, Time, Value};
 /// The time limits and retries of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// The longest time for an op.
+    /// The timeout of a whole op.
     pub deadline: Duration,
-    /// The longest time for one attempt.
+    /// The timeout of one attempt.
     pub attempt: Duration,
     /// The pause after every node has refused, before they are tried again.
     pub pause: Duration,
@@ -44,19 +44,19 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// The policy of a client that waits so many times as long.
+    /// Multiplies both timeouts by `factor`.
     #[must_use]
     pub fn times(self, factor: u32) -> Policy {
         Policy { deadline: self.deadline * factor, attempt: self.attempt * factor, ..self }
     }
 }
 
-/// When an op may go on from its first node to the others.
+/// When an op may fall back from its first node to other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fallback {
-    /// The first node must serve it.
+    /// The first node must serve the op.
     Never,
-    /// Only if the first node answers that it cannot serve it now, as a follower does.
+    /// Only if the first node answers that it cannot serve the op now, as a follower does.
     Redirect,
     /// Whenever the outcome rules allow another attempt.
     Always,
@@ -65,13 +65,14 @@ pub enum Fallback {
 /// The outcome of an op.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
-    /// It happened, and the node returned this reply.
+    /// The op took effect, and the node returned this reply.
     Ok(NodeId, Body),
-    /// It did not happen and never will. The text says why.
+    /// The op did not take effect and never will. The text says why.
     Fail(String),
-    /// The node executed it, and nothing changed, because its precondition did not hold. The text says what was found.
+    /// The node executed the op, and nothing changed, because its precondition did not hold. The text says
+    /// what was found.
     Mismatch(NodeId, String),
-    /// Whether it happened, or will happen, is unknown. The text says why.
+    /// The op may or may not take effect. The text says why.
     Info(String),
     /// The node claimed success, with a complete reply that cannot be right. The text says why.
     Malformed(NodeId, String),
@@ -93,7 +94,8 @@ pub enum Attempt {
 }
 
 impl Attempt {
-    /// Takes the answer that a key does not exist as a read of `null`, if `request` reads a key. That is evidence too.
+    /// Converts a missing-key error into a successful read of `null`, if `request` reads a key. Checkers can
+    /// use that result.
     pub fn or_missing_key(self, request: &Body) -> Attempt {
         match (&self, request.get("type").and_then(Value::as_str)) {
             (Attempt::Error(error), Some(kind @ ("read" | "read_set")))
@@ -109,7 +111,7 @@ impl Attempt {
     }
 }
 
-/// An attempt that ends for a reason without a known meaning has an unknown outcome.
+/// An unclassified error is indeterminate.
 impl From<String> for Attempt {
     fn from(reason: String) -> Attempt {
         Attempt::Indeterminate(reason)
@@ -137,7 +139,7 @@ pub struct Attempts {
     started: Time,
     /// The position in `nodes` of the node to try next.
     next: usize,
-    /// How many attempts in a row were refused. After one refusal of each node there is a pause.
+    /// Number of consecutive refusals. The client pauses after every node has refused once.
     refusals: usize,
     /// The node of the current attempt.
     trying: Option<NodeId>,
@@ -169,7 +171,7 @@ impl Attempts {
         }
     }
 
-    /// Limits when the op goes on to other nodes.
+    /// Sets when the op may fall back to other nodes.
     pub fn with_fallback(self, fallback: Fallback) -> Attempts {
         Attempts { fallback, ..self }
     }
@@ -184,7 +186,8 @@ impl Attempts {
         self.started + self.policy.deadline
     }
 
-    /// What to do at `now`. After a [`Step::Try`], the caller reports how it ended with [`ended`](Attempts::ended).
+    /// The next step at `now`. After a [`Step::Try`], the caller reports how it ended with
+    /// [`ended`](Attempts::ended).
     pub fn step(&mut self, now: Time) -> Step {
         if let Some(outcome) = &self.finished {
             return Step::Finish(outcome.clone());
@@ -210,7 +213,7 @@ impl Attempts {
         Step::Try(node, (now + self.policy.attempt).min(self.deadline()))
     }
 
-    /// The current attempt has ended.
+    /// Records the result of the current attempt.
     pub fn ended(&mut self, attempt: Attempt) {
         let node = self.trying.take().expect("an attempt is in progress");
         let may_go_on = match std::mem::replace(&mut self.fallback, Fallback::Always) {

@@ -23,10 +23,10 @@ pub enum Skew {
     Behind(#[serde(with = "humantime_serde")] Duration),
     /// The wall clock jumps forward and back repeatedly.
     Strobe {
-        /// How far.
+        /// The size of the jump.
         #[serde(with = "humantime_serde")]
         by: Duration,
-        /// How long it is wrong, and how long it is correct in between.
+        /// The time between two jumps.
         #[serde(with = "humantime_serde")]
         every: Duration,
     },
@@ -37,12 +37,12 @@ pub enum Skew {
 }
 
 impl Skew {
-    /// The furthest jump. With it, no clock can show a time before its beginning.
+    /// Maximum size of a jump. The limit keeps clock readings from becoming negative.
     pub const MAX_JUMP: Duration = Duration::from_hours(1);
     /// The largest percentage by which a clock can run fast or slow.
     pub const MAX_DRIFT: u8 = 90;
 
-    /// Returns an error if no clock can be wrong like this.
+    /// Returns an error if the skew is out of range.
     pub fn validate(self) -> Result<(), String> {
         let jump = |by: Duration| {
             if by.is_zero() || by > Skew::MAX_JUMP {
@@ -62,7 +62,7 @@ impl Skew {
         }
     }
 
-    /// By how many nanoseconds it sets the wall clock ahead, without drift.
+    /// The offset of the wall clock in nanoseconds, without drift.
     fn jump(self, now: Time) -> i64 {
         match self {
             Skew::Ahead(by) => nanoseconds(by),
@@ -75,7 +75,7 @@ impl Skew {
         }
     }
 
-    /// How much the clocks gain in a million.
+    /// The drift in parts per million.
     fn drift(self) -> i64 {
         match self {
             Skew::Ahead(_) | Skew::Behind(_) | Skew::Strobe { .. } => 0,
@@ -103,26 +103,26 @@ fn nanoseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
 
-/// The rate of a correct clock: what it counts in a million.
+/// The rate of a correct clock, in parts per million.
 pub const TRUE_RATE: u32 = 1_000_000;
 
 /// The clock that shows the time of day.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WallClock {
-    /// Everything that is wrong with it.
+    /// The active skews.
     skews: Vec<Skew>,
-    /// Since when that is so.
+    /// When the skews were set.
     since: Time,
-    /// How many nanoseconds it had gained by earlier drifts.
+    /// The offset accumulated by earlier drifts, in nanoseconds.
     gained: i64,
 }
 
 impl WallClock {
-    /// What a correct clock shows when a run begins. No clock is ever set back this far.
+    /// The reading of a correct clock when a run begins. No clock is ever set back this far.
     pub const EPOCH: Duration = Duration::from_hours(24);
 
-    /// What it shows at an instant of the run.
+    /// The reading at run time `now`.
     pub fn reading(&self, now: Time) -> Time {
         let correct = now + WallClock::EPOCH;
         if self.skews.is_empty() {
@@ -131,7 +131,7 @@ impl WallClock {
         Time(correct.0.saturating_add_signed(self.error(now)))
     }
 
-    /// By how many nanoseconds it is ahead of the correct time.
+    /// The offset from the correct time, in nanoseconds. Positive means ahead.
     pub fn error(&self, now: Time) -> i64 {
         let jumps = self.skews.iter().fold(0, |sum: i64, skew| sum.saturating_add(skew.jump(now)));
         let passed = i128::from(now.0.saturating_sub(self.since.0));
@@ -140,15 +140,15 @@ impl WallClock {
         jumps.saturating_add(self.gained).saturating_add(drifted)
     }
 
-    /// What it and the monotonic clock count in a million.
+    /// The rate of the wall clock and the monotonic clock, in parts per million.
     pub fn rate(&self) -> u32 {
         let drift: i64 = self.skews.iter().map(|skew| skew.drift()).sum();
-        // Two faults together must not stop it.
+        // Combined drifts must not stop the clock.
         let slowest = i64::from(TRUE_RATE) / 100;
         u32::try_from((i64::from(TRUE_RATE) + drift).max(slowest)).unwrap_or(u32::MAX)
     }
 
-    /// Sets everything that is wrong with it from now on. It keeps what it has gained until it no longer drifts.
+    /// Replaces the active skews. The accumulated drift is kept as long as any skew drifts.
     pub fn set(&mut self, now: Time, skews: Vec<Skew>) {
         let jumps = self.skews.iter().fold(0, |sum: i64, skew| sum.saturating_add(skew.jump(now)));
         let drifts = skews.iter().any(|skew| skew.drift() != 0);
@@ -157,17 +157,17 @@ impl WallClock {
         self.skews = skews;
     }
 
-    /// Whether it is correct.
+    /// Whether no skew is active.
     pub fn is_correct(&self) -> bool {
         self.skews.is_empty()
     }
 
-    /// Everything that is wrong with it.
+    /// The active skews.
     pub fn skews(&self) -> &[Skew] {
         &self.skews
     }
 
-    /// Since when that is so, and how many nanoseconds it had gained by then from earlier drifts.
+    /// When the skews were set, and the drift accumulated by then in nanoseconds.
     pub fn since(&self) -> (Time, i64) {
         (self.since, self.gained)
     }
@@ -179,17 +179,17 @@ pub struct MonotonicClock {
     /// An instant of the run, and what the clock showed then.
     since: Time,
     reading: Time,
-    /// What it counts in a million.
+    /// The rate in parts per million.
     rate: u32,
 }
 
 impl MonotonicClock {
-    /// A clock that shows the run's time until `now`, and then counts this much in a million.
+    /// A clock that shows the run's time until `now`, and then runs at `rate` parts per million.
     pub fn new(now: Time, rate: u32) -> MonotonicClock {
         MonotonicClock { since: now, reading: now, rate: rate.max(1) }
     }
 
-    /// What it shows at an instant of the run.
+    /// The reading at run time `now`.
     pub fn reading(&self, now: Time) -> Time {
         let passed = now.0.saturating_sub(self.since.0);
         let counted = if self.rate == TRUE_RATE {
@@ -200,7 +200,7 @@ impl MonotonicClock {
         Time(self.reading.0.saturating_add(counted))
     }
 
-    /// The first instant of the run at which it shows this.
+    /// The earliest run time at which the clock reaches `reading`.
     pub fn instant(&self, reading: Time) -> Time {
         let missing = reading.0.saturating_sub(self.reading.0);
         let passes = if self.rate == TRUE_RATE {
@@ -212,14 +212,14 @@ impl MonotonicClock {
         Time(self.since.0.saturating_add(passes))
     }
 
-    /// Changes what it counts in a million. It continues from its current reading.
+    /// Sets the rate in parts per million. The clock continues from its current reading.
     pub fn set_rate(&mut self, now: Time, rate: u32) {
         self.reading = self.reading(now);
         self.since = now;
         self.rate = rate.max(1);
     }
 
-    /// What it counts in a million.
+    /// The rate in parts per million.
     pub fn rate(&self) -> u32 {
         self.rate
     }

@@ -1,4 +1,4 @@
-//! The commonest errors of a history.
+//! The most frequent errors of a history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,24 +6,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Kind, NodeId, Op, Process};
 
-/// The most different errors that are counted, and the most nodes and kinds of operation of each.
+/// Maximum number of distinct errors, and of node and operation names per error.
 const MAX_COUNTED: usize = 1_000;
 const MAX_NAMES: usize = 32;
-/// The most errors in a verdict.
+/// Maximum number of errors in a verdict.
 const MAX_LISTED: usize = 5;
-/// The most characters of an error.
+/// Maximum length of an error text, in bytes.
 const MAX_LENGTH: usize = 200;
 
 /// Operations that ended with the same error, apart from numbers such as keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorCount {
-    /// The error of the first one.
+    /// The error of the first operation.
     pub error: String,
-    /// How many there are.
+    /// Number of operations.
     pub count: u64,
-    /// Their names: `read`, `write`.
+    /// The names of the operations: `read`, `write`.
     pub ops: BTreeSet<String>,
-    /// The nodes at which they failed.
+    /// The nodes at which the operations failed.
     pub nodes: BTreeSet<String>,
 }
 
@@ -39,7 +39,7 @@ impl ErrorTally {
         else {
             return;
         };
-        // A client that has tried several nodes names the one that the error is from.
+        // A client that has tried several nodes prefixes the error with its node.
         let named = error.split_once(": ").filter(|(node, _)| node.parse::<NodeId>().is_ok());
         let (node, error) = named.map_or((op.node.as_deref(), error), |(node, error)| (Some(node), error));
         let error = &error[..error.floor_char_boundary(MAX_LENGTH)];
@@ -67,7 +67,7 @@ impl ErrorTally {
             .or_insert_with(|| ErrorCount { error: error.to_owned(), ..ErrorCount::default() })
     }
 
-    /// The five commonest errors, the commonest first.
+    /// The five most frequent errors, in descending order.
     pub fn commonest(self) -> Vec<ErrorCount> {
         let mut errors: Vec<ErrorCount> = self.0.into_values().collect();
         errors.sort_by_key(|error| std::cmp::Reverse(error.count));
@@ -84,7 +84,7 @@ fn add_names<'n>(names: &mut BTreeSet<String>, more: impl IntoIterator<Item = &'
     }
 }
 
-/// An error without its words that contain digits, except for a status, and a code in brackets.
+/// Removes words with digits from an error, except for a status or a code in parentheses.
 fn pattern(error: &str) -> String {
     let mut is_code = false;
     let words = error.split_inclusive(|c: char| !c.is_alphanumeric()).filter(|word| {

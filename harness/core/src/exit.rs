@@ -12,22 +12,23 @@ pub struct ProcessExit {
     pub node: NodeId,
     /// When the process started.
     pub started: Time,
-    /// When it ended.
+    /// When the process ended.
     pub at: Time,
-    /// The signal that ended it. Shells and init processes report signal N as status 128 + N, so that counts too.
+    /// The signal that ended the process. Shells and init processes report signal N as status 128 + N, so
+    /// that counts too.
     pub signal: Option<i32>,
-    /// For how long it had been ready; zero if it never was.
+    /// How long the process had been ready; zero if it never was.
     pub ready_for: Duration,
-    /// Whether it had served a request.
+    /// Whether the process had served a request.
     pub has_served: bool,
     /// Whether a fault had made one of its syncs fail.
     pub has_failed_sync: bool,
     /// Whether a fault had damaged one of its files.
     pub has_damage: bool,
-    /// The fault that had asked it to stop, and the signal that it was sent.
+    /// The fault that had requested a stop, and the signal sent.
     pub stop_request: Option<(FaultId, i32)>,
     /// The last moment between a `leave` of the node and the next `join`.
     pub last_outside: Option<Time>,
-    /// Whether `restart` in the system file starts it again.
+    /// Whether `restart` in the system file starts the process again.
     pub restarts: bool,
 }

@@ -1,4 +1,4 @@
-//! Which faults are active, and what each of them did.
+//! Tracks the active faults and their effects.
 //!
 //! Every world keeps one [`FaultRecord`] and implements [`FaultActions`]. The record decides which actions a disruption
 //! needs, and when the last fault of a node is healed. The world only carries the actions out.
@@ -16,7 +16,7 @@ use crate::{
     WorldError,
 };
 
-/// What a world can do to its nodes and links.
+/// The actions with which a world applies faults to its nodes and links.
 pub trait FaultActions: World {
     /// The world's record.
     fn faults(&mut self) -> &mut FaultRecord;
@@ -39,7 +39,7 @@ pub trait FaultActions: World {
     /// Continues a node's process if it is paused.
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError>;
 
-    /// Sets how much longer each sync of a node takes; `None` for no longer than usual.
+    /// Sets the added delay of each sync of a node; `None` removes the delay.
     fn set_disk(&mut self, node: NodeId, delay: Option<DurationRange>);
 
     /// Leaves no space on a node's disk but the last block, or frees it again. Returns whether the node has used up that block
@@ -53,10 +53,11 @@ pub trait FaultActions: World {
         Err(WorldError::Node { node, reason: "it has no disk that can be wiped".to_owned() })
     }
 
-    /// Sets how many times as long the work of a node takes; 1 for as long as usual.
+    /// Sets the slowdown factor of a node; 1 is normal speed.
     fn set_slowdown(&mut self, _node: NodeId, _factor: u8) {}
 
-    /// Whether the present slowdown has held back the process of a node, in a world that slows whole processes.
+    /// Whether the current slowdown has throttled the process of a node, in a world that slows whole
+    /// processes.
     fn was_throttled(&self, _node: NodeId) -> bool {
         false
     }
@@ -66,7 +67,7 @@ pub trait FaultActions: World {
         Err(WorldError::Node { node, reason: format!("{kind} is a fault of programs") })
     }
 
-    /// Ends it at all its nodes, and returns what it did.
+    /// Ends an operational fault at all its nodes, and returns its effects.
     fn end_operation(
         &mut self,
         _id: FaultId,
@@ -76,7 +77,7 @@ pub trait FaultActions: World {
         Ok(Impact::default())
     }
 
-    /// Sets everything that is wrong with a node's clocks; nothing if `skews` is empty.
+    /// Replaces the clock skews of a node. An empty list corrects the clocks.
     fn set_clock(&mut self, node: NodeId, skews: Vec<Skew>);
 
     /// Waits for a limited time until the processes of these nodes use the disk and clock that were set.
@@ -88,11 +89,11 @@ pub trait FaultActions: World {
     /// Counts the syncs of a node that a slow disk delayed.
     fn slow_syncs(&self, node: NodeId) -> u64;
 
-    /// Counts how often a node's process used its clock, or at least took over a new setting of it.
+    /// Counts how often a node's process used its clock, or at least applied a new clock setting.
     fn clock_uses(&self, node: NodeId) -> u64;
 }
 
-/// What killing a process did.
+/// The result of killing a process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Killed {
     /// Whether there was a process to kill.
@@ -101,7 +102,7 @@ pub struct Killed {
     pub lost_bytes: u64,
 }
 
-/// Every fault of a run: the active ones, and what the healed ones did.
+/// The active faults of a run, and the impacts of the healed faults.
 #[derive(Debug, Default)]
 pub struct FaultRecord {
     active: BTreeMap<FaultId, ActiveFault>,
@@ -127,7 +128,7 @@ struct AffectedNode {
 }
 
 impl FaultRecord {
-    /// Activates a disruption: the whole of [`World::inject`].
+    /// Activates a disruption. Implements [`World::inject`].
     pub fn inject(
         world: &mut impl FaultActions,
         id: FaultId,
@@ -203,13 +204,13 @@ impl FaultRecord {
                     world.begin_operation(id, *kind, *node)?;
                 }
             }
-            // The nemesis sends requests to the system for it.
+            // The nemesis changes the membership by sending requests to the system.
             Disruption::Membership { .. } => {}
         }
         Ok(())
     }
 
-    /// Ends a disruption and returns what it did: the whole of [`World::heal`].
+    /// Ends a disruption and returns its impact. Implements [`World::heal`].
     pub fn heal(world: &mut impl FaultActions, id: FaultId) -> Result<Impact, WorldError> {
         let record = world.faults();
         let Some(fault) = record.active.remove(&id) else {
@@ -246,8 +247,8 @@ impl FaultRecord {
         }
     }
 
-    /// Records that a node is available again, with its count of [`FaultActions::missed`]. What it misses from now on is
-    /// not an effect of the faults that stopped it before.
+    /// Records that a node is available again, with its count of [`FaultActions::missed`]. Later misses are
+    /// not attributed to earlier faults.
     pub fn node_returned(&mut self, node: NodeId, missed: u64) {
         for fault in self.active.values_mut() {
             match fault.disruption {
@@ -297,7 +298,7 @@ impl FaultRecord {
         let killed = world.kill_process(node, power_fails)?;
         let record = world.faults();
         if killed.process {
-            // A pause ends with the process. What the node misses from now on is an effect of the kill alone.
+            // A pause ends with the process. Later misses are attributed to the kill alone.
             record.node_returned(node, before);
             record.affects(id, node, before);
         }
@@ -325,7 +326,7 @@ impl FaultRecord {
         })
     }
 
-    /// Sets how slow each disk is: as the oldest fault that slows it says.
+    /// Sets the delay of each disk from its oldest active slow-disk fault.
     fn apply_disks(world: &mut impl FaultActions, nodes: &[NodeId]) {
         for node in nodes {
             let delay = world.faults().active.values().find_map(|fault| match &fault.disruption {
@@ -339,7 +340,7 @@ impl FaultRecord {
         world.await_settings(nodes);
     }
 
-    /// Makes each node as slow as the worst active fault says.
+    /// Sets the slowdown of each node to the highest factor of its active faults.
     fn apply_slowdowns(world: &mut impl FaultActions, nodes: &[NodeId]) {
         for node in nodes {
             let factors = world.faults().active.values().filter_map(|fault| match &fault.disruption {
@@ -352,7 +353,7 @@ impl FaultRecord {
         world.await_settings(nodes);
     }
 
-    /// Sets each clock wrong in every way that an active fault says.
+    /// Applies the skews of all active faults to each clock.
     fn apply_clocks(world: &mut impl FaultActions, nodes: &[NodeId]) {
         for node in nodes {
             let skews = world.faults().active.values().filter_map(|fault| match &fault.disruption {
@@ -430,7 +431,7 @@ impl ActiveFault {
         self.affected.iter().filter(|affected| affected.after.is_none()).map(|affected| affected.node)
     }
 
-    /// What a fault that stops processes has done so far.
+    /// The impact so far of a fault that stops processes.
     fn impact_of_downtime(&self, world: &impl FaultActions) -> Impact {
         let missed = |affected: &&AffectedNode| {
             affected.after.unwrap_or_else(|| world.missed(affected.node)) > affected.before

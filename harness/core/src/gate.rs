@@ -1,10 +1,11 @@
-//! Holds back what a node emits until its records are durable. Every world drives its nodes through one [`Gate`].
+//! Holds back the effects of a node until its records are durable. Every world drives its nodes through one
+//! [`Gate`].
 
 use std::collections::VecDeque;
 
 /// A queue of effects that keeps their order and releases each one when all records before it are durable.
 ///
-/// It is one queue per node and not per step: what a *later* step emits waits as well.
+/// There is one queue per node, not per step, so the effects of *later* steps wait as well.
 #[derive(Debug)]
 pub struct Gate<T> {
     persisted: u64,
@@ -39,7 +40,7 @@ impl<T> Gate<T> {
         None
     }
 
-    /// All records up to this number are durable.
+    /// Marks all records up to `number` as durable.
     pub fn durable(&mut self, number: u64) {
         self.durable = self.durable.max(number);
     }

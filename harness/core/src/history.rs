@@ -14,7 +14,7 @@ use crate::{Kind, Op, Process};
 /// The first line of every history file.
 pub const HEADER: &str = r#"{"rashomon":"history","version":1}"#;
 
-/// The longest line that is read. No op is that long.
+/// Maximum line length in bytes.
 const MAX_LINE: u64 = 16 << 20;
 
 /// Why a history cannot be read.
@@ -23,15 +23,15 @@ pub enum HistoryError {
     /// The text does not follow the format.
     #[error("line {line}: {reason}")]
     Malformed {
-        /// Counted from 1.
+        /// The 1-based line number.
         line: usize,
-        /// What is wrong with it.
+        /// A description of the error.
         reason: String,
     },
     /// The text cannot be read.
     #[error("line {line}: {source}")]
     Io {
-        /// Counted from 1.
+        /// The 1-based line number.
         line: usize,
         /// The error.
         source: std::io::Error,
@@ -47,8 +47,8 @@ impl HistoryError {
 
 /// A valid history: the input of every checker.
 ///
-/// Its indices are dense from 0, unless it is an [`excerpt`](History::excerpt). A process has at most one open op at a time.
-/// Each completion follows an invocation with the same process and `f`.
+/// The indices are dense from 0, unless it is an [`excerpt`](History::excerpt). A process has at most one
+/// open op at a time. Each completion follows an invocation with the same process and `f`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
     ops: Vec<Op>,
@@ -67,7 +67,7 @@ pub struct Pair<'a> {
 }
 
 impl Pair<'_> {
-    /// How it ended: `Ok`, `Fail` or `Info`.
+    /// The outcome: `Ok`, `Fail` or `Info`.
     pub fn outcome(&self) -> Kind {
         self.completion.map_or(Kind::Info, |op| op.kind)
     }
@@ -184,7 +184,7 @@ impl History {
         Ok(history)
     }
 
-    /// All ops in order. `ops()[i].index == i`, unless it is an [`excerpt`](History::excerpt).
+    /// All ops in order. `ops()[i].index == i`, unless the history is an [`excerpt`](History::excerpt).
     pub fn ops(&self) -> &[Op] {
         &self.ops
     }

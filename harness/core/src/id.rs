@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 pub struct NodeId(pub u16);
 
 impl NodeId {
-    /// All clients together, as an endpoint of a [`Link`]. It is no node: it is never in a list of a cluster's nodes.
+    /// All clients together, as an endpoint of a [`Link`]. It never appears in a list of a cluster's nodes.
     pub const CLIENTS: NodeId = NodeId(u16::MAX);
 
     /// The first `count` nodes, in order.
@@ -75,7 +75,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// Whether it connects a node with the clients.
+    /// Whether the link connects a node with the clients.
     pub fn is_of_clients(self) -> bool {
         self.from == NodeId::CLIENTS || self.to == NodeId::CLIENTS
     }

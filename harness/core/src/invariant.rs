@@ -1,16 +1,16 @@
-//! What must hold of the nodes of a system, checked with their probes.
+//! Invariants of a system, checked against the probes of its nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::{AnyProbe, NodeId, Probe, Time};
 
-/// Probes that cannot all be true.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Violation {
     /// The invariant's name, which is also the name of the anomaly: `election-safety`.
     pub invariant: &'static str,
-    /// Why this cannot be, in a sentence that names nodes and numbers.
+    /// A one-sentence explanation that names the nodes and values.
     pub because: String,
 }
 
@@ -29,14 +29,15 @@ enum Check<P> {
 /// A missing probe must never violate it: a process that dies may lose its last probes. The probes of one node come in
 /// the order it emitted them, those of different nodes in any order, so only their times may be compared.
 ///
-/// One that holds [once the system has recovered](Invariant::once_recovered) is a predicate over the status of all nodes.
+/// An invariant that holds [once the system has recovered](Invariant::once_recovered) is a predicate over the
+/// status of all nodes.
 pub struct Invariant<P> {
-    /// Its name: `election-safety`.
+    /// The name: `election-safety`.
     pub name: &'static str,
-    /// What it promises, in one sentence, with the paper's section.
+    /// The guarantee, in one sentence, with the paper's section.
     pub promise: &'static str,
-    /// Whether it only holds while clocks are right and no process pauses. Then only simulations without such faults can
-    /// check it: on a real machine, a process may have to wait for the processor at any moment.
+    /// Whether the invariant holds only with correct clocks and without pauses. Only simulations without such
+    /// faults can check it, since a real process may be descheduled at any moment.
     pub needs_timely_nodes: bool,
     check: Check<P>,
 }
@@ -55,8 +56,8 @@ impl<P> Invariant<P> {
         Invariant::of(name, promise, Check::Always(Box::new(check)))
     }
 
-    /// An invariant that faults may break for a while: after the last one, it must hold again. So it shows a system that
-    /// works and tolerates no further fault, because a replica was left behind.
+    /// An invariant that faults may break temporarily, but that must hold after the last fault. It detects a
+    /// system that works but has lost its fault tolerance, for example because a replica never caught up.
     ///
     /// `check` sees the [status](crate::Node::status) of every node that reports one. A violation counts if it lasts. Only
     /// simulations can check this, since the status of a process is in its memory.
@@ -68,12 +69,12 @@ impl<P> Invariant<P> {
         Invariant::of(name, promise, Check::OnceRecovered(Box::new(check)))
     }
 
-    /// Whether it must hold only once the system has recovered.
+    /// Whether the invariant must hold only once the system has recovered.
     pub fn needs_recovery(&self) -> bool {
         matches!(self.check, Check::OnceRecovered(_))
     }
 
-    /// The same invariant for runs in which clocks are right and no process pauses.
+    /// Restricts the invariant to runs with correct clocks and without pauses.
     #[must_use]
     pub fn if_nodes_are_timely(self) -> Invariant<P> {
         Invariant { needs_timely_nodes: true, ..self }
@@ -94,7 +95,7 @@ impl<P> Invariant<P> {
 }
 
 impl<P: Probe> Invariant<P> {
-    /// The same invariant over [`AnyProbe`]s. It ignores the probes of other systems.
+    /// Converts to an invariant over [`AnyProbe`]s. It ignores the probes of other systems.
     pub fn erased(self) -> Invariant<AnyProbe> {
         let Invariant { name, promise, needs_timely_nodes, check } = self;
         let check = match check {

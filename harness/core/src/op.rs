@@ -7,15 +7,15 @@ use serde_json::Value;
 
 use crate::{Process, Time};
 
-/// What an [`Op`] says about its operation.
+/// The type of an [`Op`]: an invocation or an outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
     /// The operation begins.
     Invoke,
-    /// It happened, between its invocation and now.
+    /// The operation took effect between its invocation and now.
     Ok,
-    /// It did not happen and never will.
+    /// The operation did not take effect and never will.
     Fail,
     /// The outcome is unknown: it may take effect at any time after its invocation, or never.
     Info,
@@ -34,31 +34,31 @@ impl fmt::Display for Kind {
 
 /// One event of a history: the invocation or the completion of an operation.
 ///
-/// The fields have Jepsen's names and meaning. A completion has the process, `f` and key of its invocation. Only the
-/// interpreter assigns `index` and `time`. Checkers order ops by `index`, and `time` is for people.
+/// The fields have Jepsen's names and meaning. A completion has the process, `f` and key of its invocation.
+/// Only the interpreter assigns `index` and `time`. Checkers order ops by `index`, and `time` is for display.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Op {
-    /// Its position in the history, from 0.
+    /// The position in the history, from 0.
     pub index: u64,
     /// Nanoseconds since the start of the run.
     pub time: Time,
-    /// Whether it is an invocation, or how the operation ended.
+    /// Whether this is an invocation, or how the operation ended.
     #[serde(rename = "type")]
     pub kind: Kind,
-    /// The process that performs it.
+    /// The process that performs the operation.
     pub process: Process,
     /// The name of the operation: `read`, `write`, `cas`, `add`, ...
     pub f: String,
     /// The argument of an invocation, or the result if it is `ok`. `null` means "nothing" or "not known yet".
     #[serde(default)]
     pub value: Value,
-    /// The part of the data that it concerns, if the workload has independent parts.
+    /// The key that the operation accesses, if the workload has independent parts.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "key")]
     pub key: Option<String>,
-    /// Why it did not end `ok`.
+    /// Why the operation did not end `ok`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// The node that replied, or the first to which it was sent.
+    /// The node that replied, or else the first node tried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
 }
@@ -70,13 +70,13 @@ impl Op {
         Op { index, time, kind, process, f, value, key: None, error: None, node: None }
     }
 
-    /// An empty op, which allocates nothing. Another can be read into it.
+    /// An empty op that allocates nothing, for use as a parse buffer.
     pub fn blank() -> Op {
         Op::new(Process::Nemesis, Kind::Invoke, "", Value::Null)
     }
 }
 
-/// Keys are text; other tools also write them as numbers.
+/// Keys are strings; other tools also write them as numbers.
 fn key<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     Ok(match Option::<Value>::deserialize(deserializer)? {
         None | Some(Value::Null) => None,

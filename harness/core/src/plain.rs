@@ -1,6 +1,7 @@
-//! Values of a system in text for people.
+//! Human-readable formatting of a system's values.
 //!
-//! Messages, timers and states only derive `Debug`. Its text is full of Rust's wrappers, which say nothing about the protocol.
+//! Messages, timers and states only derive `Debug`. That output is full of Rust's wrappers, which say nothing
+//! about the protocol.
 
 /// Types that only wrap a value.
 const WRAPPERS: [&str; 6] = ["Some", "String", "Number", "Bool", "Array", "Object"];
@@ -9,7 +10,7 @@ const WRAPPERS: [&str; 6] = ["Some", "String", "Number", "Bool", "Array", "Objec
 /// Other words and quoted strings stay as they are.
 pub fn plain(mut rest: &str) -> String {
     let mut text = String::new();
-    // What closes each open bracket.
+    // The closing text for each open bracket.
     let mut open: Vec<&str> = Vec::new();
     let mut previous = "";
     while !rest.is_empty() {
@@ -46,7 +47,7 @@ pub fn plain(mut rest: &str) -> String {
     text
 }
 
-/// The bytes of the first word, quoted string or other character.
+/// The length in bytes of the first word, quoted string or other character.
 fn token_length(text: &str) -> usize {
     if let Some(quoted) = text.strip_prefix('"') {
         let mut is_escaped = false;

@@ -1,4 +1,4 @@
-//! What a node reports about itself. Only the harness reads it, never another node.
+//! Probes: reports of a node about its own state. Only the harness reads them, never another node.
 //!
 //! The probes of a system are one enum with named fields, so an invariant matches on types and a renamed field does not
 //! compile. The rest of the harness does not know that enum: it carries an [`AnyProbe`], and reads it as a
@@ -18,17 +18,17 @@ use serde_json::{Map, Value};
 
 /// The probes of one system: an enum with named fields that derives `Serialize` and `Deserialize`.
 ///
-/// Implemented for every type that can be one. `()` is the type of a system without probes.
+/// Implemented for every type that meets the bounds. `()` is the type of a system without probes.
 pub trait Probe: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static {}
 
 impl<P: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static> Probe for P {}
 
-/// A probe as text has it: `{"probe": "leader", "term": 3}`.
+/// The serialized form of a probe: `{"probe": "leader", "term": 3}`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ProbeRecord {
-    /// Its name.
+    /// The name.
     pub probe: String,
-    /// Its fields.
+    /// The fields.
     #[serde(flatten)]
     pub fields: Map<String, Value>,
 }
@@ -44,14 +44,14 @@ impl ProbeRecord {
         self.fields.get(field)?.as_u64()
     }
 
-    /// The same record with one more field.
+    /// Adds a field.
     pub fn with(mut self, field: &str, value: impl Into<Value>) -> ProbeRecord {
         self.fields.insert(field.to_owned(), value.into());
         self
     }
 }
 
-/// A probe of some system.
+/// A type-erased probe.
 #[derive(Clone)]
 pub struct AnyProbe(Arc<dyn ErasedProbe>);
 
@@ -119,12 +119,12 @@ impl AnyProbe {
         AnyProbe(Arc::new(Event { record, term: Some(term) }))
     }
 
-    /// Its record, if it is an event.
+    /// The record, if this probe is an event.
     pub fn as_event(&self) -> Option<&ProbeRecord> {
         Some(&self.0.as_any().downcast_ref::<Event>()?.record)
     }
 
-    /// Its term, if it was made by [`AnyProbe::leader`].
+    /// The term, if this probe was made by [`AnyProbe::leader`].
     pub fn leader_term(&self) -> Option<u64> {
         self.0.as_any().downcast_ref::<Event>()?.term
     }
@@ -139,7 +139,7 @@ impl AnyProbe {
         self.0.as_any().downcast_ref()
     }
 
-    /// The probe as text has it.
+    /// The serialized form of the probe.
     pub fn record(&self) -> ProbeRecord {
         self.0.record()
     }

@@ -25,7 +25,7 @@ use crate::{BugInfo, NodeId, Probe, Rng, Time};
 pub trait Protocol: Sized + 'static {
     /// A message between nodes. It may be lost, duplicated, delayed and reordered.
     type Message: Clone + Debug + Serialize + DeserializeOwned + Send;
-    /// The name of a timer. Setting a timer again moves it.
+    /// The name of a timer. Setting a timer again reschedules it.
     type Timer: Clone + Debug + Ord + Send;
     /// A record of the node's log. A node gets its records back when it starts again.
     type Record: Clone + Debug + Serialize + DeserializeOwned + Send;
@@ -33,7 +33,7 @@ pub trait Protocol: Sized + 'static {
     type Request: Clone + Debug + DeserializeOwned + Send;
     /// The answer to a request that succeeded.
     type Reply: Clone + Debug + Serialize + Send;
-    /// What a node reports about itself, for invariants and plans: an enum with named fields, or `()`.
+    /// A node's report about itself, for invariants and plans: an enum with named fields, or `()`.
     type Probe: Probe;
 }
 
@@ -41,12 +41,12 @@ pub trait Protocol: Sized + 'static {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// One thing that a node wants done.
+/// An action that a node requests from its world.
 #[derive(Debug)]
 pub enum Effect<P: Protocol> {
-    /// Append the record to the log, and hold back what follows until it is durable.
+    /// Append the record to the log, and hold back later effects until the record is durable.
     Persist(P::Record),
-    /// Replace the whole log by these records, and hold back what follows until they are durable.
+    /// Replace the whole log by these records, and hold back later effects until the records are durable.
     Checkpoint(Vec<P::Record>),
     /// Send a message to another node.
     Send(NodeId, P::Message),
@@ -60,7 +60,7 @@ pub enum Effect<P: Protocol> {
     Probe(P::Probe),
 }
 
-/// What a node may see and do while it handles one input.
+/// A node's interface to the world while it handles one input.
 pub struct Context<'a, P: Protocol> {
     me: NodeId,
     now: Time,
@@ -89,13 +89,13 @@ impl<'a, P: Protocol> Context<'a, P> {
         Context { small_limits, ..self }
     }
 
-    /// Sets how many times as long [`work`](Context::work) takes.
+    /// Sets the factor by which [`work`](Context::work) is slowed.
     #[must_use]
     pub fn with_slowdown(self, slowdown: u8) -> Self {
         Context { slowdown, ..self }
     }
 
-    /// The size of a queue, a batch or a buffer. Some simulations make it `small`, so that they reach it.
+    /// The size of a queue, a batch or a buffer. Some simulations use `small`, so that the limit is reached.
     pub fn limit(&self, usual: usize, small: usize) -> usize {
         if self.small_limits { small } else { usual }
     }
@@ -110,7 +110,7 @@ impl<'a, P: Protocol> Context<'a, P> {
         self.now
     }
 
-    /// Whether to make this seeded mistake.
+    /// Whether this seeded bug is enabled.
     pub fn has(&self, bug: BugInfo) -> bool {
         self.bugs.iter().any(|name| name == bug.name)
     }
@@ -120,8 +120,8 @@ impl<'a, P: Protocol> Context<'a, P> {
         self.rng
     }
 
-    /// Lets a node that is a part of this one handle an input, in a context of its own. Returns its effects, which this
-    /// node has to carry out in the same order.
+    /// Lets an embedded node handle an input, in a context of its own. Returns its effects, which this node
+    /// has to carry out in the same order.
     pub fn inner<Q: Protocol>(&mut self, input: impl FnOnce(&mut Context<'_, Q>)) -> Vec<Effect<Q>> {
         let mut effects = Vec::new();
         let inner = Context::new(self.me, self.now, self.bugs, self.rng, &mut effects);
@@ -170,7 +170,7 @@ impl<'a, P: Protocol> Context<'a, P> {
         self.emit(Effect::Reply(ticket, Err(error)));
     }
 
-    /// Sets a timer, or moves it.
+    /// Sets or reschedules a timer.
     pub fn set_timer(&mut self, timer: P::Timer, after: Duration) {
         self.emit(Effect::SetTimer(timer, after));
     }
@@ -199,7 +199,7 @@ pub trait Node<P: Protocol>: Send {
     fn on_message(&mut self, _from: NodeId, _message: P::Message, _cx: &mut Context<'_, P>) {}
     /// A timer fires.
     fn on_timer(&mut self, _timer: P::Timer, _cx: &mut Context<'_, P>) {}
-    /// What the node knows at this moment, for [invariants about recovery](crate::Invariant::once_recovered).
+    /// The current state of the node, for [invariants about recovery](crate::Invariant::once_recovered).
     fn status(&self) -> Option<P::Probe> {
         None
     }

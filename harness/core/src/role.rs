@@ -9,14 +9,14 @@ use crate::{BootError, FaultKind, NodeId};
 /// Nodes are assigned in order: the first role takes as many as it may, and leaves enough for the roles after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct RoleInfo {
-    /// Its name, by which plans refer to it.
+    /// The name that plans use.
     #[serde(rename = "role")]
     pub name: &'static str,
-    /// What its nodes do, in one line.
+    /// A one-line description.
     pub summary: &'static str,
-    /// The fewest nodes that must play it.
+    /// Minimum number of nodes with this role.
     pub at_least: u16,
-    /// The most nodes that may play it.
+    /// Maximum number of nodes with this role.
     pub at_most: u16,
     /// The requests that its nodes serve. Clients send each request to a node that serves it.
     pub serves: Serves,
@@ -24,7 +24,8 @@ pub struct RoleInfo {
     pub faults: bool,
     /// How many of its nodes may lose their disks in one run, without harm to the system.
     pub survives_wipes: Wipes,
-    /// The operational faults that its nodes support, and `membership` if commands change that. Only programs have them.
+    /// The operational faults that its nodes support, and `membership` if commands can change the membership.
+    /// Only programs have them.
     #[serde(skip)]
     pub operations: &'static [FaultKind],
 }
@@ -37,7 +38,7 @@ pub enum Wipes {
     Minority,
     /// `Of(2, 5)` is two of five or more nodes, and at most the same share of fewer nodes.
     Of(u16, u16),
-    /// This number, whatever the size of the role is.
+    /// A fixed number, independent of the size of the role.
     #[serde(untagged)]
     UpTo(u16),
 }
@@ -76,7 +77,7 @@ impl Serves {
 }
 
 impl RoleInfo {
-    /// A role for one or more nodes that serve every request: the base from which other roles differ.
+    /// A role for one or more nodes that serve every request. Other roles override these defaults.
     pub const fn new(name: &'static str, summary: &'static str) -> RoleInfo {
         RoleInfo {
             name,

@@ -80,7 +80,7 @@ impl ErrorCode {
         (30, ErrorCode::TxnConflict),
     ];
 
-    /// Its number.
+    /// The numeric code.
     pub fn code(self) -> u32 {
         match self {
             ErrorCode::Custom(code) => code,
@@ -91,7 +91,7 @@ impl ErrorCode {
         }
     }
 
-    /// What it means for the op.
+    /// What the error means for the op.
     pub fn meaning(self) -> Meaning {
         match self {
             ErrorCode::Timeout | ErrorCode::Crash | ErrorCode::Custom(_) => Meaning::Indeterminate,
@@ -120,7 +120,7 @@ impl From<u32> for ErrorCode {
 pub struct RpcError {
     /// The kind of error.
     pub code: ErrorCode,
-    /// A description for people.
+    /// A human-readable description.
     pub text: String,
     /// A node that may be able to serve the request, such as the leader.
     pub hint: Option<crate::NodeId>,

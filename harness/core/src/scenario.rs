@@ -19,8 +19,9 @@ pub struct Recovery {
     /// How often each key is read through each node. If nodes differ, one pass can be explained by a write of unknown outcome
     /// that takes effect between two reads.
     pub passes: usize,
-    /// Whether the system is known only by what it does. Before the first fault, a run then waits until requests succeed, and
-    /// learns which nodes serve them. A fault that finds nothing to affect is a note.
+    /// Whether the system can be observed only from outside. If so, a run waits before the first fault until
+    /// requests succeed, and learns which nodes serve them. A fault with nothing to affect only causes a
+    /// note.
     pub black_box: bool,
 }
 
@@ -39,35 +40,35 @@ impl Recovery {
 /// each expects.
 #[derive(Clone, Copy, Debug)]
 pub enum Scenario {
-    /// Every system supports it.
+    /// Supported by every system.
     RepeatedFaults,
-    /// Every system that tolerates a failure supports it.
+    /// For every system that tolerates a failure.
     FailoverUnderLoad,
     /// For a system that also tolerates nodes that go on sending, but receive nothing.
     InboundPartition,
     /// For a system that can remove a node that is down, other than the first.
     DeadNodeRemoval,
-    /// One that only this system has.
+    /// A system-specific scenario.
     Custom(&'static CustomScenario),
     /// For a system whose nodes answer, if only with an error, while others are down.
     Outage,
-    /// Every system supports it.
+    /// Supported by every system.
     Liveness,
-    /// For a system in which not only a leader serves clients.
+    /// For a system in which nodes other than the leader also serve clients.
     EveryNodeServes,
-    /// With the delay of every message that the system tolerates, if its options have their defaults.
+    /// Holds the message delay that the system tolerates with its default options.
     SlowNetwork(Duration),
-    /// Likewise with the time of every sync.
+    /// Holds the sync time that the system tolerates with its default options.
     SlowDisks(Duration),
-    /// Every system that tolerates a failure and can change its members supports it.
+    /// For every system that tolerates a failure and supports membership changes.
     Decommission,
-    /// Every system that tolerates a failure supports it.
+    /// For every system that tolerates a failure.
     Failover,
-    /// Every system that can change its members supports it.
+    /// For every system that supports membership changes.
     ShrinkAndGrow,
-    /// For a system that stops working when it has nothing to do.
+    /// For a system that quiesces when it is idle.
     Quiescence,
-    /// Every system that always answers supports it.
+    /// For every system that always answers.
     BadRequests,
 }
 
@@ -76,7 +77,7 @@ pub enum Scenario {
 pub struct CustomScenario {
     /// The name that `--scenario` takes.
     pub name: &'static str,
-    /// Its faults and its expectation, in one line.
+    /// The faults and the expectation, in one line.
     pub summary: &'static str,
     /// Draws its steps for a cluster of these nodes. All faults are healed after the last one.
     pub steps: fn(&[NodeId], &mut Rng) -> Vec<ScenarioStep>,
@@ -99,7 +100,7 @@ impl Scenario {
         self.describe().0
     }
 
-    /// Its faults and its expectation, in one line.
+    /// The faults and the expectation, in one line.
     pub fn summary(self) -> &'static str {
         self.describe().1
     }

@@ -1,7 +1,7 @@
-//! The state of a system over time, for people who read the report.
+//! The state of a system over time, for the report.
 //!
-//! A *state view* folds the probes of a run into *lanes*, such as one for each shard, which says who owns it. The report draws
-//! the lanes below the clients' operations. A view checks nothing: invariants do that.
+//! A *state view* folds the probes of a run into *lanes*, such as a lane per shard that shows its owner. The
+//! report draws the lanes below the clients' operations. A view checks nothing: invariants do that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,14 +11,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AnyProbe, NodeId, Probe, Time};
 
-/// The most lanes that a view keeps. A new one then replaces the lane without changes for the longest time.
+/// Maximum number of lanes in a view. Beyond it, a new lane replaces the least recently changed lane.
 const MAX_LANES: usize = 400;
-/// The most changes that a lane keeps.
+/// Maximum number of changes that a lane keeps.
 const MAX_CHANGES: usize = 120;
-/// Into how many parts the time of a quantity is divided at least, however many changes it has. Each has two changes at most.
+/// Minimum number of time intervals when a quantity is downsampled. Each interval keeps at most two changes.
 const LEAST_PARTS: u32 = 50;
 
-/// What a lane shows from some time on.
+/// The state of a lane between two changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum LaneState {
@@ -26,7 +26,7 @@ pub enum LaneState {
     Quantity(u64),
     /// Anything else. If it begins with a name and a number, such as `n2` or `group 2`, it has the colour of this number.
     Text(String),
-    /// Who owns which part of a circle.
+    /// The owners of the segments of a ring.
     Ring {
         /// The state in words: `ring 3: n1 n2 n4`.
         text: String,
@@ -35,11 +35,11 @@ pub enum LaneState {
     },
     /// An event, or several in close succession. It is drawn as a mark.
     Events {
-        /// How many.
+        /// Number of events.
         count: u64,
-        /// The time of the last one.
+        /// The time of the last event.
         until: Time,
-        /// The fields of a single one.
+        /// The fields of the event, if there is only one.
         fields: String,
     },
 }
@@ -78,14 +78,14 @@ impl From<&str> for LaneState {
     }
 }
 
-/// The state of one thing over time.
+/// The state of one subject over time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lane {
-    /// What it is about: `shard 3`.
+    /// The name of the subject: `shard 3`.
     pub subject: String,
     /// Each state with the time from which it holds. `None`: the subject is gone.
     pub changes: Vec<(Time, Option<LaneState>)>,
-    /// How many earlier changes are left out.
+    /// Number of earlier changes that are omitted.
     #[serde(default)]
     pub left_out: u64,
     /// Events, or steps of a rising quantity, that are closer to each other than this are joined.
@@ -118,7 +118,8 @@ impl Lane {
         }
     }
 
-    /// Adds events. A full lane closes its smallest gaps, so it still covers the whole run and shows the long pauses.
+    /// Adds events. A full lane merges its closest events, so it still covers the whole run and shows the
+    /// long pauses.
     fn add_events(&mut self, at: Time, events: LaneState) {
         self.changes.push((at, Some(events)));
         loop {
@@ -139,7 +140,7 @@ impl Lane {
         }
     }
 
-    /// Adds a change. It replaces the last one if that is a small step between two others.
+    /// Adds a change, replacing the previous change if that was a small intermediate step.
     fn join(&mut self, at: Time, state: Option<LaneState>) {
         use LaneState::Quantity;
         if let [.., (from, Some(Quantity(first))), (_, Some(Quantity(last)))] = &self.changes[..]
@@ -162,20 +163,20 @@ pub struct Lanes {
 }
 
 impl Lanes {
-    /// From now on, the subject is in this state.
+    /// Sets the current state of `subject`.
     ///
-    /// A subject is a noun and its name: `shard 3`. It may have several, joined by `of`: `chunk 3 of key 7`. The report marks it
-    /// if the explanation of an anomaly names one of them, or if the anomaly is about this key.
+    /// A subject is a noun and a name: `shard 3`. Several can be joined by `of`: `chunk 3 of key 7`. The
+    /// report highlights the lane if an anomaly's explanation or key matches any part.
     pub fn set(&mut self, subject: impl Into<String>, state: impl Into<LaneState>) {
         self.change(subject.into(), Some(state.into()));
     }
 
-    /// From now on, the subject no longer exists.
+    /// Records that `subject` no longer exists.
     pub fn end(&mut self, subject: impl Into<String>) {
         self.change(subject.into(), None);
     }
 
-    /// An event with these fields happens now. Its subject must have only events, and no states.
+    /// Records an event with these fields. Its subject must have only events, and no states.
     pub fn mark(&mut self, subject: String, fields: String) {
         let now = self.now;
         self.lane(subject).add_events(now, LaneState::Events { count: 1, until: now, fields });
@@ -207,9 +208,9 @@ type Fold<P> = Box<dyn FnMut(NodeId, &P, &mut Lanes) + Send>;
 
 /// Folds the probes of all nodes into lanes.
 pub struct StateView<P> {
-    /// Its heading: `Shards`.
+    /// The heading: `Shards`.
     pub name: &'static str,
-    /// What its lanes show, in one sentence.
+    /// A one-sentence description of the lanes.
     pub summary: &'static str,
     lanes: Lanes,
     fold: Fold<P>,
@@ -231,7 +232,7 @@ impl<P> StateView<P> {
         (self.fold)(node, probe, &mut self.lanes);
     }
 
-    /// What the view shows of the run.
+    /// Returns the recorded lanes.
     pub fn finish(self) -> RecordedView {
         RecordedView {
             name: self.name.to_owned(),
@@ -243,7 +244,7 @@ impl<P> StateView<P> {
 }
 
 impl<P: Probe> StateView<P> {
-    /// The same view over [`AnyProbe`]s. It ignores the probes of other systems.
+    /// Converts to a view over [`AnyProbe`]s. It ignores the probes of other systems.
     pub fn erased(self) -> StateView<AnyProbe> {
         let StateView { name, summary, mut fold, .. } = self;
         StateView::new(name, summary, move |node, probe: &AnyProbe, lanes| {
@@ -260,16 +261,16 @@ impl<P> fmt::Debug for StateView<P> {
     }
 }
 
-/// What a view shows of a whole run.
+/// The lanes that a view recorded during a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedView {
-    /// Its heading.
+    /// The heading.
     pub name: String,
-    /// What its lanes show.
+    /// A description of the lanes.
     pub summary: String,
     /// The lanes, sorted by their subjects as text.
     pub lanes: Vec<Lane>,
-    /// How many more lanes there were.
+    /// Number of omitted lanes.
     #[serde(default)]
     pub left_out: u64,
 }
@@ -312,7 +313,7 @@ mod tests {
 
     #[test]
     fn a_long_quantity_keeps_its_course_and_every_fall() {
-        // It rises to 100,000, and falls once.
+        // The quantity rises to 100,000, and falls once.
         let fall = |at: u64| if at < 70_000 { at } else { at - 3 };
         let view = recorded(false, (1..=100_000).map(|at| (at * 1000, 1, fall(at))));
         let lane = &view.lanes[0];

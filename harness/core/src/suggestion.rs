@@ -1,6 +1,7 @@
-//! What to answer to a misspelt name.
+//! Suggestions for misspelt names.
 
-/// Says that `name` is unknown and suggests the nearest of the known ones. `what` may name an owner: "bug of raft".
+/// An error message for an unknown `name`, with the closest known name. `what` may name an owner: "bug of
+/// raft".
 pub fn unknown<'a>(what: &str, name: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let known: Vec<&str> = known.into_iter().collect();
     let nearest = known

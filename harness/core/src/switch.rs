@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::fault::is_default;
 use crate::{FaultId, Link, Seed, Time};
 
-/// What happens to the messages of a link. The default changes nothing.
+/// The faults to apply to the messages of a link. The default changes nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LinkRule {
@@ -28,7 +28,7 @@ pub struct LinkRule {
     /// Every message takes this much longer.
     #[serde(with = "humantime_serde")]
     pub delay: Duration,
-    /// Every message takes longer by a random time up to this.
+    /// Maximum random delay added to every message.
     #[serde(with = "humantime_serde")]
     pub jitter: Duration,
     /// The percentage of messages that are dropped.
@@ -39,22 +39,22 @@ pub struct LinkRule {
     pub reorder: u8,
     /// The percentage of messages that arrive damaged.
     pub corrupt: u8,
-    /// The longest time for which a reordered message or the second copy of a duplicated one is held back; 0 for 30 ms.
+    /// Maximum delay of a reordered message or of a duplicate; 0 means 30 ms.
     #[serde(with = "humantime_serde", skip_serializing_if = "Duration::is_zero")]
     pub hold: Duration,
-    /// How many bytes the link carries per second; 0 for no limit. Messages wait until those before them are through.
+    /// The bandwidth in bytes per second; 0 means unlimited. Messages queue behind earlier messages.
     #[serde(skip_serializing_if = "is_default")]
     pub bandwidth: u32,
-    /// The longest time for which a message waits because of the bandwidth. Those that would wait longer are dropped.
+    /// Maximum queueing delay under a bandwidth limit. Messages that would wait longer are dropped.
     #[serde(with = "humantime_serde", skip_serializing_if = "Duration::is_zero")]
     pub queue: Duration,
 }
 
-/// The longest time for which a message is held back if the rule does not say.
+/// The default for `LinkRule::hold`.
 const SHORT_HOLD: Duration = Duration::from_millis(30);
 
 impl LinkRule {
-    /// The longest time for which the rule holds a message back, without the time that its bytes need on a slow link.
+    /// Maximum delay that the rule adds to a message, excluding transmission time on a slow link.
     pub fn longest_delay(&self) -> Duration {
         let holds = u32::from(self.reorder > 0) + u32::from(self.duplicate > 0);
         self.delay + self.jitter + self.queue + self.longest_hold() * holds
@@ -68,20 +68,20 @@ impl LinkRule {
 /// One arrival of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delivery {
-    /// When.
+    /// The arrival time.
     pub at: Time,
-    /// The bit that is flipped in this copy, counted from its first.
+    /// The index of the bit that is flipped in this copy.
     pub flip: Option<usize>,
 }
 
-/// What the switch decided about a message.
+/// The decision of the switch about a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fate {
-    /// How many messages the link carried before.
+    /// The 0-based sequence number on the link.
     pub sequence: u64,
-    /// Its arrivals; none if it was dropped.
+    /// The arrivals; empty if the message was dropped.
     pub deliveries: ArrayVec<Delivery, 2>,
-    /// What was done to it.
+    /// The faults applied to the message.
     pub applied: AppliedFaults,
 }
 
@@ -106,7 +106,7 @@ pub struct AppliedFaults {
 }
 
 impl AppliedFaults {
-    /// The names of those that apply, for traces and journals.
+    /// The names of the applied faults, for traces and journals.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         let AppliedFaults { cut, lost, overflowed, delayed, duplicated, reordered, corrupted } = self;
         let all = [
@@ -158,7 +158,7 @@ pub struct Switch {
     rules: BTreeMap<FaultId, FxHashMap<Link, LinkRule>>,
     /// How many messages each rule changed.
     affected: BTreeMap<FaultId, u64>,
-    /// When each link whose bandwidth a rule limits has carried every message so far.
+    /// When the queue of each bandwidth-limited link becomes empty.
     idle_at: BTreeMap<(FaultId, Link), Time>,
     counts: FxHashMap<Link, LinkCounts>,
 }
@@ -175,7 +175,7 @@ impl Switch {
         }
     }
 
-    /// Activates a rule on some links, in addition to those that are.
+    /// Activates a rule on some links, in addition to the active rules.
     pub fn install(&mut self, id: FaultId, links: &[Link], rule: LinkRule) {
         self.rules.insert(id, links.iter().map(|link| (*link, rule)).collect());
         self.affected.entry(id).or_default();
@@ -281,7 +281,7 @@ impl Switch {
         }
         let mut deliveries = ArrayVec::new();
         if applied.cut || applied.lost || applied.overflowed {
-            // What else was drawn does not matter for a dropped message.
+            // Other drawn faults do not apply to a dropped message.
             applied = AppliedFaults {
                 cut: applied.cut,
                 lost: applied.lost && !applied.cut,

@@ -20,9 +20,9 @@ pub enum FoundIn {
     Sim,
 }
 
-/// A named mistake that a system makes on request.
+/// A seeded bug: a named mistake that a plan can enable.
 ///
-/// A chapter keeps each as a constant. A node asks [`Context::has`](crate::Context::has) whether to make it.
+/// A chapter defines each bug as a constant. A node tests for it with [`Context::has`](crate::Context::has).
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct BugInfo {
     /// The name that `--bug` takes.
@@ -30,19 +30,19 @@ pub struct BugInfo {
     pub name: &'static str,
     /// The mistake, and which real system made it.
     pub summary: &'static str,
-    /// The anomaly that it causes.
+    /// The anomaly that the bug causes.
     pub anomaly: &'static str,
-    /// Where it can be found.
+    /// Where the bug can be found.
     pub found_in: FoundIn,
-    /// The plan that provokes it, as the JSON of a plan file, where the default plan does not.
+    /// A JSON plan that triggers the bug, if the default plan does not.
     #[serde(skip)]
     pub plan: Option<&'static str>,
 }
 
 /// Allowed behaviour that looks like a bug and must not be reported as one.
 ///
-/// It comes with a tempting invariant that does *not* hold. A run that violates it shows the behaviour; a run that
-/// never does proves nothing about the checkers.
+/// A control has a plausible invariant that does *not* hold. Only a run that violates this invariant shows
+/// the behaviour, and so tests the checkers for false positives.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Control {
     /// The name that `--control` takes.
@@ -50,7 +50,7 @@ pub struct Control {
     pub name: &'static str,
     /// Why the behaviour is allowed.
     pub summary: &'static str,
-    /// The plan that provokes it, as the JSON of a plan file, where the default plan does not.
+    /// A JSON plan that triggers the behaviour, if the default plan does not.
     #[serde(skip)]
     pub plan: Option<&'static str>,
     /// The invariant that does not hold.
@@ -58,12 +58,12 @@ pub struct Control {
     pub violates: fn() -> Invariant<AnyProbe>,
 }
 
-/// Why a system is known to fail as its authors describe it, without any mistake in building it.
+/// A known flaw in the published design of a system, as opposed to an implementation bug.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct KnownFlaw {
-    /// What breaks it.
+    /// A description of the flaw.
     pub summary: &'static str,
-    /// The plan that provokes it, as the JSON of a plan file, where the default plan does not.
+    /// A JSON plan that triggers the flaw, if the default plan does not.
     #[serde(skip)]
     pub plan: Option<&'static str>,
 }
@@ -71,16 +71,16 @@ pub struct KnownFlaw {
 /// A number or a choice of the system that a plan may set.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct OptionInfo {
-    /// Its name in the plan's `options`.
+    /// The name in the plan's `options`.
     pub name: &'static str,
-    /// What it does, with its unit.
+    /// A description that includes the unit.
     pub summary: &'static str,
-    /// What it counts.
+    /// The unit of the value.
     pub unit: Unit,
-    /// Its value when the plan does not set it.
+    /// The default value.
     pub default: u64,
-    /// The lowest and the highest value that a sweep draws. The system works with any combination of such values. A few seeds
-    /// go higher with a count, unless the nodes refuse to start with it.
+    /// The lowest and the highest value that a sweep draws. The system works with any combination of such
+    /// values. A few seeds draw a count above this range, if the nodes accept it.
     pub range: (u64, u64),
 }
 
@@ -94,7 +94,7 @@ impl OptionInfo {
         OptionInfo { name, summary, unit: Unit::Names(names), default: 0, range: (0, 0) }
     }
 
-    /// A number of its range as a plan has it.
+    /// Converts a number to its representation in a plan.
     pub fn value(&self, number: u64) -> Value {
         match self.unit {
             Unit::Count | Unit::Milliseconds => number.into(),
@@ -102,7 +102,7 @@ impl OptionInfo {
         }
     }
 
-    /// The number for a value in a plan. An error says what the option takes.
+    /// Converts a value in a plan to a number. The error describes the valid values.
     pub fn parse(&self, value: &Value) -> Result<u64, BootError> {
         let error =
             |expected: &str| BootError(format!("option `{}` is {value}; it takes {expected}", self.name));
@@ -116,11 +116,11 @@ impl OptionInfo {
     }
 }
 
-/// What an option counts.
+/// The unit of an option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unit {
-    /// Things such as entries or operations.
+    /// A number of items, such as entries or operations.
     Count,
     /// Time: an interval or a timeout.
     Milliseconds,
@@ -133,12 +133,12 @@ pub enum Unit {
 pub struct Tolerance {
     /// The group.
     pub nodes: Vec<NodeId>,
-    /// How many of them can fail.
+    /// Number of nodes that can fail.
     pub failures: usize,
 }
 
 impl Tolerance {
-    /// So many of the nodes can fail, but never all.
+    /// Up to `failures` nodes can fail, but never all nodes.
     pub fn up_to(failures: usize, nodes: &[NodeId]) -> Tolerance {
         Tolerance { nodes: nodes.to_vec(), failures: failures.min(nodes.len().saturating_sub(1)) }
     }
@@ -152,47 +152,49 @@ impl Tolerance {
 /// The failures that a cluster tolerates, in all its groups at once.
 type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
 
-/// What the harness needs to know about a system before it runs.
+/// The static description of a system.
 ///
-/// Start from [`SystemInfo::DEFAULT`] and name only what differs.
+/// Start from [`SystemInfo::DEFAULT`] and set only the fields that differ.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a promise of its own")]
 pub struct SystemInfo {
-    /// Its name on the command line.
+    /// The name on the command line.
     pub name: &'static str,
-    /// What names it if it is an external program: the file that describes it, or the name of one that Rashomon knows.
+    /// For an external program: the path of its system file, or the name of a built-in system file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<&'static str>,
-    /// The group in which it is listed, such as `consensus`.
+    /// The group in which the system is listed, such as `consensus`.
     pub family: &'static str,
-    /// What it is, in one line.
+    /// A one-line description.
     pub summary: &'static str,
     /// The paper that the chapter follows.
     pub paper: &'static str,
-    /// How many nodes run when the plan does not say.
+    /// The default number of nodes.
     pub nodes: u16,
     /// The roles of its nodes, in the order in which nodes are assigned.
     pub roles: &'static [RoleInfo],
-    /// The workloads that it can serve, the default first.
+    /// The supported workloads, the default first.
     pub workloads: &'static [&'static str],
-    /// Whether it answers a repeated (session, sequence) from memory instead of running it twice.
+    /// Whether the system answers a repeated (session, sequence) from memory instead of running it twice.
     pub sessions: bool,
     /// Whether a node answers every request sooner or later, even a bad one, unless its process ends first. A simulation
     /// checks this.
     pub always_answers: bool,
-    /// The scenarios that it supports, besides those that follow from its other fields.
+    /// The supported scenarios, besides those that the other fields imply.
     pub scenarios: &'static [Scenario],
-    /// How a run checks that it is healthy at the end.
+    /// How a run checks that the system is healthy at the end.
     pub recovery: Recovery,
-    /// Whether its nodes keep their state on disk. Without it, a kill loses everything by design.
+    /// Whether its nodes keep their state on disk. Otherwise, a kill loses everything by design.
     pub durable: bool,
-    /// The term that a node leads from now on, if this probe reports that. `None` for a system without leaders.
+    /// Returns the term if a probe announces a new leader. `None` for a system without leaders.
     #[serde(skip)]
     pub leads: Option<fn(&AnyProbe) -> Option<u64>>,
-    /// The failures that it tolerates once it has recovered from earlier ones. A run with a failover tests this.
+    /// The failures that the system tolerates once it has recovered from earlier ones. A run with a failover
+    /// tests this.
     #[serde(skip)]
     pub tolerates: Option<Tolerates>,
-    /// Whether it accepts a [`MembershipChange`](crate::MembershipChange). Otherwise its nodes are fixed.
+    /// Whether the system accepts a [`MembershipChange`](crate::MembershipChange). Otherwise its nodes are
+    /// fixed.
     pub membership: bool,
     /// Faults such as `slow-node` and `wipe` that are among its default faults, and that its sweeps draw.
     pub extra_faults: &'static [FaultKind],
@@ -203,11 +205,11 @@ pub struct SystemInfo {
     pub isolation: Option<&'static str>,
     /// The options that a plan may set.
     pub options: &'static [OptionInfo],
-    /// Its seeded bugs.
+    /// The seeded bugs.
     pub bugs: &'static [BugInfo],
-    /// Allowed behaviour of it that looks like a bug.
+    /// Allowed behaviour that looks like a bug.
     pub controls: &'static [Control],
-    /// Why it is known to fail, if it is. The zoo expects a violation even without a seeded bug.
+    /// A known design flaw, if any. The zoo expects a violation even without a seeded bug.
     pub flaw: Option<KnownFlaw>,
 }
 
@@ -241,7 +243,7 @@ impl SystemInfo {
 }
 
 impl SystemInfo {
-    /// What names it on the command line and in plans: its name, or the file that describes it.
+    /// The identifier on the command line and in plans: the system file, or else the name.
     pub fn argument(&self) -> &'static str {
         self.file.unwrap_or(self.name)
     }
@@ -251,8 +253,8 @@ impl SystemInfo {
         self.times(options).map(|(value, _)| value).max().map(Duration::from_millis)
     }
 
-    /// What is left of a tolerated `delay` with these options. A shorter timeout leaves less time for messages, and so may a
-    /// longer interval. So the delay shrinks by the factor by which each time differs from its default.
+    /// Scales a tolerated `delay` to these options. A shorter timeout leaves less time for messages, and so
+    /// may a longer interval. So the delay shrinks by the factor by which each time differs from its default.
     ///
     /// A count above its range can make a request pass more nodes, as more copies do in a pipeline. The delay shrinks by that
     /// factor too, but no request passes more than all `nodes`.
@@ -275,7 +277,7 @@ impl SystemInfo {
     }
 }
 
-/// What a node knows when its process starts.
+/// The startup configuration of a node.
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// The node itself.
@@ -284,7 +286,7 @@ pub struct Setup {
     pub nodes: Vec<NodeId>,
     /// The roles of all nodes.
     pub roles: Roles,
-    /// The seeded bugs to make.
+    /// The enabled seeded bugs.
     pub bugs: Vec<String>,
     /// The options that the plan sets.
     pub options: Map<String, Value>,
@@ -376,12 +378,12 @@ impl Setup {
 #[error("{0}")]
 pub struct BootError(pub String);
 
-/// A system: how to boot its nodes, and what must hold of them.
+/// A system: how to boot its nodes, and its invariants.
 pub trait System: Send + Sync + 'static {
     /// The types of its messages, timers, records, requests, replies and probes.
     type Protocol: Protocol;
 
-    /// What the harness needs to know.
+    /// The static description of the system.
     fn info() -> SystemInfo;
 
     /// A node that starts from the records of its log, in the order in which it persisted them.

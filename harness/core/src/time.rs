@@ -23,7 +23,7 @@ impl Time {
         Duration::from_nanos(self.0).as_secs_f64()
     }
 
-    /// How long after `earlier` this is; zero when it is not after.
+    /// The time elapsed since `earlier`, saturating at zero.
     pub fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
@@ -55,14 +55,14 @@ impl fmt::Display for Time {
     }
 }
 
-/// From the shortest to the longest time that something takes.
+/// An inclusive range of durations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct DurationRange {
-    /// At least.
+    /// The minimum.
     #[serde(with = "humantime_serde")]
     pub at_least: Duration,
-    /// At most.
+    /// The maximum.
     #[serde(with = "humantime_serde")]
     pub at_most: Duration,
 }

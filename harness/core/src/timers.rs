@@ -2,10 +2,10 @@
 
 use crate::Time;
 
-/// Named instants of a node's monotonic clock. Setting a timer again moves it.
+/// Named instants of a node's monotonic clock. Setting a timer again reschedules it.
 ///
-/// A node has few timers and moves them far more often than they fire. So moving one is cheap, and finding the next looks
-/// at all of them. They are in a vector, sorted by name, which is much faster to scan than a tree.
+/// A node has few timers and reschedules them far more often than they fire. So they are kept in a vector
+/// sorted by name: rescheduling is cheap, and a scan for the next timer is much faster than in a tree.
 #[derive(Debug)]
 pub struct Timers<T>(Vec<(T, Time)>);
 
@@ -20,7 +20,7 @@ impl<T: Ord> Timers<T> {
         self.0.binary_search_by(|(other, _)| other.cmp(timer))
     }
 
-    /// Sets a timer for an instant, or moves it there.
+    /// Sets or reschedules a timer.
     pub fn set(&mut self, timer: T, at: Time) {
         match self.position(&timer) {
             Ok(position) => self.0[position].1 = at,
@@ -35,12 +35,12 @@ impl<T: Ord> Timers<T> {
         }
     }
 
-    /// The earliest instant.
+    /// When the next timer is due.
     pub fn next(&self) -> Option<Time> {
         self.0.iter().map(|(_, at)| *at).min()
     }
 
-    /// Removes the earliest timer if it is due. Of several for one instant, the first by name is the earliest.
+    /// Removes the earliest timer if it is due. Ties are broken by name.
     pub fn pop_due(&mut self, now: Time) -> Option<T> {
         let next = self.next().filter(|next| *next <= now)?;
         let position = self.0.iter().position(|(_, at)| *at == next)?;

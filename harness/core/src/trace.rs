@@ -1,4 +1,4 @@
-//! What happened inside a world, in enough detail to draw it.
+//! Traces of the events inside a world, for diagrams.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::{Link, NodeId, ProbeRecord, Time};
 pub enum TraceEvent {
     /// A node sent a message.
     Message {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The sender and the receiver.
         link: Link,
@@ -18,46 +18,46 @@ pub enum TraceEvent {
         sequence: u64,
         /// When its copies arrive; empty if the network dropped it.
         arrivals: Vec<Time>,
-        /// Why it was dropped, or what else the network did to it: `cut`, `lost`, `delayed`, ...
+        /// The faults applied to the message: `cut`, `lost`, `delayed`, ...
         fate: Vec<String>,
-        /// Its content.
+        /// The content.
         text: String,
     },
     /// A message arrived, and the node did not receive it.
     Undelivered {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The sender and the receiver.
         link: Link,
         /// The message's number on its link.
         sequence: u64,
-        /// Why.
+        /// The reason.
         because: String,
     },
     /// A client sent a request.
     Request {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The client.
         process: u64,
-        /// The node that it sent the request to.
+        /// The receiver.
         node: NodeId,
         /// The number of this attempt among those of all clients. A request that arrives twice has two events.
         attempt: u64,
-        /// When it arrives; missing if the network dropped it or the node refused the connection.
+        /// When the request arrives; `None` if the network dropped it or the node refused the connection.
         arrives: Option<Time>,
         /// The number of messages that the link from the clients to the node carried before.
         #[serde(default)]
         sequence: u64,
-        /// What the network did to it: `cut`, `lost`, `delayed`, ...
+        /// The faults applied to the request: `cut`, `lost`, `delayed`, ...
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         fate: Vec<String>,
-        /// Its content.
+        /// The content.
         text: String,
     },
     /// An attempt ended for the client: with an answer, or because the node died.
     Answer {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The client.
         process: u64,
@@ -65,20 +65,20 @@ pub enum TraceEvent {
         node: NodeId,
         /// The number of the attempt.
         attempt: u64,
-        /// When the client receives it; missing if the network dropped it.
+        /// When the client receives the answer; `None` if the network dropped it.
         arrives: Option<Time>,
         /// The number of messages that the link from the node to the clients carried before.
         #[serde(default)]
         sequence: u64,
-        /// What the network did to it.
+        /// The faults applied to the answer.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         fate: Vec<String>,
-        /// Its content.
+        /// The content.
         text: String,
     },
     /// A timer fired.
     Timer {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The node.
         node: NodeId,
@@ -87,25 +87,25 @@ pub enum TraceEvent {
     },
     /// Records became durable.
     Durable {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The node.
         node: NodeId,
-        /// How many records and checkpoints.
+        /// Number of records and checkpoints.
         writes: usize,
     },
-    /// A node reported something about itself.
+    /// A node emitted a probe.
     Probe {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The node.
         node: NodeId,
-        /// The report.
+        /// The probe.
         probe: ProbeRecord,
     },
     /// A process started.
     Boot {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The node.
         node: NodeId,
@@ -114,7 +114,7 @@ pub enum TraceEvent {
     },
     /// A process ended.
     End {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The node.
         node: NodeId,
@@ -123,14 +123,14 @@ pub enum TraceEvent {
     },
     /// A process was paused.
     Paused {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The node.
         node: NodeId,
     },
     /// A paused process continued.
     Resumed {
-        /// When.
+        /// The time of the event.
         at: Time,
         /// The node.
         node: NodeId,
@@ -143,12 +143,12 @@ pub enum TraceEvent {
 pub struct Trace {
     /// The events in the order in which they happened.
     pub events: Vec<TraceEvent>,
-    /// How many more events there were.
+    /// Number of omitted events.
     pub left_out: u64,
 }
 
 impl TraceEvent {
-    /// When it happened.
+    /// The time of the event.
     pub fn at(&self) -> Time {
         match self {
             TraceEvent::Message { at, .. }

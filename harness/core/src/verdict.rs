@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// The result of a check. Of several, the greatest counts, so that `unknown` never hides `invalid`.
+/// The result of a check. Results combine to their maximum, so that `unknown` never hides `invalid`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Validity {
@@ -28,7 +28,7 @@ impl fmt::Display for Validity {
     }
 }
 
-/// What kind of thing a system did wrong. Of several, the first one here names a run.
+/// The class of a violation. A run with several classes is reported with the first in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Class {
@@ -51,7 +51,7 @@ impl fmt::Display for Class {
     }
 }
 
-/// Why a test fell short of a verdict.
+/// Why a test could not reach a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
@@ -59,7 +59,7 @@ pub enum Cause {
     Vacuous,
     /// A limit of time or memory was reached.
     Budget,
-    /// The system failed, and a fault that it may not survive can explain that.
+    /// The system failed, possibly because of a fault that it is not required to survive.
     Inconclusive,
     /// The machine was too busy for a system to keep its deadlines.
     Starved,
@@ -72,9 +72,9 @@ pub enum Cause {
 /// Something that makes a verdict `unknown` at best.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// Its kind, for programs.
+    /// The machine-readable cause.
     pub cause: Cause,
-    /// What happened, for people.
+    /// A human-readable description.
     pub text: String,
 }
 
@@ -88,12 +88,12 @@ impl Problem {
 /// One violation, with the evidence that shows it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Anomaly {
-    /// Its name in the literature: `nonlinearizable`, `lost-element`, `election-safety`, ...
+    /// The name in the literature: `nonlinearizable`, `lost-element`, `election-safety`, ...
     pub name: String,
-    /// The key that it concerns, if the data has independent parts.
+    /// The affected key, if the data has independent parts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The indices of the few events in the history that show it. Without any one of them it would not show.
+    /// The indices of a minimal set of history events that shows the anomaly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<u64>,
     /// Evidence that is not in the history, one line each, such as probes of nodes.
@@ -101,7 +101,7 @@ pub struct Anomaly {
     pub evidence: Vec<String>,
     /// Why these events cannot all be true, in one or two sentences.
     pub because: String,
-    /// Further details for programs and drawings.
+    /// Machine-readable details, also used for diagrams.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub details: Map<String, Value>,
 }
@@ -111,23 +111,23 @@ pub struct Anomaly {
 pub struct Verdict {
     /// The checker's name.
     pub checker: String,
-    /// The class of the violations that it looks for.
+    /// The class of the violations that the checker looks for.
     #[serde(default)]
     pub class: Class,
-    /// Its result.
+    /// The result.
     pub valid: Validity,
-    /// One line for people: what was checked, or what is wrong.
+    /// A one-line summary of the check or the violation.
     pub summary: String,
-    /// Every violation that it found, the worst first.
+    /// Every violation found, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<Anomaly>,
     /// What could not be decided and why, if `valid` is unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown: Vec<String>,
-    /// The kind of all these reasons, if the history was vacuous or the budget ran out.
+    /// The common cause of the entries in `unknown`, if the history was vacuous or the budget ran out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// Numbers for programs: the method, counts, quantiles.
+    /// Machine-readable statistics: the method, counts, quantiles.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub stats: Map<String, Value>,
 }
@@ -168,7 +168,7 @@ impl Verdict {
         Verdict { valid: Validity::Invalid, anomalies, ..Verdict::valid(checker, summary) }
     }
 
-    /// The same verdict with one more number.
+    /// Adds a statistic.
     pub fn with_stat(mut self, name: &str, value: impl Into<Value>) -> Verdict {
         self.stats.insert(name.to_owned(), value.into());
         self

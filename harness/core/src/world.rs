@@ -18,13 +18,13 @@ pub struct Call {
     pub sequence: u64,
     /// The nodes that serve the request, in the order in which the client tries them.
     pub nodes: Vec<NodeId>,
-    /// Whether it only reads. A read of unknown outcome has no effect, so it counts as `fail`.
+    /// Whether the request only reads. A read of unknown outcome has no effect, so it counts as `fail`.
     pub read_only: bool,
     /// The request, without `msg_id`, `session` and `sequence`.
     pub body: Body,
-    /// When it may go on from the first node to the others.
+    /// When the client may fall back from the first node to other nodes.
     pub fallback: Fallback,
-    /// Whether it uses connections that are kept for such calls, so that it has one while all others are blocked.
+    /// Whether the call uses reserved connections, which stay available while all others are blocked.
     pub reserved: bool,
 }
 
@@ -43,29 +43,30 @@ impl Call {
     }
 }
 
-/// A sync that begins.
+/// The start of a sync.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncBegins {
     /// The kinds of records: a bit for each.
     pub records: u64,
-    /// Whether the step that wrote them sent a message or a reply first, which has not waited for them.
+    /// Whether the step sent a message or reply before it wrote these records, and so did not wait for the
+    /// sync.
     pub has_sent: bool,
     /// How long the sync takes.
     pub takes: Duration,
 }
 
-/// What the nodes have used so far. A field is `None` if the world cannot know it.
+/// The resource usage of the nodes so far. A field is `None` if the world cannot know it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
     /// Messages or packets between nodes.
     pub messages: Option<u64>,
-    /// Their bytes.
+    /// Bytes sent between nodes.
     pub bytes: Option<u64>,
     /// Syncs of all nodes.
     pub syncs: Option<u64>,
     /// The CPU time of the nodes that run, in nanoseconds.
     pub cpu: Option<u64>,
-    /// The highest peak of resident memory among them, in bytes.
+    /// The highest peak of resident memory of a running node, in bytes.
     pub memory: Option<u64>,
 }
 
@@ -76,23 +77,23 @@ pub enum Event {
     Completion {
         /// The process that made the call.
         process: u64,
-        /// How it ended.
+        /// The outcome of the call.
         outcome: Outcome,
     },
-    /// A node reported something about itself.
+    /// A node emitted a probe.
     Probe {
-        /// When it did.
+        /// The time of the probe.
         at: Time,
         /// The node.
         node: NodeId,
-        /// The report.
+        /// The probe.
         probe: AnyProbe,
     },
-    /// A node begins to sync records. Only a world that was asked to [report syncs](World::report_syncs) says so.
+    /// A node begins to sync records. Emitted only after [`World::report_syncs`].
     Sync {
         /// The node.
         node: NodeId,
-        /// What it syncs.
+        /// The details of the sync.
         sync: SyncBegins,
     },
     /// A program has violated one of its assertions. The world has the evidence when its nodes have ended.
@@ -106,20 +107,20 @@ pub enum Event {
     Crash {
         /// The node.
         node: NodeId,
-        /// How it ended, and the last lines of its log.
+        /// How the process ended, and the last lines of its log.
         report: String,
     },
     /// A program ended although no fault killed it. It stays down until [`World::revive`], unless it was asked to end
     /// or its system file restarts it.
     Exit {
-        /// The circumstances.
+        /// The details of the exit.
         exit: Box<ProcessExit>,
-        /// How it ended, and the last lines of its log.
+        /// How the process ended, and the last lines of its log.
         report: String,
     },
     /// A program did not stop when it was asked to, and was killed.
     NotStopped {
-        /// The time that it had.
+        /// The timeout that expired.
         timeout: Duration,
         /// The node, and the last lines of its log.
         report: String,
@@ -128,10 +129,11 @@ pub enum Event {
     NotReady {
         /// The node.
         node: NodeId,
-        /// How long it had, and the last lines of its log.
+        /// The timeout that expired, and the last lines of the node's log.
         report: String,
     },
-    /// The harness cannot control the clock or disk of a program any more, and ends it. The program is not to blame.
+    /// The harness cannot control the clock or disk of a program any more, and ends it. This is not a failure
+    /// of the program.
     LostControl {
         /// The node.
         node: NodeId,
@@ -150,15 +152,15 @@ pub enum Event {
     },
 }
 
-/// Why the world could not do what was asked.
+/// An error of a [`World`] operation.
 #[derive(Debug, Error)]
 pub enum WorldError {
-    /// The machine refused.
+    /// An operating system error.
     #[error("{context}: {source}")]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         context: String,
-        /// The refusal.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// A node failed.
@@ -166,7 +168,7 @@ pub enum WorldError {
     Node {
         /// The node.
         node: NodeId,
-        /// What is wrong with it, with the last lines of its log.
+        /// The reason, with the last lines of the node's log.
         reason: String,
     },
     /// A fault is still active after it was healed.
@@ -185,24 +187,24 @@ pub trait World {
     /// Starts a call, which ends with an [`Event::Completion`]. A process has at most one open call.
     fn call(&mut self, call: Call);
 
-    /// The longest time that a call may take.
+    /// Maximum duration of a call.
     fn call_limit(&self) -> Duration {
         Policy::default().deadline
     }
 
-    /// Lets later calls take so many times as long as usual. Only the nodes of a system in Rust are tested that way.
+    /// Multiplies the timeouts of later calls. Used only for systems written in Rust.
     fn scale_timeouts(&mut self, _times: u32) {}
 
     /// Activates a disruption until it is healed.
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError>;
 
-    /// Begins to end a disruption that needs time for that, such as a rolling restart. Returns whether it can be healed now
-    /// without being cut short.
+    /// Begins to wind down a gradual disruption, such as a rolling restart. Returns whether it can be healed
+    /// now without being cut short.
     fn prepare_heal(&mut self, _id: FaultId) -> bool {
         true
     }
 
-    /// Ends a disruption and returns what it did. Healing twice is harmless.
+    /// Ends a disruption and returns its impact. Healing twice is harmless.
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError>;
 
     /// Checks that no fault is active any more: every node runs, every link is clear, every clock is right.
@@ -230,19 +232,19 @@ pub trait World {
     /// Makes every sync an [`Event::Sync`] from now on, if the world knows when a sync begins.
     fn report_syncs(&mut self) {}
 
-    /// Reports the syncs and restarts of a reference system from now on, as [events](AnyProbe::event) or as [`Event::Sync`].
-    /// Those of a program are always reported.
+    /// Reports the syncs and restarts of a reference system from now on, as [events](AnyProbe::event) or as
+    /// [`Event::Sync`]. For a program, they are always reported.
     fn report_events(&mut self) {}
 
     /// The nodes that run now, neither dead nor paused.
     fn running(&self) -> Vec<NodeId>;
 
-    /// Those of the running nodes that have finished starting.
+    /// The running nodes that have finished starting.
     fn ready(&self) -> Vec<NodeId> {
         self.running()
     }
 
-    /// How many messages each link has delivered so far. Empty if they do not pass the harness.
+    /// How many messages each link has delivered so far. Empty if messages bypass the harness.
     fn delivered(&mut self) -> Vec<(Link, u64)> {
         Vec::new()
     }
@@ -263,7 +265,7 @@ pub trait World {
         0
     }
 
-    /// What the nodes have used so far. In real time, this holds the clients up for a moment.
+    /// The resource usage of the nodes so far. In real time, sampling it briefly delays the clients.
     fn usage(&mut self) -> Usage {
         Usage::default()
     }
@@ -273,6 +275,6 @@ pub trait World {
         String::new()
     }
 
-    /// The next event, waiting for it no later than `until`.
+    /// Waits for the next event, at most until `until`.
     fn poll(&mut self, until: Time) -> Option<Event>;
 }

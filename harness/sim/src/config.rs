@@ -7,35 +7,35 @@ use rashomon_core::client::Policy;
 use rashomon_core::{DurationRange, Link, Map, Seed, Time, Value};
 use serde::{Deserialize, Serialize};
 
-/// A simulated run.
+/// The configuration of a simulated run.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// How many nodes.
+    /// Number of nodes.
     pub nodes: u16,
-    /// All random draws of the world descend from it.
+    /// The root seed of all random draws in the world.
     pub seed: Seed,
-    /// The seeded bugs that the nodes make.
+    /// The seeded bugs to enable.
     pub bugs: Vec<String>,
     /// The options of the system that the plan sets.
     pub options: Map<String, Value>,
     /// The time limits and retries of clients.
     pub policy: Policy,
-    /// How fast machines and network are.
+    /// The latencies of machines and the network.
     pub timing: Timing,
     /// Whether messages and records are encoded as JSON and decoded again, as on a real network and disk.
     ///
-    /// This costs more than everything else together. It changes nothing unless a type does not survive its own encoding
-    /// or a message is too large for a packet. It exists to find exactly these.
+    /// Encoding costs more than the rest of the simulation. Its only purpose is to find types that do not
+    /// round-trip and messages that are too large for a packet.
     pub through_json: bool,
     /// Whether the [limits](rashomon_core::Context::limit) of the nodes are small.
     pub small_limits: bool,
-    /// Whether a duplicate between nodes is the copy of an older message of the same kind. It arrives in place of the new
-    /// message, which becomes the late one.
+    /// Whether a duplicate between nodes is the copy of an older message of the same kind. The old message
+    /// arrives first, and the new message is delayed.
     pub stale_duplicates: bool,
-    /// The fates of single messages, whatever the seed and the rules of the links say. The key is the link and the number of
-    /// messages that it carried before. Shrinking a run and replaying a shrunk run need it.
+    /// The fates of single messages, overriding the seed and the link rules. The key is the link and the
+    /// message's sequence number on it. Used to shrink runs and to replay shrunk runs.
     pub overrides: BTreeMap<(Link, u64), Override>,
-    /// The largest number of events that the trace keeps. With 0 there is no trace, and it costs nothing.
+    /// Maximum number of events in the trace. 0 disables tracing.
     pub trace: usize,
     /// The trace keeps nothing before this instant.
     pub trace_from: Time,
@@ -45,11 +45,11 @@ pub struct Config {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Override {
-    /// It is lost.
+    /// The message is lost.
     Drop,
-    /// It arrives once, undamaged, as soon as if no rule were active.
+    /// The message arrives once, intact, with its normal latency.
     Pass,
-    /// It arrives once, undamaged, after this time.
+    /// The message arrives once, intact, after this delay.
     Deliver(#[serde(with = "humantime_serde")] Duration),
 }
 
@@ -73,7 +73,7 @@ impl Config {
     }
 }
 
-/// How long things take in the simulation while no fault is active.
+/// Simulated latencies while no fault is active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Timing {
@@ -99,7 +99,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// Returns an error that says which time cannot be used, and why.
+    /// Checks the latencies. The error names the invalid latency and the reason.
     pub fn validate(&self) -> Result<(), String> {
         let times = [
             ("a message", self.message),
@@ -111,7 +111,7 @@ impl Timing {
             if at_least > at_most {
                 Err(format!("{what} takes at least {at_least:?} and at most {at_most:?}"))
             } else if at_least.is_zero() {
-                // A loop of things that take no time would never let time pass.
+                // With zero latency, a loop of events would keep time from advancing.
                 Err(format!("{what} takes no time"))
             } else if at_most > Duration::from_hours(1) {
                 Err(format!("{what} takes longer than an hour"))

@@ -8,11 +8,11 @@ use rashomon_core::Rng;
 pub(crate) enum Write<R> {
     /// Adds a record.
     Append(R),
-    /// Replaces all records by these, or none of them.
+    /// Atomically replaces all records.
     Checkpoint(Vec<R>),
 }
 
-/// A log that loses what was not synced.
+/// A log that can lose unsynced writes.
 ///
 /// As in the live world, a sync covers every write that waits when it begins. Later writes are only in the memory of the
 /// process and are lost with it.
@@ -27,7 +27,6 @@ pub(crate) struct Disk<R> {
 }
 
 impl<R> Disk<R> {
-    /// An empty log.
     pub(crate) fn new() -> Disk<R> {
         Disk { log: Vec::new(), syncing: Vec::new(), waiting: Vec::new() }
     }
@@ -42,7 +41,7 @@ impl<R> Disk<R> {
         self.waiting.push(write);
     }
 
-    /// Begins to sync what waits. Returns the number of writes, or 0 if a sync is in progress or nothing waits.
+    /// Begins to sync the pending writes. Returns their number, or 0 if a sync is already in progress.
     pub(crate) fn begin_sync(&mut self) -> usize {
         if !self.syncing.is_empty() {
             return 0;
@@ -73,8 +72,8 @@ impl<R> Disk<R> {
         }
     }
 
-    /// The process dies. The operating system still has the records that it was given. A checkpoint that was not finished
-    /// is lost, with everything after it.
+    /// Simulates the death of the process. The operating system still has the records that it was given. A
+    /// checkpoint that was not finished is lost, with everything after it.
     pub(crate) fn process_died(&mut self) {
         self.waiting.clear();
         for write in std::mem::take(&mut self.syncing) {
@@ -85,8 +84,8 @@ impl<R> Disk<R> {
         }
     }
 
-    /// The power fails: the data being synced is cut at a random byte, and a torn record is dropped at the next start.
-    /// Returns how many bytes were lost, if each record has so many `bytes`.
+    /// The power fails: the data being synced is cut at a random byte, and a torn record is dropped at the
+    /// next start. Returns the number of lost bytes; `bytes` gives the size of a record.
     pub(crate) fn power_failed(&mut self, rng: &mut Rng, bytes: impl Fn(&R) -> u64) -> u64 {
         self.waiting.clear();
         let writes = std::mem::take(&mut self.syncing);
@@ -106,11 +105,11 @@ impl<R> Disk<R> {
     }
 }
 
-/// Its size on a real disk without checksums.
+/// The size of a write on a real disk without checksums.
 fn size<R>(write: &Write<R>, bytes: impl Fn(&R) -> u64) -> u64 {
     match write {
         Write::Append(record) => bytes(record),
-        // One more for the folder entry, without which a checkpoint does not exist.
+        // One extra byte stands for the directory entry, without which a checkpoint does not exist.
         Write::Checkpoint(records) => 1 + records.iter().map(bytes).sum::<u64>(),
     }
 }

@@ -11,32 +11,33 @@ use rashomon_core::{
 
 use crate::disk::Disk;
 
-/// The most inputs that wait for a paused process. Further ones are dropped, as by a full socket buffer.
+/// Maximum number of inputs that wait for a paused process. Further ones are dropped, as by a full socket
+/// buffer.
 const MAX_WAITING: usize = 4096;
-/// The most messages that a node receives in a second without clients. More are a storm: each message causes the next.
+/// Maximum number of messages that a node may receive per second without clients. More indicate a message
+/// storm.
 const MAX_MESSAGES: u64 = 50_000;
-/// How many more it may receive for each attempt of a client.
+/// Number of additional messages allowed per client attempt.
 const MESSAGES_PER_ATTEMPT: u64 = 20;
 
-/// A message on its way, with what the live world puts into the header of a frame.
+/// A message in flight, with the fields of the live world's frame header.
 #[derive(Clone, Debug)]
 pub(crate) struct Envelope {
     /// The sender.
     pub(crate) from: NodeId,
     /// The incarnation of the sender.
     pub(crate) incarnation: u32,
-    /// How many messages the link carried before.
+    /// The 0-based sequence number on the link.
     pub(crate) sequence: u64,
-    /// The message.
     pub(crate) message: AnyValue,
 }
 
-/// A client's request on its way.
+/// A client request in flight.
 #[derive(Debug)]
 pub(crate) struct ClientRequest {
     /// The ticket for the answer.
     pub(crate) ticket: u64,
-    /// The request, or the answer to one that cannot be parsed.
+    /// The parsed request, or the error to reply with.
     pub(crate) request: Result<AnyValue, RpcError>,
 }
 
@@ -55,28 +56,28 @@ pub(crate) enum Input {
 
 /// The process of a node.
 pub(crate) enum ProcessState {
-    /// It serves, unless it is paused.
+    /// Serving, unless paused.
     Running(Box<dyn AnyNode>),
-    /// It does not serve yet.
+    /// Not serving yet.
     Starting,
-    /// A fault killed it.
+    /// Killed by a fault.
     Killed,
-    /// It ended by itself for this reason, and stays down.
+    /// Exited by itself for this reason, and stays down.
     Crashed(String),
 }
 
-/// What happened to a node and its disk, over all incarnations.
+/// Counters of a node and its disk, over all incarnations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeCounters {
-    /// Inputs that its state machine handled: starts, messages, timers and requests.
+    /// Inputs that the state machine handled: starts, messages, timers and requests.
     pub steps: u64,
-    /// Messages that reached its state machine.
+    /// Messages that reached the state machine.
     pub received: u64,
     /// Messages that were damaged on the way and dropped because of their checksum.
     pub damaged: u64,
-    /// Messages that reached its state machine after one of a later incarnation of their sender.
+    /// Messages that reached the state machine after a message from a later incarnation of their sender.
     pub stale: u64,
-    /// Messages and requests that needed the node while it was dead or paused.
+    /// Messages and requests that were addressed to the node while it was dead or paused.
     pub missed: u64,
     /// Messages dropped because too many were waiting.
     pub overflowed: u64,
@@ -104,11 +105,9 @@ impl AddAssign for NodeCounters {
 
 /// A node, its process and its machine.
 pub(crate) struct Host {
-    /// The node.
     pub(crate) node: NodeId,
-    /// How often its process was started.
+    /// Number of times the process was started.
     pub(crate) incarnation: u32,
-    /// Its process.
     pub(crate) process: ProcessState,
     /// Whether a fault pauses the process.
     pub(crate) paused: bool,
@@ -122,29 +121,27 @@ pub(crate) struct Host {
     pub(crate) rng: Rng,
     /// The wall clock of its machine.
     pub(crate) wall: WallClock,
-    /// The clock that its timers follow.
+    /// The clock that timers follow.
     pub(crate) monotonic: MonotonicClock,
-    /// Its timers.
     pub(crate) timers: Timers<AnyTimer>,
-    /// When the queue has a wake-up event for its timers.
+    /// The time of the queued wake-up event for the timers.
     wake_up: Option<Time>,
     /// Effects that wait for the disk.
     pub(crate) gate: Gate<VisibleEffect>,
-    /// Its disk.
     pub(crate) disk: Disk<AnyValue>,
     /// How much longer each sync takes.
     pub(crate) disk_delay: Option<DurationRange>,
-    /// How many times as long its work takes.
+    /// The factor by which the node's work is slowed.
     pub(crate) slowdown: u8,
-    /// How many of its records are durable when the sync in progress ends.
+    /// Number of records that will be durable when the current sync ends.
     pub(crate) syncing: u64,
     /// The latest incarnation of each node that this process received a message from.
     pub(crate) incarnations: Vec<u32>,
-    /// What happened to it.
     pub(crate) counters: NodeCounters,
-    /// The millisecond of its last step, and the number of steps in it.
+    /// The millisecond of the last step, and the number of steps in that millisecond.
     last_steps: (u64, u32),
-    /// The second of its last message, the number of messages in it, and the attempts of all clients before them.
+    /// The second of the last message, the number of messages in that second, and the number of earlier
+    /// client attempts.
     last_messages: (u64, u64, u64),
 }
 
@@ -192,7 +189,7 @@ impl Host {
         }
     }
 
-    /// Why it does not serve; `None` if it does.
+    /// Why the node does not serve; `None` if it does.
     pub(crate) fn problem(&self) -> Option<String> {
         match &self.process {
             ProcessState::Killed => Some("is not running".to_owned()),
@@ -203,7 +200,7 @@ impl Host {
         }
     }
 
-    /// Keeps an input until the process continues. Returns false if too many wait already.
+    /// Buffers an input until the process resumes. Returns false if the buffer is full.
     pub(crate) fn keep(&mut self, input: Input) -> bool {
         let fits = match input {
             Input::Message(_) | Input::Request(_) => self.waiting.len() < MAX_WAITING,
@@ -216,7 +213,7 @@ impl Host {
         fits
     }
 
-    /// Forgets everything that was in the memory of a process.
+    /// Discards the in-memory state of the process.
     pub(crate) fn clear(&mut self) {
         self.timers = Timers::default();
         self.wake_up = None;
@@ -237,7 +234,7 @@ impl Host {
         needed
     }
 
-    /// Whether a wake-up event is the expected one, and not one that an earlier event has replaced.
+    /// Whether the wake-up event at `now` is still current. An earlier wake-up may have replaced it.
     pub(crate) fn expects_wake_up(&mut self, now: Time) -> bool {
         let expected = self.wake_up == Some(now);
         if expected {
@@ -246,15 +243,15 @@ impl Host {
         expected
     }
 
-    /// Sets the clocks. Timers that are set are now due at other instants of the world.
+    /// Sets the clock skews, which changes when pending timers are due in world time.
     pub(crate) fn set_clock(&mut self, now: Time, skews: Vec<Skew>) {
         self.wall.set(now, skews);
         self.monotonic.set_rate(now, self.wall.rate());
         self.wake_up = None;
     }
 
-    /// Counts a message, after so many `attempts` of all clients. Returns false if there are far more messages in this second
-    /// than timers and clients can cause.
+    /// Counts a message. `attempts` is the total of client attempts so far. Returns false if there are far
+    /// more messages in this second than timers and clients can cause.
     pub(crate) fn count_message(&mut self, now: Time, attempts: u64) -> bool {
         const SECOND: u64 = 1_000_000_000;
         let (second, messages, before) = &mut self.last_messages;

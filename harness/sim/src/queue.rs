@@ -44,7 +44,6 @@ impl Key {
 }
 
 impl<T> Queue<T> {
-    /// An empty queue.
     pub(crate) fn new() -> Queue<T> {
         Queue { order: BinaryHeap::new(), events: Vec::new(), free: Vec::new(), added: 0 }
     }

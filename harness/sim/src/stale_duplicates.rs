@@ -1,7 +1,8 @@
-//! Copies of old messages, which arrive when they do the most harm.
+//! Stale duplicates: copies of old messages, delivered when they are most likely to cause harm.
 //!
-//! A node may mistake an old answer for a new one only while it waits for such an answer. That is often for one round trip, so a
-//! copy with a random delay hardly ever meets it. But a new message of the same kind on the same link marks exactly this moment.
+//! A node can mistake an old reply for a new reply only while it waits for one. This window is often a single
+//! round trip, so a randomly delayed copy rarely hits it. A new message of the same kind on the same link
+//! marks the window exactly.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Write as _};
@@ -10,15 +11,15 @@ use rashomon_core::{Link, Seed};
 
 use crate::host::Envelope;
 
-/// How many messages of a kind each link keeps. Each is replaced a quarter as often as the one before, so their ages range from
-/// one message to about a thousand.
+/// Number of messages kept per link and kind. Each slot is replaced a quarter as often as the previous slot,
+/// so their ages range from one message to about a thousand.
 const KEPT: u32 = 6;
 
 /// Some of the messages that each link has carried.
 #[derive(Debug)]
 pub(crate) struct StaleDuplicates {
     seed: Seed,
-    /// How many names make a kind: from 1 to 4.
+    /// Number of leading type and variant names that identify a kind of message: 1 to 4.
     names: u64,
     kept: BTreeMap<(Link, u64), Vec<Envelope>>,
 }
@@ -39,7 +40,7 @@ impl StaleDuplicates {
         } else {
             kept[(random.trailing_zeros() / 2).min(KEPT - 1) as usize] = new.clone();
         }
-        // Traces and schedules know it by the message that caused it.
+        // Traces and schedules identify the duplicate by the message that triggered it.
         old.map(|old| Envelope { sequence: new.sequence, ..old })
     }
 }
@@ -56,7 +57,7 @@ fn kind(message: &impl Debug, names: u64) -> u64 {
             if text.starts_with(|first: char| first.is_ascii_uppercase()) {
                 *self = Names { hash: self.hash.split(text), left: self.left - 1 };
             }
-            // A list holds data. The error ends the output.
+            // Stop at a list, which holds only data. Returning an error stops the formatting.
             if self.left == 0 || text == "[" { Err(fmt::Error) } else { Ok(()) }
         }
     }

@@ -1,10 +1,10 @@
-//! Records what happens in the world, for drawings.
+//! Records the events of the world, for diagrams.
 
 use std::fmt::Debug;
 
 use rashomon_core::{Time, Trace, TraceEvent, plain};
 
-/// The longest text of a message, request or timer.
+/// Maximum text length of a message, request or timer, in bytes.
 const MAX_TEXT: usize = 400;
 
 /// Records a trace, if the configuration asks for one.
@@ -39,7 +39,7 @@ impl Tracer {
     }
 }
 
-/// The text of a value, cut if it is too long to read.
+/// Formats a value, truncated if it is too long.
 pub(crate) fn text(value: &impl Debug) -> String {
     let mut text = plain(&format!("{value:?}"));
     if text.len() > MAX_TEXT {

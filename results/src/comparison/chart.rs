@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-/// The room around a plot for its labels, in pixels.
+/// Margins around a plot for its labels, in pixels.
 const LEFT: f64 = 58.0;
 const RIGHT: f64 = 14.0;
 const TOP: f64 = 8.0;

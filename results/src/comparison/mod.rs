@@ -22,28 +22,28 @@ use crate::{Ended, RunVerdict, StoreError};
 pub struct Comparison {
     /// The version of the format.
     pub version: u64,
-    /// The command that repeats it.
+    /// The command that repeats the comparison.
     pub command: String,
-    /// What all trials have in common, in a sentence.
+    /// One sentence that describes the setup of all trials.
     pub setup: String,
-    /// The name of what is varied, if this is an experiment.
+    /// The name of the varied parameter, if this is an experiment.
     pub varied: Option<String>,
     /// How many trials were planned.
     pub planned: u64,
-    /// Those that ran, in that order.
+    /// The trials that ran, in order of execution.
     pub trials: Vec<Trial>,
 }
 
-/// What a trial tests. Trials with the same condition differ only in their seed.
+/// The configuration that a trial tests. Trials with the same condition differ only in their seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Condition {
     /// The system, as the command line names it.
     pub system: String,
-    /// The value of what is varied.
+    /// The value of the varied parameter.
     pub value: Option<String>,
     /// The fault and its target.
     pub fault: String,
-    /// Requests that are due per second.
+    /// Target rate in requests per second.
     pub rate: u32,
 }
 
@@ -56,15 +56,15 @@ pub struct Trial {
     seed: u64,
     valid: Validity,
     summary: String,
-    /// Whether it ran to its end and had its fault. Only such trials count for medians.
+    /// Whether the trial finished and its fault was injected. Only such trials count for medians.
     complete: bool,
-    /// Its report, relative to the folder of all runs.
+    /// Path of the report, relative to the folder of all runs.
     report: Option<String>,
     measurement: Measurement,
 }
 
 impl Trial {
-    /// The trial with this verdict.
+    /// Creates a trial from the verdict of its run.
     pub fn new(condition: Condition, system_version: String, seed: u64, verdict: RunVerdict) -> Trial {
         let folder = verdict.info.run.as_ref().and_then(|run| Path::new(run).file_name());
         let had_fault =
@@ -89,7 +89,8 @@ impl Comparison {
         self.trials.iter().map(|trial| trial.valid).chain(missing).max().unwrap_or(Validity::Unknown)
     }
 
-    /// Writes `comparison.html`, `.json`, `.csv` and `.md` into this folder, and returns the first.
+    /// Writes `comparison.html`, `.json`, `.csv` and `.md` into this folder, and returns the path of the HTML
+    /// file.
     pub fn write(&self, out: &Path) -> Result<PathBuf, StoreError> {
         document::write(&out.join("comparison.json"), self)?;
         document::write_whole(&out.join("comparison.csv"), self.csv().as_bytes())?;

@@ -1,4 +1,4 @@
-// Shows the `data-tip` of what is under the pointer.
+// Shows the `data-tip` of the element under the pointer.
 const tip = document.querySelector(".tip");
 function showTip(event) {
   const text = event.target.closest?.("[data-tip]")?.dataset.tip;

@@ -10,7 +10,7 @@ use crate::describe;
 use crate::measurement::Metric;
 use crate::report::{POLICY, STYLE};
 
-/// The most trials that are listed.
+/// Maximum number of trials listed.
 const MAX_TRIALS: usize = 500;
 
 pub(super) fn render(comparison: &Comparison) -> String {

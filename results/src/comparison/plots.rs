@@ -8,13 +8,13 @@ use super::{Comparison, Condition, Trial, grouped};
 use crate::describe;
 use crate::measurement::{Bucket, Metric, Reading};
 
-/// The most trials of a condition that are drawn as dots, and as curves.
+/// Maximum number of trials of a condition drawn as dots, and as curves.
 const MAX_DOTS: usize = 100;
 const MAX_CURVES: usize = 10;
 /// The number of colours in the style sheet.
 const COLOURS: usize = 6;
 
-/// The class with the colour of a system.
+/// The CSS class for the colour of a system.
 pub(super) fn colour(comparison: &Comparison, system: &str) -> String {
     let systems = grouped(&comparison.trials, |condition| &condition.system);
     format!("series-{}", systems.iter().position(|(other, _)| *other == system).unwrap_or(0) % COLOURS)
@@ -24,12 +24,12 @@ fn tick(metric: Metric) -> impl Fn(f64) -> String {
     move |value| metric.show(Reading::exact(value)).replace(".00 ", " ").replace(".0 ", " ")
 }
 
-/// Where a condition is on the horizontal axis.
+/// The label of a condition on the horizontal axis.
 fn place(condition: &Condition) -> &str {
     condition.value.as_deref().unwrap_or(&condition.system)
 }
 
-/// A metric against the varied value, or else the system: trials, medians and intervals.
+/// Plots trials, medians and intervals of a metric for each varied value, or else for each system.
 pub(super) fn distribution(comparison: &Comparison, trials: &[&Trial], metric: Metric) -> Markup {
     let values = trials.iter().filter_map(|trial| trial.reading(metric)).map(|reading| reading.value);
     let Some(highest) = values.reduce(f64::max) else { return Markup::default() };
@@ -80,7 +80,7 @@ pub(super) fn over_time(comparison: &Comparison, trials: &[&Trial]) -> Markup {
         format!("{time} s")
     });
     let fastest = buckets().map(|bucket| bucket.rate).fold(0.0, f64::max);
-    // The burst after an outage would flatten everything else.
+    // Cap the axis, or the burst after an outage would flatten the rest of the curve.
     let cap = |trial: &&Trial| {
         if trial.condition.rate == 0 { fastest } else { 3.0 * f64::from(trial.condition.rate) }
     };

@@ -9,7 +9,7 @@ const TAIL: f64 = 0.05;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Estimate {
     pub(super) median: Reading,
-    /// An interval with a confidence of at least 90%. With fewer than five readings there is none, and this is their range.
+    /// An interval with a confidence of at least 90%. Fewer than five readings give only their range.
     pub(super) low: Reading,
     pub(super) high: Reading,
     is_confident: bool,
@@ -21,7 +21,7 @@ pub(super) enum Difference {
     Lower,
     Higher,
     WithinNoise,
-    /// There are too few readings, or lower bounds leave it open.
+    /// There are too few readings, or lower bounds make the comparison inconclusive.
     Undecided,
 }
 
@@ -39,7 +39,8 @@ impl Estimate {
         })
     }
 
-    /// It differs if the intervals are further apart than the `resolution` of the measurement.
+    /// Compares with `base`. Two estimates differ if their intervals are further apart than the `resolution`
+    /// of the measurement.
     pub(super) fn against(self, base: Estimate, resolution: f64) -> Difference {
         let is_below =
             |a: Estimate, b: Estimate| !a.high.lower_bound && a.high.value + resolution < b.low.value;
@@ -59,7 +60,7 @@ impl Estimate {
 
 /// How many readings are beyond each end of the interval. The number of readings below the true median is binomial.
 fn outside(count: usize) -> Option<usize> {
-    // A logarithm, since the first terms are too small for a float.
+    // `term` is a logarithm, since the first terms are too small for a float.
     let (mut term, mut sum) = (-(count as f64), 0.0);
     let unlikely = (0..count).take_while(|below| {
         sum += term.exp2();

@@ -11,7 +11,7 @@ pub(super) const STEADY: &str = "steady state";
 pub(super) const LEGEND: &str = "Medians with 90% confidence intervals, or with the range of fewer than five trials. Against the \
     first column: ↑ higher, ↓ lower, ≈ within the noise; no mark if lower bounds or fewer than five trials leave it open. ≥ is a \
     lower bound: the end was not observed.";
-/// The most trials whose verdicts are listed.
+/// Maximum number of trials whose verdicts are listed.
 const MAX_VERDICTS: usize = 10;
 
 /// A table with a column for each system, or for each value if there is one system.
@@ -25,14 +25,14 @@ pub(super) struct Summary<'a> {
 pub(super) type Row = (Metric, Vec<Cell>);
 
 pub(super) struct Cell {
-    /// With the mark of its difference.
+    /// The median, with a marker for its `difference`.
     pub(super) median: String,
     pub(super) interval: String,
     pub(super) difference: Difference,
 }
 
 impl Trial {
-    /// Its reading, if it counts.
+    /// The reading of `metric`; `None` if it is missing or the trial is incomplete.
     pub(super) fn reading(&self, metric: Metric) -> Option<Reading> {
         self.measurement.readings.get(&metric).copied().filter(|_| self.complete)
     }
@@ -66,7 +66,7 @@ impl Comparison {
             .collect()
     }
 
-    /// What a reader must know before quoting the numbers.
+    /// Caveats to show with the numbers.
     pub(super) fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         let complete = self.trials.iter().filter(|trial| trial.complete).count() as u64;
@@ -121,7 +121,8 @@ impl<'a> Summary<'a> {
         let faults = grouped(columns.iter().flat_map(|(_, trials)| trials).copied(), |condition| {
             condition.fault.as_str()
         });
-        // The trials of one seed have the same steady state in a simulation, so only those of one fault are independent.
+        // In a simulation, trials with the same seed share their steady state. Use the trials of only one
+        // fault, so that the samples are independent.
         let mut sections = vec![(STEADY, rows(&Metric::STEADY, faults[0].0))];
         sections.extend(faults.into_iter().map(|(fault, _)| (fault, rows(&Metric::FAULT, fault))));
         sections.retain(|(_, rows)| !rows.is_empty());
@@ -168,7 +169,7 @@ fn row(metric: Metric, columns: &[Vec<&Trial>]) -> Option<Row> {
     estimates.iter().any(Option::is_some).then(|| (metric, estimates.iter().enumerate().map(cell).collect()))
 }
 
-/// Requests sample the service, at most twice their mean interval apart.
+/// The resolution of a metric. Requests sample availability, and are at most twice their mean interval apart.
 fn resolution(metric: Metric, trial: &Trial) -> f64 {
     match (metric, trial.condition.rate) {
         (Metric::Outage | Metric::WriteOutage | Metric::Recovery, rate @ 1..) => 2e3 / f64::from(rate),
@@ -176,7 +177,7 @@ fn resolution(metric: Metric, trial: &Trial) -> f64 {
     }
 }
 
-/// `310–420 ms`; empty if both ends are the same.
+/// Formats an interval as `310–420 ms`; empty if both ends are equal.
 pub(super) fn interval(metric: Metric, Estimate { low, high, .. }: Estimate) -> String {
     if metric.show(low) == metric.show(high) {
         return String::new();

@@ -25,7 +25,7 @@ impl Comparison {
                     }
                 }
             }
-            // The last column is no text that could be wrapped.
+            // The last column holds values, which must not be wrapped.
             table.render(usize::MAX)
         })
     }

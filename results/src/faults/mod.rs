@@ -16,16 +16,16 @@ use crate::store::{ScheduleEntry, ScheduleEvent};
 pub(crate) struct FaultSpan {
     pub(crate) id: FaultId,
     pub(crate) kind: Option<FaultKind>,
-    /// Its name in a history that another tool recorded.
+    /// The name of the fault in a history that another tool recorded.
     pub(crate) named: Option<String>,
     /// The fault as the plan describes it.
     pub(crate) planned: String,
-    /// The nodes or links that it affected, by name.
+    /// The names of the affected nodes or links.
     pub(crate) resolved: String,
-    /// The nodes that it targets, by themselves or by all their links.
+    /// The nodes that the fault targets, directly or through all their links.
     pub(crate) nodes: Vec<NodeId>,
     pub(crate) from: Time,
-    /// `None` when the schedule ends first.
+    /// When the fault was healed; `None` if the schedule ends first.
     pub(crate) to: Option<Time>,
     pub(crate) impact: Option<Impact>,
     /// The last event on record.
@@ -34,17 +34,17 @@ pub(crate) struct FaultSpan {
 }
 
 impl FaultSpan {
-    /// Its kind, or `fault` if even that is not on record.
+    /// The name of the fault's kind, or `fault` if none was recorded.
     pub(crate) fn name(&self) -> &str {
         self.kind.map(FaultKind::name).or(self.named.as_deref()).unwrap_or("fault")
     }
 
-    /// Its kind and what it affected: `pause n2`.
+    /// The kind and the target: `pause n2`.
     pub(crate) fn title(&self) -> String {
         format!("{} {}", self.name(), describe::clean(&self.resolved, 80)).trim_end().to_owned()
     }
 
-    /// Whether it was ever active.
+    /// Whether the fault was ever active.
     pub(crate) fn was_injected(&self) -> bool {
         match self.state {
             ScheduleEvent::Injected | ScheduleEvent::Healed => true,
@@ -52,7 +52,7 @@ impl FaultSpan {
         }
     }
 
-    /// What it affects, for its colour: `link`, `process`, `disk` or `clock`.
+    /// The family, which selects the colour: `link`, `process`, `disk` or `clock`.
     pub(crate) fn family(&self) -> &'static str {
         match self.kind.map(|kind| kind.spec().family) {
             Some(Family::Link) => "link",
@@ -63,7 +63,7 @@ impl FaultSpan {
         }
     }
 
-    /// Its effect in words.
+    /// Describes the effect of the fault.
     pub(crate) fn effect(&self) -> String {
         match &self.impact {
             Some(impact) => impact.details.iter().fold(describe::effect(&impact.counts), |text, detail| {

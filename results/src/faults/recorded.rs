@@ -10,10 +10,10 @@ use super::FaultSpan;
 use crate::describe;
 use crate::store::ScheduleEvent;
 
-/// The longest name of a fault.
+/// Maximum length of a fault name.
 const NAME: usize = 40;
 
-/// The most faults that are read. No reasonable history has more.
+/// Maximum number of faults read. No reasonable history has more.
 const MAX: usize = 5_000;
 
 /// Actions that start a fault, with the actions that end it, where their names have nothing in common.
@@ -38,7 +38,7 @@ enum Effect<'a> {
     Starts(&'a str),
     /// Ends the latest of these faults that is active.
     Ends(Vec<&'a str>),
-    /// Neither, as far as is known.
+    /// The action is not known to start or end a fault.
     Unknown,
 }
 
@@ -154,7 +154,7 @@ fn describe_target(span: &mut FaultSpan, op: &Op) {
     }
 }
 
-/// What a fault of this name probably affects; see [`FaultSpan::family`].
+/// Guesses the family of a fault from its name; see [`FaultSpan::family`].
 pub(super) fn family(name: &str) -> &'static str {
     let has = |words: &[&str]| words.iter().any(|word| name.contains(word));
     if has(&["clock", "time", "skew", "bump", "strobe"]) {
@@ -186,7 +186,7 @@ mod tests {
 
     use super::*;
 
-    /// The faults of a nemesis with these actions at these seconds: name, start and end.
+    /// Returns name, start and end of each fault, given the nemesis actions and their times in seconds.
     fn faults(actions: &[(u64, &str)]) -> Vec<(String, u64, Option<u64>)> {
         let op = |(time, f): &(u64, &str)| Op {
             index: 0,
@@ -217,7 +217,7 @@ mod tests {
             [(1, "start-partition"), (2, "start-partition"), (5, "stop-partition"), (6, "stop-partition")];
         assert_eq!(faults(&actions), [span("partition", 1, 6)]);
         assert_eq!(faults(&actions[..2]), [("partition".to_owned(), 1, None)]);
-        // An end without a start is no fault.
+        // An end without a start is not a fault.
         assert_eq!(faults(&actions[2..]), []);
         assert_eq!(faults(&[(1, "start"), (2, "start"), (3, "stop"), (4, "stop")]), [span("fault", 1, 4)]);
     }

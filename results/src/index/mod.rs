@@ -19,13 +19,13 @@ use crate::{RunFolder, RunInfo, StoreError, Suite, UntestedFault, assertions, de
 pub(crate) const STYLE: &str = include_str!("index.css");
 const SCRIPT: &str = include_str!("index.js");
 
-/// Nothing may be fetched, not even by what came from outside.
+/// The content security policy. It blocks all fetches, even from injected markup.
 pub(crate) const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
-/// A row of the page: a run, or many that left no folder.
+/// A row of the page: a run, or a suite of runs without folders.
 #[derive(Debug, Deserialize)]
 struct Row {
-    /// `None` for a run that is going on or was killed.
+    /// `None` for a run that is in progress or was killed.
     valid: Option<Validity>,
     summary: String,
     #[serde(flatten)]
@@ -50,7 +50,7 @@ pub fn write(out: &Path) -> Result<PathBuf, StoreError> {
     Ok(file)
 }
 
-/// The rows, the youngest first.
+/// The rows, newest first.
 fn rows(out: &Path) -> Result<Vec<Row>, StoreError> {
     let mut rows: Vec<Row> = RunFolder::all(out)?.iter().map(of_run).collect();
     // A damaged file does not hide the others.
@@ -87,7 +87,8 @@ fn of_run(run: &RunFolder) -> Row {
     Row { name: run.id(), has_report: run.report_file().exists(), ..row }
 }
 
-/// A suite has a row if some of its cases left no folder, which would have a row itself, or if assertions never held.
+/// A suite gets a row if some assertions never held, or if some case has no folder and thus no row of its
+/// own.
 fn of_suite(suite: Suite) -> Option<Row> {
     let has_own_row = suite.cases.iter().all(|case| case.info.run.is_some());
     (!has_own_row || !suite.never_held.is_empty()).then_some(Row {
@@ -148,7 +149,7 @@ fn word(row: &Row) -> &'static str {
     }
 }
 
-/// A filter: one of the values that some run has.
+/// A filter that selects one of `values`.
 fn choice(name: &str, title: &str, values: &BTreeSet<String>) -> Markup {
     html! {
         label {

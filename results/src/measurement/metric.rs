@@ -1,4 +1,4 @@
-//! What is measured, and how it is written.
+//! Metrics and their formatting.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Reading;
 use crate::describe;
 
-/// Something that is measured in a run.
+/// A quantity that is measured in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Metric {
     /// Successful operations per second in the steady state.
@@ -16,19 +16,19 @@ pub enum Metric {
     /// The median latency in the steady state, from when a request was due.
     #[serde(rename = "steady_median_ms")]
     SteadyMedian,
-    /// The 99th percentile of the same.
+    /// The 99th percentile of latency in the steady state, from when a request was due.
     #[serde(rename = "steady_p99_ms")]
     SteadyP99,
     /// Messages or packets between nodes for each successful operation of the steady state.
     #[serde(rename = "messages_per_op")]
     Messages,
-    /// Their bytes.
+    /// Bytes sent between nodes per successful operation in the steady state.
     #[serde(rename = "bytes_per_op")]
     Bytes,
-    /// Syncs of all nodes for each such operation.
+    /// Syncs of all nodes per successful operation in the steady state.
     #[serde(rename = "syncs_per_op")]
     Syncs,
-    /// CPU time of all nodes for each such operation.
+    /// CPU time of all nodes per successful operation in the steady state.
     #[serde(rename = "cpu_ms_per_op")]
     Cpu,
     /// The highest peak of resident memory of a node.
@@ -58,7 +58,7 @@ pub enum Metric {
 }
 
 impl Metric {
-    /// Those of the steady state, and the costs.
+    /// The steady-state and cost metrics.
     pub(crate) const STEADY: [Metric; 8] = [
         Metric::Throughput,
         Metric::SteadyMedian,
@@ -69,7 +69,7 @@ impl Metric {
         Metric::Cpu,
         Metric::Memory,
     ];
-    /// Those that show the effect of faults.
+    /// The metrics that show the effect of faults.
     pub(crate) const FAULT: [Metric; 7] = [
         Metric::Outage,
         Metric::WriteOutage,
@@ -80,7 +80,7 @@ impl Metric {
         Metric::Errors,
     ];
 
-    /// Its name for people.
+    /// The human-readable name.
     pub fn label(self) -> &'static str {
         match self {
             Metric::Throughput => "throughput",
@@ -126,7 +126,7 @@ impl Metric {
     }
 }
 
-/// Its name in files.
+/// Writes the name that files use.
 impl std::fmt::Display for Metric {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.serialize(f)

@@ -1,4 +1,4 @@
-//! From the requests and faults of a run to its measurement.
+//! Computes the measurement of a run from its requests and faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,41 +8,42 @@ use serde::{Deserialize, Serialize};
 
 use super::{Metric, Reading, Recovery, Service, stall};
 
-/// The most buckets of a curve, and the step of their width.
+/// Maximum number of buckets in a curve, and the granularity of their width.
 const MAX_BUCKETS: u64 = 400;
 const BUCKET: Duration = Duration::from_millis(100);
-/// The most requests that count as due and never sent. An impossible rate must not exhaust the memory.
+/// Maximum number of requests that count as due and never sent. An impossible rate must not exhaust the
+/// memory.
 const MAX_UNSENT: u32 = 1_000_000;
 
 /// A request that was sent.
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
-    /// When the rate of the plan asked for it.
+    /// When the request was scheduled, according to the rate of the plan.
     pub due: Time,
-    /// When a client was free and sent it.
+    /// When a client was free and sent the request.
     pub sent: Time,
-    /// When it ended, if it did.
+    /// When the request completed; `None` if it is still pending.
     pub ended: Option<Time>,
-    /// Whether it succeeded.
+    /// Whether the request succeeded.
     pub is_ok: bool,
     /// Whether its precondition did not hold. Such a reply shows neither that writes work nor that they fail.
     pub is_mismatch: bool,
-    /// Whether it can have an effect.
+    /// Whether the request can change state.
     pub is_write: bool,
 }
 
-/// What was observed while clients ran.
+/// The raw data collected while clients ran.
 #[derive(Debug, Default)]
 pub struct Observations {
-    /// When that began.
+    /// When the clients started.
     pub start: Time,
-    /// When it ended.
+    /// When the clients stopped.
     pub end: Time,
-    /// Requests that were due per second; 0 if clients sent as many as they could.
+    /// Target rate in requests per second; 0 means unlimited.
     pub rate: u32,
     /// The requests.
     pub requests: Vec<Request>,
-    /// When the first request was due that was not sent.
+    /// When the first unsent request was due.
     pub unsent: Option<Time>,
     /// When each fault began, and when it was healed.
     pub faults: Vec<(Time, Option<Time>)>,
@@ -58,7 +59,7 @@ pub struct Observations {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Measurement {
-    /// What could not be measured is missing.
+    /// The reading of each metric that could be measured.
     pub readings: BTreeMap<Metric, Reading>,
     #[serde(skip)]
     pub(crate) curve: Curve,
@@ -73,18 +74,18 @@ pub(crate) struct Curve {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Bucket {
-    /// Its middle.
+    /// The midpoint of the bucket.
     pub(crate) at: f64,
     /// Successes per second.
     pub(crate) rate: f64,
-    /// The highest latency of the requests that were due in it.
+    /// The highest latency of the requests that were due in the bucket.
     pub(crate) due: Option<Reading>,
-    /// The highest latency of the successful requests that were sent in it.
+    /// The highest latency of the successful requests that were sent in the bucket.
     pub(crate) sent: Option<Reading>,
 }
 
 impl Observations {
-    /// The successful requests with their ends.
+    /// The successful requests with their completion times.
     fn successes(&self) -> impl Iterator<Item = (&Request, Time)> {
         self.requests
             .iter()
@@ -129,8 +130,8 @@ impl Observations {
         periods
     }
 
-    /// The service for reads and for writes. Each has all successes outside its unserved periods, so reads do
-    /// not hide an outage of writes, and rare writes do not look like one.
+    /// The availability of reads and of writes. Each counts all successes outside its own unserved periods.
+    /// So reads do not hide a write outage, and rare writes do not look like an outage.
     fn services(&self) -> [Service; 2] {
         let mut ends: Vec<Time> = self.successes().map(|(_, end)| end).collect();
         ends.sort_unstable();
@@ -145,7 +146,7 @@ impl Observations {
     }
 
     fn write_outage(&self, from: Time) -> Option<Reading> {
-        // If the last write succeeded, the time after it is no outage of writes.
+        // If the last write succeeded, the time after it is not a write outage.
         let last = self.requests_of(true).next_back()?;
         let end = last.ended.filter(|_| last.is_ok).unwrap_or(self.end);
         self.successes_of(true, end).outage(from, self.end)
@@ -200,7 +201,7 @@ impl Observations {
         let latencies = self.latencies(&services);
         let sent = self.successes().map(|(request, end)| Reading::time(end.since(request.sent)));
         let errors = self.requests.iter().filter(|request| request.ended.is_some() && !request.is_ok).count();
-        // A trial is about its fault, so a pause in its steady state does not count.
+        // A trial measures its fault, so a stall during the steady state does not count.
         let from = self.steady.and(self.faults.first()).map_or(self.start, |(from, _)| *from);
         let outages = services.iter().filter_map(|service| service.outage(from, self.end));
         let readings = [
@@ -230,7 +231,7 @@ impl Observations {
     fn steady_state(&self, latencies: &[(Time, Reading)]) -> Option<[(Metric, Option<Reading>); 8]> {
         let (until, before, after) = self.steady.filter(|(until, ..)| *until > self.start)?;
         let ok = self.successes().filter(|(_, end)| *end <= until).count() as f64;
-        // Reading the usage delays the requests that are open then. So the last tenth is left out.
+        // Sampling resource usage delays pending requests, so omit the last tenth of the steady state.
         let last_due = until - until.since(self.start) / 10;
         let latencies = || latencies.iter().filter(|(due, _)| *due < last_due).map(|(_, latency)| *latency);
         let cost = |used: fn(Usage) -> Option<u64>, unit: f64| {

@@ -19,17 +19,18 @@ impl Reading {
         Reading { value: (value * 1e3).round() / 1e3, lower_bound: false }
     }
 
-    /// A time that was observed to its end.
+    /// A duration whose end was observed.
     pub fn time(time: Duration) -> Reading {
         Reading::exact(time.as_secs_f64() * 1e3)
     }
 
-    /// A time that had not ended.
+    /// A lower bound for a duration whose end was not observed.
     pub(crate) fn at_least(time: Duration) -> Reading {
         Reading { lower_bound: true, ..Reading::time(time) }
     }
 
-    /// The smallest reading, the second smallest, and so on. A lower bound may belong further up, so all after it are bounds too.
+    /// Sorts readings in ascending order. A lower bound may really rank higher, so all readings after it
+    /// become lower bounds too.
     pub(crate) fn ranked(readings: impl IntoIterator<Item = Reading>) -> Vec<Reading> {
         let mut ranked: Vec<Reading> = readings.into_iter().collect();
         ranked.sort_unstable_by(|a, b| a.value.total_cmp(&b.value).then(a.lower_bound.cmp(&b.lower_bound)));

@@ -17,7 +17,7 @@ pub fn stall(rate: u32) -> Duration {
 /// When operations succeeded, during the time in which clients ran.
 #[derive(Debug)]
 pub struct Service {
-    /// The start, the end of each successful operation, and the end.
+    /// The start time, the completion time of each successful operation, and the end time.
     times: Vec<Time>,
     end: Time,
     stall: Duration,
@@ -28,7 +28,7 @@ pub struct Service {
 pub struct Recovery {
     /// A lower bound if the next fault or the end of the run came first.
     pub time: Reading,
-    /// When service returned, even under a later fault.
+    /// The time until service returned, even if a later fault was active by then.
     pub served_after: Option<Duration>,
 }
 

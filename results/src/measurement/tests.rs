@@ -6,7 +6,8 @@ fn ms(millis: u64) -> Time {
     Time(millis * 1_000_000)
 }
 
-/// Ten seconds with a request every 10 ms that takes 5 ms. Those that are due in an outage are sent at its end.
+/// Ten seconds with a request every 10 ms that takes 5 ms. Requests that are due during an outage are sent at
+/// its end.
 fn run(outages: &[(u64, u64)], faults: &[(u64, u64)]) -> Observations {
     let request = |due: u64| {
         let sent = outages.iter().find(|(from, to)| (*from..*to).contains(&due)).map_or(due, |(_, to)| *to);

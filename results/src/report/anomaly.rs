@@ -13,13 +13,13 @@ use crate::anomalies::Group;
 use crate::describe::{self, Pair};
 use crate::faults::FaultSpan;
 
-/// How many operations of one are drawn and listed.
+/// Maximum number of operations drawn and listed per anomaly.
 const OPS: usize = 24;
 
-/// How many bytes of evidence are shown.
+/// Maximum size of the evidence shown, in bytes.
 const EVIDENCE: usize = 12_000;
 
-/// How many levels are shown.
+/// Maximum number of isolation levels shown.
 const LINES: usize = 20;
 
 pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
@@ -49,7 +49,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
     }
 }
 
-/// The first anomaly of a group, and a list of the others. `number` counts those on the page.
+/// The first anomaly of a group, and a list of the others. `number` is the index of the group on the page.
 fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize) -> Markup {
     let (checker, anomaly) = (group.checker, group.first);
     let id = format!("why-{}", number + 1);
@@ -177,7 +177,7 @@ fn shown<'a>(core: &[Pair<'a>], impossible: &[u64]) -> Vec<Pair<'a>> {
     core.iter().enumerate().filter(is_kept).map(|(_, pair)| *pair).take(OPS + OPS / 3).collect()
 }
 
-/// The arrows of the drawing in words.
+/// Describes the arrows of the drawing as text.
 fn precedence(pairs: &[Pair<'_>]) -> Markup {
     const MANY: usize = 8;
     let before = swimlanes::precedence(pairs);

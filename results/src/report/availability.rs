@@ -1,4 +1,4 @@
-//! What clients could do during each fault, and what the faults did.
+//! Availability during each fault, and the effects of the faults.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use crate::measurement::{Metric, Reading, Service};
 use crate::plan::PlanView;
 use crate::store::ScheduleEvent;
 
-/// The most faults that the table lists.
+/// Maximum number of faults that the table lists.
 const MAX: usize = 250;
 
 /// The operations that started during a period.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Period {
-    /// ok, fail and info.
+    /// Number of `ok`, `fail` and `info` outcomes.
     counts: [u64; 3],
     /// In nanoseconds.
     length: u64,
@@ -48,7 +48,7 @@ impl Period {
 /// Counts the operations of any period.
 #[derive(Debug)]
 struct Availability {
-    /// The starts of operations, sorted, each with the outcomes of all earlier ones.
+    /// Sorted start times of operations, each with the outcome counts of all earlier operations.
     starts: Vec<(u64, [u64; 3])>,
     total: [u64; 3],
     service: Service,
@@ -57,7 +57,7 @@ struct Availability {
 }
 
 impl Availability {
-    /// Clients ran from `start` to `end`, at this rate.
+    /// Indexes the operations of clients that ran from `start` to `end` at `rate`.
     fn new(operations: &Operations, spans: &[FaultSpan], start: Time, end: Time, rate: u32) -> Availability {
         let mut outcomes: Vec<(u64, Outcome)> =
             operations.0.iter().map(|operation| (operation.from, operation.outcome)).collect();
@@ -81,7 +81,7 @@ impl Availability {
         self.starts.get(next).map_or(self.total, |(_, counts)| *counts)
     }
 
-    /// The period from `from` up to, but without, `to`.
+    /// The half-open period `from..to`.
     fn during(&self, from: Time, to: Time) -> Period {
         let (until, since) = (self.before(to.0), self.before(from.0));
         let mut counts = [0; 3];
@@ -123,7 +123,7 @@ impl Availability {
 }
 
 pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Operations, end: Time) -> Markup {
-    // While nodes start or settle, no client runs. That is no outage.
+    // While nodes start or settle, no client runs. That is not an outage.
     let totals = parts.verdict.map(|verdict| verdict.totals).filter(|totals| totals.tested > Time::ZERO);
     let (from, to) = totals
         .map_or((Time::ZERO, end), |totals| (totals.start, totals.start + totals.tested.since(Time::ZERO)));
@@ -237,7 +237,7 @@ fn counts(period: &Period) -> Markup {
     }
 }
 
-/// What each kind of fault did over the whole run.
+/// Renders the total effect of each kind of fault.
 pub(crate) fn coverage(parts: &Parts<'_>) -> Markup {
     let coverage = parts.verdict.map(|verdict| &verdict.coverage[..]).unwrap_or_default();
     html! {

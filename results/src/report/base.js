@@ -67,7 +67,7 @@ const faults = (() => {
 })();
 const lanes = Math.min(4, Math.max(0, ...faults.map((fault) => fault.lane + 1)));
 
-// Scrolls the page, and what scrolls inside it, until an element is in view.
+// Scrolls the page and nested containers until an element is in view.
 function reveal(element) {
   for (let parent = element.parentElement; parent; parent = parent.parentElement) if (parent.tagName === "DETAILS") parent.open = true;
   const diagram = element.closest(".diagram");
@@ -81,7 +81,7 @@ function reveal(element) {
   diagram.parentElement.scrollIntoView({ block: "nearest" });
 }
 
-// Places a tip near a point, inside its parent.
+// Places a tooltip near a point, inside its parent.
 function placeTip(tip, parent, x, y) {
   tip.hidden = false;
   const room = parent.clientWidth - tip.offsetWidth - 6;

@@ -165,7 +165,7 @@ const charts = {
     });
     totals.forEach((n, bucket) => {
       if (axis.y(n * per, area.top, area.bottom) >= area.top - 0.5) return;
-      // Cut off: a mark with the true value.
+      // Mark a clipped bar with its true value.
       const at = area.x(Math.min(run.end, (bucket + 0.5) * run.rate.width));
       area.root.append(svg("path", { d: `M${at - 4} ${area.top + 1}l4 -6l4 6z`, fill: "var(--soft)" }));
       if (totals[bucket - 1] === undefined || totals[bucket - 1] <= top) area.root.append(svg("text",

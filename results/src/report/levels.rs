@@ -6,7 +6,7 @@ use rashomon_core::{Map, Value, Verdict};
 use super::Parts;
 use crate::describe;
 
-/// From the weakest to the strongest, as far as they can be compared.
+/// Isolation levels from weakest to strongest, where they are comparable.
 const LEVELS: [&str; 9] = [
     "read-uncommitted",
     "read-committed",
@@ -22,7 +22,7 @@ const LEVELS: [&str; 9] = [
 const COLUMNS: [(&str, &str); 3] =
     [("plain", "by itself"), ("session", "sessions"), ("realtime", "real time")];
 
-/// The most tables, one for each checker.
+/// Maximum number of tables. Each checker has one table.
 const TABLES: usize = 30;
 
 /// The most allowed anomalies that are named.

@@ -4,8 +4,8 @@
 //! everything around it. Text, tables and the drawings of anomalies are part of the page. Scripts draw the timeline and the
 //! curves from data in the page, so that they fit any width.
 //!
-//! Invariants: the page stays small, however long the run was (see `data`); it counts what it leaves out, and says what is
-//! missing; text from outside is never markup.
+//! Invariants: the page stays small, however long the run was (see `data`); it counts omitted items and lists
+//! missing files; untrusted text is always escaped.
 
 mod parts;
 

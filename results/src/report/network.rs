@@ -10,7 +10,7 @@ use super::{NodeLog, Parts};
 use crate::describe;
 use crate::store::{Network, NodeReport};
 
-/// The most nodes that the matrix shows.
+/// Maximum number of nodes that the matrix shows.
 const MAX: usize = 16;
 
 pub(crate) fn section(parts: &Parts<'_>) -> Markup {
@@ -26,7 +26,7 @@ pub(crate) fn section(parts: &Parts<'_>) -> Markup {
     }
 }
 
-/// What happened to messages: count, name, and whether the message was lost.
+/// The fates of messages: count, name, and whether the message was lost.
 fn fates(counts: &LinkCounts) -> [(u64, &'static str, bool); 8] {
     [
         (counts.cut, "cut", true),
@@ -143,7 +143,7 @@ fn bytes(count: u64) -> String {
     }
 }
 
-/// The optional columns of the table of nodes. Only those with anything on record are shown.
+/// The optional columns of the table of nodes. Only columns with data are shown.
 #[derive(Clone, Copy, PartialEq)]
 enum Column {
     Role,

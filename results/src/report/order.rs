@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::describe;
 
-/// The most steps that are listed: the last ones.
+/// Maximum number of steps listed. Earlier steps are omitted.
 const LISTED: usize = 30;
 
 /// The order, with the states that it leads to.
@@ -14,7 +14,7 @@ const LISTED: usize = 30;
 pub(crate) struct LongestOrder {
     initial: Option<String>,
     pub(crate) steps: Vec<Step>,
-    /// The state at its end.
+    /// The state after the last step.
     state: Option<String>,
     /// The operations that cannot follow, with the reason if there is one.
     refused: Vec<(u64, Option<String>)>,
@@ -77,7 +77,7 @@ impl LongestOrder {
         self.state.as_deref()
     }
 
-    /// The order in words.
+    /// Renders the order as a list.
     pub(crate) fn list(&self, history: &History) -> Markup {
         let name = |op: u64| {
             history.op(op).map_or_else(

@@ -24,11 +24,11 @@ const SCRIPTS: [&str; 7] = [
     include_str!("search.js"),
 ];
 
-/// The page loads nothing, even if text from outside should contain markup.
+/// The content security policy. The page loads nothing, even if untrusted text injects markup.
 pub(crate) const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
 
-/// The most problems and notes that are listed.
+/// Maximum number of problems and notes listed.
 const LINES: usize = 30;
 
 /// The page of a run on disk. It lists files that are missing or cannot be read.
@@ -45,7 +45,7 @@ impl RunFolder {
         Ok(self.report_file())
     }
 
-    /// Makes the report of a run whose history is too long to draw, with these operations of it.
+    /// Writes the report from an `excerpt` of a history that is too long to draw.
     pub fn write_report_on(&self, excerpt: &History) -> Result<PathBuf, StoreError> {
         let loaded = Loaded::read(self, false);
         let ops = loaded.verdict.as_ref().map_or(0, |verdict| verdict.totals.ops);
@@ -214,7 +214,7 @@ fn errors(verdict: &RunVerdict) -> Markup {
     }
 }
 
-/// What was tested, in one line.
+/// Describes the tested configuration in one line.
 fn subject(parts: &Parts<'_>) -> Option<String> {
     let plan = PlanView::new(parts.plan?);
     let words = [

@@ -11,14 +11,14 @@ use crate::anomalies::{Group, groups};
 use crate::store::{Network, RunFolder, Schedule, Shrunk, StoreError};
 use crate::{RunVerdict, describe};
 
-/// How many bytes at the end of a node's log are read.
+/// Number of bytes read from the end of a node's log.
 const TAIL: u64 = 32 << 10;
 
-/// How many lines of it are shown, and their greatest length in characters.
+/// Maximum number of log lines shown, and their maximum length in characters.
 const LINES: usize = 14;
 const LONGEST_LINE: usize = 300;
 
-/// The most nodes whose logs are shown.
+/// Maximum number of nodes whose logs are shown.
 const NODES: usize = 40;
 
 /// The input of a page. Only the history is required, and it may be empty.
@@ -36,7 +36,7 @@ pub struct Parts<'a> {
     pub schedule: &'a Schedule,
     /// The counters of links and nodes.
     pub network: Option<&'a Network>,
-    /// What the views of the system show of its state.
+    /// The recorded views of the system's state.
     pub state: &'a [RecordedView],
     /// The events inside a simulated run.
     pub trace: Option<&'a Trace>,
@@ -48,7 +48,7 @@ pub struct Parts<'a> {
     pub logs: &'a [NodeLog],
     /// The names of files beside the page, for links.
     pub files: &'a [String],
-    /// What is missing or could not be read, and why.
+    /// Messages about missing or unreadable files.
     pub missing: &'a [String],
 }
 
@@ -94,7 +94,7 @@ impl<'a> Parts<'a> {
         (!groups.is_empty()).then(|| groups.iter().map(group).collect::<Vec<_>>().join(", "))
     }
 
-    /// Only a history, such as one that another tool recorded. Set the other fields as they are known.
+    /// Creates the input from a history alone. The caller sets any other known fields.
     pub fn new(title: &'a str, history: &'a History) -> Parts<'a> {
         Parts {
             title,
@@ -119,11 +119,11 @@ impl<'a> Parts<'a> {
 pub struct NodeLog {
     /// The node.
     pub node: String,
-    /// The last lines that it wrote to its standard error.
+    /// The last lines of the node's standard error.
     pub last: Vec<String>,
     /// Whether these lines report a panic.
     pub panicked: bool,
-    /// Its files, relative to the page: `nodes/n1/stderr.log`.
+    /// The node's files, relative to the page: `nodes/n1/stderr.log`.
     pub files: Vec<String>,
 }
 
@@ -145,7 +145,8 @@ pub(crate) struct Loaded {
 }
 
 impl Loaded {
-    /// Reads every file that can be read, and notes the others in `missing`. Reads the history only if that is wanted.
+    /// Reads every file that can be read, and notes the others in `missing`. Reads the history only if
+    /// `with_history` is set.
     pub(crate) fn read(run: &RunFolder, with_history: bool) -> Loaded {
         let mut missing = Vec::new();
         let plan = noted(&mut missing, run.plan(), "plan.json", "the plan is unknown");
@@ -209,7 +210,7 @@ impl Loaded {
     }
 }
 
-/// A file that most runs do not have.
+/// Handles the result of reading an optional file, whose absence is not reported.
 fn optional<T>(
     missing: &mut Vec<String>,
     read: Result<Option<T>, StoreError>,

@@ -1,10 +1,10 @@
-// The space-time diagram: tips, links into it, and its first view, which is the anomaly.
+// The space-time diagram: tooltips, links, and the initial scroll to the anomaly.
 (() => {
   const diagram = document.querySelector(".diagram");
   if (!diagram) return;
   const frame = diagram.parentElement, tip = frame.querySelector(".tip");
   diagram.querySelectorAll(".spacetime title").forEach((title) => {
-    // The browser's own tips appear late, and never on a phone.
+    // The browser's native tooltips appear late, and never on a phone.
     title.parentElement.dataset.tip = title.textContent;
     title.remove();
   });
@@ -23,7 +23,7 @@
   diagram.addEventListener("pointerleave", () => { tip.hidden = true; });
   diagram.addEventListener("scroll", () => { tip.hidden = true; });
 
-  // The diagram ends where the anomaly shows.
+  // The anomaly is at the end of the diagram.
   diagram.scrollTop = diagram.scrollHeight;
   const anomaly = diagram.querySelector(".op.impossible, .pill.anomaly");
   if (anomaly) diagram.scrollLeft = anomaly.getBBox().x - diagram.clientWidth / 2;

@@ -2,7 +2,7 @@
 const board = document.querySelector("canvas.main") ? timeline(document.getElementById("timeline"))
   : { draw() {}, find: () => [], show() {} };
 (() => {
-  // Says so where something is wider than the screen: phones hide their scrollbars.
+  // Adds a hint to elements that are wider than the screen, since phones hide their scrollbars.
   function hints() {
     document.querySelectorAll(".wide, .levels, .diagram").forEach((part) => {
       const isWide = part.scrollWidth > part.clientWidth + 20, place = part.closest(".frame") || part;
@@ -15,7 +15,7 @@ const board = document.querySelector("canvas.main") ? timeline(document.getEleme
   const drawAll = () => { board.draw(); drawCharts(); hints(); };
   drawCharts();
   hints();
-  // For tests of the page: everything is drawn.
+  // Signals to tests that drawing is complete.
   document.documentElement.dataset.drawn = "yes";
 
   let width = document.documentElement.clientWidth, waiting = 0;

@@ -10,8 +10,8 @@ function stateRows() {
     }
   }
 
-  // A text that begins with a name and a number, such as `n2` or `group 2`, has the colour of this number. The tables of the
-  // page have the same.
+  // A text that begins with a name and a number, such as `n2` or `group 2`, has the colour of this number.
+  // The tables of the page use the same colours.
   function colourOf(text, otherwise) {
     const named = /^[a-z]+ ?(\d{1,4})/i.exec(text);
     return named ? `hsl(${named[1] * 137.5 % 360} 65% 50%)` : otherwise;
@@ -33,7 +33,7 @@ function stateRows() {
         pen.fillText(cut(pen, title, width - 14), 8, middle);
         continue;
       }
-      // Beside a quantity is its value at the right end of the drawing.
+      // Label a quantity with its value at the right edge of the drawing.
       const state = lane.state[lane.from.findLastIndex((from) => from <= timeAt(width))];
       const value = typeof state === "number" ? count(state) : "";
       pen.textAlign = "right";
@@ -99,7 +99,7 @@ function stateRows() {
       pen.lineTo(right, level(state));
     });
     pen.stroke();
-    // A fall may be too small to see.
+    // Label decreases, which may be too small to see.
     let free = 0;
     parts.forEach(({ state, left }, i) => {
       if (i === 0 || state >= parts[i - 1].state) return;
@@ -112,7 +112,7 @@ function stateRows() {
     });
   }
 
-  // What is at a height and a time, for the tip.
+  // Finds the state at a height and a time, for the tooltip.
   function at(height, time) {
     const row = rows.findLast(({ up }) => up <= height);
     if (height < 0 || !row || !row.lane) return null;

@@ -11,11 +11,11 @@ use super::Parts;
 use super::data::state::{ShownLane, ShownView, shown, text};
 use crate::describe;
 
-/// A longer table can be folded, and is so at first.
+/// A table with more rows than this starts collapsed.
 const SHORT: usize = 12;
-/// The most rings that are drawn.
+/// Maximum number of rings drawn.
 const RINGS: usize = 6;
-/// The most parts of a ring, and the most owners that are listed below it.
+/// Maximum number of segments in a ring, and of owners listed below it.
 const PARTS: usize = 180;
 const OWNERS: usize = 24;
 /// The middle of a drawing, and the radius of the ring in it.
@@ -108,7 +108,7 @@ fn row(shown: &ShownLane<'_>) -> Markup {
     }
 }
 
-/// The number of the name with which a text begins: 2 for `n2` and `group 2`.
+/// The number in the name at the start of `text`: 2 for `n2` and `group 2`.
 fn number_of(text: &str) -> Option<u16> {
     let after = text.trim_start_matches(|c: char| c.is_ascii_alphabetic());
     let number = after.strip_prefix(' ').unwrap_or(after);
@@ -121,7 +121,7 @@ fn colour(number: u16) -> String {
     format!("hsl({} 65% 50%)", f64::from(number) * 137.5 % 360.0)
 }
 
-/// A ring, and how long the system had it.
+/// A ring and the period in which it was current.
 struct Period<'a> {
     from: Time,
     to: Time,
@@ -133,7 +133,7 @@ fn has_rings(lane: &ShownLane<'_>) -> bool {
     lane.changes.iter().any(|(_, state)| matches!(state, Some(LaneState::Ring { .. })))
 }
 
-/// The rings that the system had for the longest time, and the last one.
+/// Draws the longest-lived rings and the final ring.
 fn rings(lane: &ShownLane<'_>, end: Time) -> Markup {
     let ends = lane.changes.iter().skip(1).map(|(at, _)| *at).chain([end]);
     let mut periods: Vec<Period<'_>> = lane
@@ -214,13 +214,13 @@ fn owner_name(owner: &str) -> String {
     if owner == "-" { "none".to_owned() } else { describe::clean(&owner.replace('+', " and "), 40) }
 }
 
-/// The point after this part of a circle. The circle begins at the top.
+/// The point at segment `part` of a circle with `count` segments, clockwise from the top.
 fn point(part: f64, count: usize, radius: f64) -> (f64, f64) {
     let (sin, cos) = (part / count as f64 * TAU).sin_cos();
     (MIDDLE + radius * sin, MIDDLE - radius * cos)
 }
 
-/// Parts of a circle as a path. They are so small that straight lines look round.
+/// An SVG path for segments of a circle. Segments are short enough to draw as straight lines.
 fn arcs(parts: &[usize], count: usize, radius: f64) -> String {
     let mut path = String::new();
     let mut end = None;
@@ -236,10 +236,10 @@ fn arcs(parts: &[usize], count: usize, radius: f64) -> String {
     path
 }
 
-/// The names of the owners of large parts, beside these.
+/// The owner's name and the label position for each large arc.
 fn labels(owners: &[&str]) -> Vec<(String, (f64, f64))> {
     let mut labels = Vec::new();
-    // Begins where the owner changes, as the first and the last part may belong together.
+    // Start at a change of owner, since an arc may wrap around.
     let mut start = (1..owners.len()).find(|part| owners[*part] != owners[part - 1]).unwrap_or(0);
     let rotated = [&owners[start..], &owners[..start]].concat();
     for owned in rotated.chunk_by(|one, next| one == next) {

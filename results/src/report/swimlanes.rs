@@ -1,7 +1,8 @@
 //! The drawing of an anomaly: a lane for each process, and its operations as boxes.
 //!
-//! It is part of the page and needs no script, so it also prints. Time is not to scale: each start and each end has a
-//! column of its own, so that microseconds between two events are as visible as seconds, and every label fits its box.
+//! The drawing is part of the page and needs no script, so it also prints. Time is not to scale: each start
+//! and each end has a column of its own, so that microseconds between two events are as visible as seconds,
+//! and every label fits its box.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,8 +16,8 @@ use super::transactions::Cycle;
 use crate::describe::{self, Pair};
 use crate::faults::FaultSpan;
 
-/// Measures in pixels: the margin with the names of processes, a lane, a box, a fault, and the space at the right end and
-/// at the bottom.
+/// Sizes in pixels: the margin with the names of processes, a lane, a box, a fault, and the space at the
+/// right end and at the bottom.
 const MARGIN: f64 = 128.0;
 const LANE: f64 = 66.0;
 const BOX: f64 = 42.0;
@@ -25,17 +26,17 @@ const TAIL: f64 = 46.0;
 const FOOT: f64 = 26.0;
 const LETTER: f64 = 7.4;
 
-/// The least distance of two columns, and the most to which it grows to fill the width.
+/// Minimum and maximum distance between two columns.
 const NARROWEST: f64 = 84.0;
 const WIDEST: f64 = 250.0;
 
-/// The width that the columns fill, if there are few.
+/// The total width to fill if there are few columns.
 const USUAL: f64 = 1090.0;
 
-/// The longest label in a box, in characters. The table below has the full text.
+/// Maximum length of a label in a box, in characters. The table below has the full text.
 const LABEL: usize = 28;
 
-/// The most faults that are drawn.
+/// Maximum number of faults drawn.
 const FAULTS: usize = 6;
 
 /// An operation with its position.
@@ -45,7 +46,7 @@ struct Placed<'a> {
     lane: usize,
     left: f64,
     right: f64,
-    /// Whether it may still take effect after its end.
+    /// Whether the operation may still take effect after its end.
     is_open: bool,
     label: String,
 }
@@ -95,12 +96,12 @@ impl Columns {
         Columns { of, times: times.into_values().collect(), xs }
     }
 
-    /// The right end of everything.
+    /// The right edge of the last column.
     fn end(&self) -> f64 {
         self.xs[self.times.len()]
     }
 
-    /// The position of any time.
+    /// The horizontal position of a time.
     fn at(&self, time: Time) -> f64 {
         let after = self.times.partition_point(|known| *known <= time);
         if after == 0 {
@@ -246,7 +247,7 @@ fn band(span: &FaultSpan, number: usize, columns: &Columns, bottom: f64) -> Mark
     let right = span.to.map_or(columns.end() + TAIL, |to| columns.at(to)).max(left + 3.0);
     let y = 2.0 + number as f64 * BAND;
     let title = span.title();
-    // Near the right end the text stands before the end of the band, so that it is not cut.
+    // Near the right edge, align the text to the end of the band so that it is not clipped.
     let fits = columns.end() + TAIL - left > title.chars().count() as f64 * LETTER;
     html! {
         g.fault.(span.family()) {
@@ -280,7 +281,7 @@ fn operation(
         (Some(state), false) => format!("op {} · then {state}", op.invoke.index),
         (None, false) => format!("op {}", op.invoke.index),
     };
-    // A state that does not fit is in the tip and in the list below.
+    // A state that does not fit is in the tooltip and in the list below.
     let fits = note.chars().count() as f64 * 6.4 < width;
     let note = if fits || is_impossible { note } else { format!("op {}", op.invoke.index) };
     let refused = order.and_then(|order| order.refused(op.invoke.index));
@@ -294,7 +295,8 @@ fn operation(
                 @if let Some((state, because)) = &refused { "; the state before it: " (state) "; " (because) }
             }
             @if op.is_open {
-                // It may take effect at any later time: the box has a ragged end, and a dotted line follows.
+                // The operation may take effect at any later time: the box has a ragged end, and a dotted
+                // line follows.
                 line.trail x1=(px(op.right)) x2=(px(edge)) y1=(px(middle)) y2=(px(middle)) {}
                 path.body d=(ragged(op.left, op.right, y)) {}
             } @else {
@@ -316,7 +318,8 @@ fn ragged(left: f64, right: f64, top: f64) -> String {
     format!("M{left:.1} {top:.1}H{right:.1}{teeth}H{left:.1}Z")
 }
 
-/// Which operations ended before which others started, without what follows from the rest.
+/// The transitive reduction of the real-time order: pairs in which one operation ended before the other
+/// started.
 pub(crate) fn precedence(pairs: &[Pair<'_>]) -> Vec<(usize, usize)> {
     let is_before = |a: usize, b: usize| {
         let end = pairs[a].1.filter(|end| end.kind != Kind::Info);

@@ -418,7 +418,7 @@ function timeline(section) {
     button.hidden = !one;
     button.addEventListener("click", () => { choose(one); section.scrollIntoView(); main.focus({ preventScroll: true }); });
   });
-  // What a search looks at, in the words of the tips.
+  // The searchable text of an operation, worded like its tooltip.
   const textOf = (op) => [`op ${ops.index[op]} process ${ops.process[op]}`, ...keysOf(op).map((key) => "key " + key),
     "node " + strings[ops.node[op]], strings[ops.action[op]], "→", strings[ops.result[op]], impossible.has(ops.index[op]) ? "impossible" : ""].join(" ");
   function find(pattern) {
@@ -427,7 +427,7 @@ function timeline(section) {
     draw();
     return found ? [...found] : [];
   }
-  // Shows one operation: not too small, and with its neighbours.
+  // Zooms to one operation and its neighbours.
   function show(op) {
     const took = Math.max(ops.took[op], least), [, , wide] = box(op);
     if (wide < 12 || wide > width) look(ops.from[op] - took * 4, ops.from[op] + took * 6);

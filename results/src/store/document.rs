@@ -9,13 +9,13 @@ use serde::de::DeserializeOwned;
 
 use super::StoreError;
 
-/// The largest document that is read. A plan or a verdict is a few kilobytes; a larger file is not one.
+/// Maximum document size in bytes. A plan or a verdict has only a few kilobytes.
 const LARGEST: u64 = 64 << 20;
 
 /// The version of every document.
 pub(crate) const VERSION: u64 = 1;
 
-/// Writes `bytes` to `file`. A reader sees the old content or the new one, never a part.
+/// Writes `bytes` to `file` atomically: a reader sees either the old or the new content.
 pub(crate) fn write_whole(file: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     let mut name = file.as_os_str().to_owned();
     name.push(".part");
@@ -23,31 +23,31 @@ pub(crate) fn write_whole(file: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     let write = || {
         let mut out = File::create(part)?;
         out.write_all(bytes)?;
-        // A full disk may show only now.
+        // A full disk may be reported only by the sync.
         out.sync_data()
     };
     let outcome = write().and_then(|()| fs::rename(part, file));
     outcome.map_err(|error| {
-        // The disk may be full, so the remains are removed.
+        // Remove the partial file, since the disk may be full.
         let _ = fs::remove_file(part);
         StoreError::io(file, "writing")(error)
     })
 }
 
-/// Writes a document as JSON for people: indented, with a final newline.
+/// Writes a document as indented JSON with a final newline.
 pub(crate) fn write(file: &Path, document: &impl Serialize) -> Result<(), StoreError> {
     let mut bytes = serde_json::to_vec_pretty(document).map_err(|error| StoreError::json(file, 1, &error))?;
     bytes.push(b'\n');
     write_whole(file, &bytes)
 }
 
-/// Writes a document as JSON on one line, since it is long and for programs.
+/// Writes a large, machine-read document as JSON on one line.
 pub(crate) fn write_compact(file: &Path, document: &impl Serialize) -> Result<(), StoreError> {
     let bytes = serde_json::to_vec(document).map_err(|error| StoreError::json(file, 1, &error))?;
     write_whole(file, &bytes)
 }
 
-/// Reads a document called `what`; `None` when there is no such file.
+/// Reads a document; `None` if the file does not exist. `what` names the document in errors.
 pub(crate) fn read<T: DeserializeOwned>(file: &Path, what: &str) -> Result<Option<T>, StoreError> {
     let source = match File::open(file) {
         Ok(source) => source,

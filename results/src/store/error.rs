@@ -1,4 +1,4 @@
-//! Why a run cannot be stored or read.
+//! Errors of the store.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use rashomon_core::HistoryError;
 use thiserror::Error;
 
-/// Why a file of a run cannot be written or read.
+/// An error in reading or writing a file of a run.
 #[derive(Debug, Error)]
 pub enum StoreError {
     /// The operating system reported an error.
@@ -24,9 +24,9 @@ pub enum StoreError {
     Malformed {
         /// The file.
         file: PathBuf,
-        /// Counted from 1.
+        /// The 1-based line number.
         line: usize,
-        /// What is wrong with it.
+        /// A description of the error.
         reason: String,
     },
     /// The path is not the folder of a run.
@@ -34,7 +34,7 @@ pub enum StoreError {
     NotARun {
         /// The path.
         path: PathBuf,
-        /// Why.
+        /// Why the path was rejected.
         reason: String,
     },
 }
@@ -45,22 +45,22 @@ impl StoreError {
         move |source| StoreError::Io { file: file.to_owned(), doing, source }
     }
 
-    /// A line of `file` is wrong.
+    /// An error for a malformed line of `file`.
     pub(crate) fn malformed(file: &Path, line: usize, reason: impl Into<String>) -> StoreError {
         StoreError::Malformed { file: file.to_owned(), line, reason: reason.into() }
     }
 
-    /// The JSON of `file` is wrong. Its text begins on line `first`.
+    /// An error for invalid JSON that begins on line `first` of `file`.
     pub(crate) fn json(file: &Path, first: usize, error: &serde_json::Error) -> StoreError {
-        // serde_json reports line 0 if it knows none.
+        // serde_json reports line 0 if the line is unknown.
         let line = first + error.line().max(1) - 1;
         let text = error.to_string();
-        // The line stands in front already.
+        // Our message already starts with the line number.
         let reason = text.rsplit_once(" at line ").map_or(text.as_str(), |(reason, _)| reason);
         StoreError::malformed(file, line, reason)
     }
 
-    /// The history in `file` is wrong.
+    /// Converts an error from reading the history in `file`.
     pub fn history(file: &Path, error: HistoryError) -> StoreError {
         match error {
             HistoryError::Malformed { line, reason } => StoreError::malformed(file, line, reason),

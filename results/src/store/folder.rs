@@ -14,7 +14,7 @@ use super::{
 };
 use crate::RunVerdict;
 
-/// The link, beside the runs, to the last one.
+/// The name of the symbolic link to the latest run.
 const LATEST: &str = "latest";
 
 /// The folder of one run, and the paths in it.
@@ -65,7 +65,7 @@ impl RunFolder {
         unreachable!("the loop ends by returning")
     }
 
-    /// Moves the folder of the run that this one was shrunk from into this one, as `original`.
+    /// Moves the folder of the unshrunk run into this folder, as `original`.
     pub fn adopt(&self, original: &RunFolder) -> Result<RunFolder, StoreError> {
         let path = self.path.join("original");
         fs::rename(&original.path, &path).map_err(StoreError::io(&path, "moving the original run"))?;
@@ -201,12 +201,12 @@ impl RunFolder {
         document::write(&self.network_file(), network)
     }
 
-    /// Writes the verdict, for programs.
+    /// Writes the verdict as JSON.
     pub fn write_verdict(&self, verdict: &RunVerdict) -> Result<(), StoreError> {
         document::write(&self.verdict_file(), verdict)
     }
 
-    /// Writes what the views of the system show of its state.
+    /// Writes the recorded views of the system's state.
     pub fn write_state(&self, views: Vec<RecordedView>) -> Result<(), StoreError> {
         document::write_compact(&self.state_file(), &StateFile::new(views))
     }
@@ -221,7 +221,7 @@ impl RunFolder {
         document::write_whole(&self.shrunk_file(), text.as_bytes())
     }
 
-    /// Writes what the system has computed for the user, such as `counts.txt`.
+    /// Writes an output file of the system, such as `counts.txt`.
     pub fn write_result(&self, name: &str, text: &str) -> Result<(), StoreError> {
         document::write_whole(&self.path().join(name), text.as_bytes())
     }
@@ -231,7 +231,7 @@ impl RunFolder {
         document::read(&self.plan_file(), "plan")
     }
 
-    /// What the views of the system show of its state; `None` if it has none.
+    /// The recorded views of the system's state; `None` if the run has none.
     pub fn state(&self) -> Result<Option<Vec<RecordedView>>, StoreError> {
         let file: Option<StateFile> = document::read(&self.state_file(), "state")?;
         Ok(file.map(|file| file.views))
@@ -274,7 +274,7 @@ impl RunFolder {
     }
 }
 
-/// Replaces the link in one step, so that at any moment it points to some run.
+/// Replaces the link atomically, so that it always points to a run.
 fn point_latest(out: &Path, id: &str) -> Result<(), StoreError> {
     let link = out.join(LATEST);
     let fresh = out.join(format!(".{LATEST}-{id}"));

@@ -11,8 +11,8 @@ use super::journal::Journal;
 
 /// Writes a history during the run.
 ///
-/// Operations are written in batches of a quarter megabyte, and when the caller flushes. So a run that is killed loses at
-/// most what came after the last flush. Only whole lines are written.
+/// Operations are written in batches of a quarter megabyte, and when the caller flushes. So a run that is
+/// killed loses at most the operations added after the last flush. Only whole lines are written.
 #[derive(Debug)]
 pub struct HistoryWriter<W: Write = File> {
     journal: Journal<W>,

@@ -8,10 +8,10 @@ use serde::Serialize;
 
 use super::StoreError;
 
-/// The size of a batch: so much is written at once, unless the caller flushes earlier.
+/// Number of buffered bytes that triggers a write.
 const BATCH: usize = 256 << 10;
 
-/// Writes JSON lines, and only whole ones.
+/// Writes complete JSON lines.
 ///
 /// After an error, such as a full disk, nothing more is written. So the file stays a readable prefix without gaps.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl<W: Write> Drop for Journal<W> {
 mod tests {
     use super::*;
 
-    /// A disk with room for so many bytes.
+    /// A disk with a capacity of `room` bytes.
     struct Disk<'a> {
         content: &'a mut Vec<u8>,
         room: usize,

@@ -8,7 +8,7 @@
 //! | `network.json` | counters of messages for each link |
 //! | `messages.jsonl.gz` | the journal of single messages |
 //! | `verdict.json`, `junit.xml`, `report.html` | the verdict |
-//! | `state.json` | the state of the system over time, if it has views of that |
+//! | `state.json` | the state of the system over time, if it has state views |
 //! | `trace.json` | messages, timers and writes of a simulated run around the violation |
 //! | `shrunk.json` | the schedule that is left after shrinking |
 //! | `original/` | the run that was shrunk, with all its files |

@@ -25,7 +25,7 @@ pub struct Network {
     pub unsent: BTreeMap<NodeId, u64>,
 }
 
-/// What one link carried.
+/// The traffic of one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkReport {
     /// The sender and the receiver.
@@ -36,12 +36,12 @@ pub struct LinkReport {
     pub counts: LinkCounts,
 }
 
-/// What one node discarded, and how often it started.
+/// The discarded frames and the starts of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeReport {
     /// The node.
     pub node: NodeId,
-    /// Its role, if the system's nodes have different roles.
+    /// The node's role, if the system's nodes have different roles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
     /// Frames with a wrong checksum.

@@ -13,22 +13,22 @@ use super::journal::Journal;
 /// The first line of every schedule file.
 const HEADER: &str = r#"{"rashomon":"schedule","version":1}"#;
 
-/// The longest line that is accepted.
+/// Maximum line length in bytes.
 const LONGEST_LINE: u64 = 1 << 20;
 
-/// What happened to a fault.
+/// A stage in the life cycle of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ScheduleEvent {
-    /// It is about to be injected. This is written first, so that every injection is recorded.
+    /// The fault is about to be injected. This is written first, so that every injection is recorded.
     Intent,
-    /// It is active.
+    /// The fault is active.
     Injected,
-    /// It is over, and the entry has its impact.
+    /// The fault is healed, and the entry has its impact.
     Healed,
-    /// No node or link fitted its target.
+    /// No node or link matched the target.
     Skipped,
-    /// It could not be injected or healed; the note says why.
+    /// The fault could not be injected or healed; the note says why.
     Failed,
 }
 
@@ -40,21 +40,21 @@ pub struct ScheduleEntry {
     pub time: Time,
     /// The number of the injection, which all its entries share.
     pub id: FaultId,
-    /// What happened to it.
+    /// The stage that the fault reached.
     pub event: ScheduleEvent,
     /// The fault as the plan describes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<Fault>,
-    /// The nodes and links that it resolved to.
+    /// The nodes and links that the fault resolved to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disruption: Option<Disruption>,
     /// The leader at the time of an intent, if it is known and runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<NodeId>,
-    /// Its impact.
+    /// The impact of the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impact: Option<Impact>,
-    /// A remark for people.
+    /// A human-readable note.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
@@ -97,7 +97,7 @@ impl ScheduleWriter {
 /// The entries of a schedule.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Schedule {
-    /// Its entries, in order.
+    /// The entries, in order.
     pub entries: Vec<ScheduleEntry>,
     /// Whether the last line is incomplete, as a killed run may leave it.
     pub torn: bool,

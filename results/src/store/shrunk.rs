@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::document::VERSION;
 
-/// What a run fails with: the checker, and the name of the anomaly that it found.
+/// The identity of a failure: the checker, and the name of the anomaly that it found.
 ///
 /// Two runs fail in the same way if the same checker finds an anomaly of the same name in both. Keys, values, nodes and
 /// times may differ.
@@ -56,13 +56,13 @@ pub struct Size {
     pub nodes: u64,
     /// Clients that sent a request.
     pub clients: u64,
-    /// Operations that they invoked.
+    /// Operations that clients invoked.
     pub ops: u64,
     /// Messages between nodes.
     pub messages: u64,
-    /// Of these, how many the network dropped, delayed, repeated or damaged.
+    /// Messages that the network dropped, delayed, duplicated or corrupted.
     pub touched: u64,
-    /// From the start to the end, in simulated time.
+    /// The duration in simulated time.
     #[serde(with = "humantime_serde")]
     pub lasts: Duration,
 }
@@ -71,14 +71,14 @@ pub struct Size {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Shrunk {
-    /// What both runs fail with.
+    /// The failure that both runs show.
     #[serde(alias = "accusation")]
     pub finding: Finding,
     /// The seed of the run that was shrunk.
     pub seed: u64,
-    /// The command that repeats that run.
+    /// The command that repeats the original run.
     pub command: String,
-    /// The size of that run.
+    /// The size of the original run.
     pub before: Size,
     /// The size of the shrunk run.
     pub after: Size,
@@ -86,12 +86,13 @@ pub struct Shrunk {
     pub attempts: u64,
     /// How long shrinking took, in milliseconds of real time.
     pub took_ms: u64,
-    /// Whether the time was up before everything was tried.
+    /// Whether shrinking ran out of time.
     pub unfinished: bool,
 }
 
 impl Shrunk {
-    /// Whether the run still fails with its finding, and shrinking removed everything that this does not need.
+    /// Whether the run still fails with its finding, and shrinking removed everything that the failure does
+    /// not need.
     pub fn is_minimal(&self, checkers: &[Verdict]) -> bool {
         !self.unfinished && self.finding.among(checkers).next().is_some()
     }

@@ -1,4 +1,4 @@
-//! Colours. Text without them has the same content.
+//! Terminal colours. No information depends on colour alone.
 
 use rashomon_core::Validity;
 

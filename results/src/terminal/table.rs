@@ -3,7 +3,8 @@
 use super::paint::Paint;
 use crate::describe;
 
-/// The most lines of text in the last column. Longer text goes below its row, where lines are longer.
+/// Maximum number of lines of text in the last column. Longer text goes below its row, where lines are
+/// longer.
 const MAX_LINES: usize = 3;
 
 /// The alignment of a column.
@@ -64,7 +65,7 @@ impl Table {
         self.lines(0, width, Paint { on: false }, str::to_owned).join("\n")
     }
 
-    /// The lines, each behind `indent` spaces; `mark` paints the marked ones.
+    /// Renders the lines, indented by `indent` spaces. `mark` highlights marked rows.
     pub(crate) fn lines(
         &self,
         indent: usize,

@@ -9,19 +9,19 @@ use super::paint::Paint;
 use super::table::{Align, Table, wrap};
 use crate::{Coverage, ErrorCount, RunVerdict, Shrunk, Totals, describe};
 
-/// The greatest width of the text: longer lines are hard to read.
+/// Maximum width of the text: longer lines are hard to read.
 const WIDEST: usize = 100;
 
-/// How many anomalies of a checker are shown in full.
+/// Maximum number of anomalies per checker that are shown in full.
 const ANOMALIES: usize = 3;
 
-/// How many operations of an anomaly are shown. A core that is not minimal may have thousands.
+/// Maximum number of operations shown per anomaly. A core that is not minimal may have thousands.
 const EVENTS: usize = 16;
 
-/// How many lines of evidence are shown: enough for the logs of a node and its client.
+/// Maximum number of evidence lines: enough for the logs of a node and its client.
 const EVIDENCE: usize = 60;
 
-/// How many problems or causes are shown.
+/// Maximum number of problems or causes shown.
 const LINES: usize = 8;
 
 /// The input of the text. Only the verdict is required.
@@ -85,7 +85,7 @@ pub fn render(shown: &Shown<'_>) -> String {
     page.lines.join("\n")
 }
 
-/// What was tested: `raft, register, 5 nodes, bug stale-read, seed 7`.
+/// The tested configuration: `raft, register, 5 nodes, bug stale-read, seed 7`.
 fn subject(shown: &Shown<'_>) -> String {
     let mut parts = Vec::new();
     if let Some(plan) = shown.plan {
@@ -127,7 +127,7 @@ impl Page {
         lines.into_iter().map(|line| " ".repeat(indent) + &line).collect()
     }
 
-    /// Adds text after a mark. Its other lines are aligned with the first one.
+    /// Adds a list item with a hanging indent.
     fn bullet(&mut self, mark: &str, text: &str) {
         let mut lines = self.wrapped(text, 2 + mark.len());
         if let Some(first) = lines.first_mut() {
@@ -218,7 +218,7 @@ impl Page {
         if let Some(history) = history {
             self.events(anomaly, history);
         }
-        // The evidence of an invariant is the time and the reason, which need not be said twice.
+        // The evidence of an invariant repeats the reason after the time. Print the reason only once.
         if let [evidence] = &anomaly.evidence[..]
             && let Some(time) = evidence.strip_suffix(&anomaly.because)
         {

@@ -5,16 +5,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::describe;
 
-/// What one kind of fault did during a run.
+/// The total effect of one kind of fault during a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
     /// The kind.
     pub kind: FaultKind,
-    /// How often it was injected.
+    /// Number of injections.
     pub injected: u64,
-    /// How many of these took effect.
+    /// Number of injections that took effect.
     pub took_effect: u64,
-    /// Whether it was active while a program gave it nothing to affect. Otherwise a fault without effect makes a run vacuous.
+    /// Whether the fault was active while the program did nothing that it could affect. Otherwise a fault
+    /// without effect makes a run vacuous.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idle: bool,
     /// The counters of all injections together.
@@ -35,7 +36,7 @@ impl Coverage {
         impact.counts.iter().for_each(|(counter, count)| self.counts.add(counter, count));
     }
 
-    /// What all injections did, in words.
+    /// Describes the total effect of all injections.
     pub(crate) fn effect(&self) -> String {
         if self.injected == 0 { "not injected".to_owned() } else { describe::effect(&self.counts) }
     }

@@ -21,47 +21,47 @@ pub use totals::Totals;
 pub struct RunVerdict {
     /// The version of the format.
     pub version: u64,
-    /// The worst of all.
+    /// The overall verdict.
     pub valid: Validity,
-    /// What kind of thing the system did wrong, if the run is invalid. Each checker has its own class as well.
+    /// The class of the violation, if the run is invalid. Each checker has its own class as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<Class>,
-    /// One line for people.
+    /// A one-line summary.
     pub summary: String,
-    /// What each checker found.
+    /// The verdict of each checker.
     pub checkers: Vec<Verdict>,
-    /// What each requested kind of fault did.
+    /// The effect of each requested kind of fault.
     #[serde(default)]
     pub coverage: Vec<Coverage>,
-    /// Why the run is unknown at best: the test fell short.
+    /// Problems of the test itself, which make the verdict `unknown` at best.
     #[serde(default)]
     pub problems: Vec<Problem>,
     /// The failures that did not count as violations, each with its excuse.
     #[serde(default)]
     pub excuses: Vec<UsedExcuse>,
-    /// What a reader should know, whatever the verdict is.
+    /// Notes that do not change the verdict.
     #[serde(default)]
     pub notes: Vec<Note>,
-    /// The commonest errors of operations.
+    /// The most frequent errors of operations.
     #[serde(default)]
     pub errors: Vec<ErrorCount>,
     /// Allowed behaviour that looks like a bug and occurred.
     #[serde(default, alias = "weaknesses", skip_serializing_if = "Vec::is_empty")]
     pub controls: Vec<SeenControl>,
-    /// What became of each assertion of a program.
+    /// The result of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
     /// The kinds of fault that were not possible or had no effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untested_faults: Vec<UntestedFault>,
-    /// Its statistics.
+    /// The statistics of the run.
     pub totals: Totals,
     /// Outage, recovery, latency and cost, if the plan asks for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measurement: Option<Box<Measurement>>,
-    /// Why it ended.
+    /// Why the run ended.
     pub ended: Ended,
-    /// Which run it is about.
+    /// The metadata of the run.
     #[serde(flatten)]
     pub info: RunInfo,
 }
@@ -71,7 +71,7 @@ pub struct RunVerdict {
 pub struct UsedExcuse {
     /// The excuse.
     pub excuse: Excuse,
-    /// The kind of fault that it depends on, if any.
+    /// The kind of fault that the excuse depends on, if any.
     pub fault: Option<FaultKind>,
     /// The number of that fault in the schedule.
     pub id: Option<FaultId>,
@@ -80,7 +80,7 @@ pub struct UsedExcuse {
     /// When the excuse began to apply.
     #[serde(rename = "from_ns")]
     pub from: Time,
-    /// When the last failure that it covers occurred.
+    /// When the last excused failure occurred.
     #[serde(rename = "until_ns")]
     pub until: Time,
     /// A description of the failure.
@@ -92,9 +92,9 @@ pub struct UsedExcuse {
 /// A fact about a run that does not change its verdict.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Note {
-    /// What it is about, for programs.
+    /// The machine-readable category.
     pub kind: NoteKind,
-    /// The same for people.
+    /// The human-readable text.
     pub text: String,
     /// Lines of a log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -108,7 +108,7 @@ impl Note {
     }
 }
 
-/// What a note is about.
+/// The category of a note.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NoteKind {
@@ -116,19 +116,19 @@ pub enum NoteKind {
     LittleTested,
     /// A fault was active while there was nothing to affect.
     IdleFault,
-    /// Some nodes served no read before the first fault, so they need not at the end.
+    /// Some nodes served no read before the first fault, so they are not required to serve final reads.
     NodesDoNotServe,
-    /// A node exited as it is allowed to, and was started again.
+    /// A node exited in an allowed way and was restarted.
     Exits,
     /// An inconclusive run was repeated without the suspected cause of its failure.
     Experiment,
     /// A log has the report of a sanitizer, a race detector or a panic.
     SuspiciousLog,
-    /// What an operational fault did at a node, or why it did nothing.
+    /// The effect of an operational fault on a node, or why it had none.
     FaultDetail,
-    /// What the faults of a closed loop made the system do, and how its leader was found.
+    /// The behaviour that closed-loop faults triggered, and how the leader was found.
     Reached,
-    /// What they did not make it do.
+    /// The behaviour that closed-loop faults failed to trigger.
     NotReached,
     /// Assertions of a program should have been true at some time, and were not.
     NeverHeld,
@@ -136,7 +136,7 @@ pub enum NoteKind {
     IgnoredOutput,
 }
 
-/// What identifies a run: enough to find it and to repeat it. Every document about a run has these fields.
+/// The metadata needed to find and repeat a run. Every document about a run has these fields.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RunInfo {
@@ -144,7 +144,7 @@ pub struct RunInfo {
     pub system: Option<String>,
     /// The version of the system: a release, or a commit.
     pub system_version: Option<String>,
-    /// What clients requested.
+    /// The name of the workload.
     pub workload: Option<String>,
     /// The seed.
     pub seed: Option<u64>,
@@ -154,9 +154,9 @@ pub struct RunInfo {
     pub run: Option<String>,
     /// The command that repeats the run.
     pub command: Option<String>,
-    /// When it started: the date and time in UTC, as in RFC 3339.
+    /// The start time in UTC, in RFC 3339 format.
     pub started: Option<String>,
-    /// How long it took in all, in seconds of real time.
+    /// The total duration in seconds of real time.
     pub seconds: f64,
 }
 
@@ -166,7 +166,7 @@ impl RunInfo {
         self.system_version.as_deref().filter(|version| *version != env!("CARGO_PKG_VERSION"))
     }
 
-    /// The same with the times of something that started `elapsed` ago and is over now.
+    /// Sets the start time and duration for a run that took `elapsed` and ends now.
     pub fn timed(self, elapsed: Duration) -> RunInfo {
         let started = SystemTime::now() - elapsed;
         let started = Some(humantime::format_rfc3339_seconds(started).to_string());
@@ -177,11 +177,11 @@ impl RunInfo {
 /// Allowed behaviour that looks like a bug, and occurred in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeenControl {
-    /// Its name.
+    /// The name of the control.
     pub control: String,
-    /// What happened the first time.
+    /// A description of the first occurrence.
     pub because: String,
-    /// How often it occurred.
+    /// Number of occurrences.
     pub times: u64,
 }
 
@@ -205,13 +205,13 @@ pub enum Ended {
     TimeLimit,
     /// The closed loop was done with its faults before the time limit.
     FaultsDone,
-    /// It showed a violation.
+    /// A violation was found.
     Violation,
     /// The workload was complete.
     Complete,
     /// Every node had crashed, or was ended by the harness.
     Crashed,
-    /// It was interrupted, and is `unknown` at best.
+    /// The run was interrupted, and is `unknown` at best.
     Interrupted,
     /// The harness itself failed, and the run is `unknown` at best.
     Failed,
@@ -273,7 +273,7 @@ impl RunVerdict {
         }
     }
 
-    /// The problems that a reader needs. That a run covers little does not matter once it has shown a violation.
+    /// The problems to display. Low coverage is omitted if the run found a violation.
     pub(crate) fn shown_problems(&self) -> Vec<String> {
         let is_shown =
             |problem: &&Problem| self.valid != Validity::Invalid || problem.cause != Cause::Vacuous;
@@ -289,7 +289,7 @@ fn shortcomings(checkers: &[Verdict], coverage: &[Coverage], totals: &Totals, en
     } else if totals.ok == 0 {
         problems.push(vacuous(&format!("none of {} ops succeeded", totals.ops)));
     }
-    // Disks are slow before the power fails. That has no effect on a system that syncs nothing.
+    // Disks are slowed before a power failure. That has no effect on a system that syncs nothing.
     let power_failed =
         coverage.iter().any(|fault| fault.kind == FaultKind::PowerOff && fault.took_effect > 0);
     let is_expected = |fault: &Coverage| fault.idle || fault.kind == FaultKind::SlowDisk && power_failed;

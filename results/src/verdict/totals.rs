@@ -10,19 +10,19 @@ use serde::{Deserialize, Serialize};
 pub struct Totals {
     /// Client operations invoked.
     pub ops: u64,
-    /// Of these, how many succeeded.
+    /// Operations that succeeded.
     pub ok: u64,
-    /// How many certainly did not take effect.
+    /// Operations that definitely did not take effect.
     pub fail: u64,
-    /// How many may or may not have taken effect.
+    /// Operations that may or may not have taken effect.
     pub info: u64,
     /// How often the leader changed, if the system has leaders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_changes: Option<u64>,
-    /// How often a leader was replaced after a fault had hit it. Only a closed loop counts that.
+    /// Number of times a leader was replaced after a fault targeted it. Counted only in a closed loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failovers: Option<u64>,
-    /// How often a node got ready again after a fault had ended it. Only a closed loop counts that.
+    /// Number of times a node became ready after a fault stopped it. Counted only in a closed loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<u64>,
     /// From the start of the run to its last op, in nanoseconds.
@@ -34,13 +34,13 @@ pub struct Totals {
     /// When the time limit and the faults began to count, after the nodes had started.
     #[serde(default, rename = "start_ns")]
     pub start: Time,
-    /// For how long the workload then ran.
+    /// How long the workload ran after `start`.
     #[serde(default, rename = "tested_ns")]
     pub tested: Time,
-    /// The part of that time in which operations succeeded.
+    /// The part of `tested` in which operations succeeded.
     #[serde(default, rename = "served_ns")]
     pub served: Time,
-    /// For how long the system was left alone before the final reads.
+    /// How long the system could settle before the final reads.
     #[serde(default, rename = "settle_ns")]
     pub settle: Time,
 }
@@ -63,17 +63,17 @@ impl Totals {
         totals
     }
 
-    /// The same for a history without times, which has no duration and no rates.
+    /// Clears the duration and the time of the first success, for a history without times.
     pub fn without_times(self) -> Totals {
         Totals { duration: Time::ZERO, first_ok: None, ..self }
     }
 
-    /// Whether the operations have times. Those that another tool recorded may have only an order.
+    /// Whether the operations have times. A history that another tool recorded may have only an order.
     pub fn has_times(&self) -> bool {
         self.duration > Time::ZERO || self.ops == 0
     }
 
-    /// Operations that happened, per second.
+    /// Successful operations per second.
     pub fn ok_rate(&self) -> f64 {
         let seconds = self.active().as_secs_f64();
         if seconds > 0.0 { self.ok as f64 / seconds } else { 0.0 }

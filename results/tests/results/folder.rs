@@ -1,4 +1,4 @@
-//! A whole run, to disk and back.
+//! Writes a whole run to disk and reads it back.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use rashomon_results::{RunFolder, junit};
 
 use crate::sample::{Sample, Wanted, sample};
 
-/// Writes a run as the harness does, but for the verdict, the report and the like.
+/// Writes a run as the harness does, except for the verdict, the report and the like.
 pub(crate) fn store(out: &Path, sample: &Sample) -> RunFolder {
     let run = RunFolder::create(out, "raft-1").unwrap();
     run.write_plan(&sample.plan).unwrap();

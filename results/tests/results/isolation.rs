@@ -5,7 +5,7 @@ use rashomon_results::report::{Parts, render_parts};
 use rashomon_results::{Ended, RunVerdict, Totals};
 use serde_json::json;
 
-/// A history in which a process of its own runs each of these transactions, all at the same time.
+/// A history in which these transactions run concurrently, each in its own process.
 fn history(transactions: &[Value]) -> History {
     let op = |kind, process: usize, value: Value| Op {
         index: 0,
@@ -46,7 +46,7 @@ fn page(history: &History, name: &str, key: Option<&str>, details: Value, stats:
     render_parts(&Parts { verdict: Some(&verdict), ..Parts::new("some history", history) })
 }
 
-/// Transactions in a ring: each reads what the one before appended, on keys of this name.
+/// A cycle in which each transaction reads the previous transaction's append. `key` names the keys.
 fn ring(length: usize, key: impl Fn(usize) -> String) -> (History, Value) {
     let before = |place: usize| (place + length - 1) % length;
     let transactions: Vec<Value> = (0..length)

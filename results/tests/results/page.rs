@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::folder::store;
 use crate::sample::{Wanted, sample};
 
-/// The largest size of a page, in bytes.
+/// Maximum size of a page, in bytes.
 const LARGEST: usize = 3 << 20;
 
 const SECTIONS: [&str; 9] =
@@ -32,7 +32,7 @@ fn data(page: &str) -> Value {
     serde_json::from_str(rest.split_once("</script>").unwrap().0).unwrap()
 }
 
-/// Views as a file has them.
+/// Parses views from their stored JSON form.
 fn views(json: &Value) -> Vec<RecordedView> {
     serde_json::from_value(json.clone()).unwrap()
 }
@@ -339,7 +339,7 @@ fn text_from_outside_is_never_markup() {
     assert!(!page.contains("<!-- &"));
     assert_eq!(page.matches("</script>").count(), 2);
     assert_eq!(page.matches("</style>").count(), 1);
-    // A quote from outside never ends an attribute.
+    // A quote in untrusted text never ends an attribute.
     assert!(!skeleton(&page).contains("\"'>"));
 }
 

@@ -31,7 +31,6 @@ pub(crate) struct Wanted {
     pub(crate) clients: u64,
     /// Operations per second and client.
     pub(crate) rate: u64,
-    /// How long it lasts.
     pub(crate) length: Duration,
     /// Whether a read is stale.
     pub(crate) stale: bool,

@@ -1,4 +1,4 @@
-//! What happened in a failing simulated run: what the failure needs, what is drawn, and what is left out.
+//! Tests of the space-time diagram: its causes, drawn events and omissions.
 
 use std::time::Duration;
 
@@ -138,7 +138,7 @@ fn every_client_and_node_has_a_lane_and_every_event_a_mark() {
         ("class=\"downtime dead\"", 2),
         ("class=\"fault rule anomaly\"", 1),
     ];
-    // Most also have an example in the legend, and the heads of arrows have a class, too.
+    // Most classes also have an example in the legend, and the heads of arrows have a class, too.
     for (class, count) in classes {
         assert_eq!(section.matches(class).count(), count, "{class}");
     }

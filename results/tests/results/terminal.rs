@@ -89,7 +89,7 @@ fn colour_adds_nothing_but_colour() {
         rest = &rest[start + rest[start..].find('m').unwrap() + 1..];
     }
     bare.push_str(rest);
-    // The ground behind the first word has a margin of its own.
+    // The coloured banner adds a space on each side of the first word.
     assert_eq!(bare.replacen(" INVALID ", "INVALID", 1), plain);
     assert_ne!(coloured, plain);
 }

@@ -12,7 +12,7 @@ use crate::server::{Endpoint, Server};
 use crate::template::Template;
 use crate::{LastSeen, Tls};
 
-/// Clients of etcd. How requests are expressed is fixed.
+/// Configuration of etcd clients. The mapping of requests is fixed.
 #[derive(Clone, Debug)]
 pub(crate) struct EtcdClient {
     pub(crate) address: Template,
@@ -21,10 +21,10 @@ pub(crate) struct EtcdClient {
     pub(crate) options: EtcdOptions,
 }
 
-/// What clients of etcd rely on.
+/// The etcd features that clients rely on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EtcdOptions {
-    /// Whether a member answers reads of registers by itself, so that they may be stale.
+    /// Whether a member answers register reads locally, so that they may be stale.
     pub(crate) serializable: bool,
     pub(crate) watch: EtcdWatch,
 }
@@ -32,11 +32,11 @@ pub(crate) struct EtcdOptions {
 /// How clients of etcd watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EtcdWatch {
-    /// They use only what all releases do correctly.
+    /// Use only features that are correct in all releases.
     Plain,
-    /// They request notifications of progress.
+    /// Request progress notifications.
     Progress,
-    /// They may begin at the revision of a compaction.
+    /// Allow a watch to begin at the revision of a compaction.
     Compaction,
 }
 

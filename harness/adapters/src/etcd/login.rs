@@ -1,4 +1,4 @@
-//! The login to etcd. Each connection has its own token, and is closed when that is refused.
+//! Authentication with etcd. Each connection has its own token, and is closed if the token is rejected.
 
 use rashomon_core::client::Attempt;
 use serde_json::json;

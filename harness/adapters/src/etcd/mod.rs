@@ -1,10 +1,11 @@
 //! Clients of etcd, over its JSON gateway.
 //!
-//! There, keys and values are base64, and long numbers are strings. Fields that are false, zero or empty are missing in replies: no
-//! `succeeded` means that a comparison failed, and no `kvs` that there is no such key.
+//! In the gateway, keys and values are base64, and 64-bit integers are strings. Fields that are false, zero
+//! or empty are missing in replies: no `succeeded` means that a comparison failed, and no `kvs` that there is
+//! no such key.
 //!
-//! Every request is one transaction of etcd, except for `txn`. That reads its keys first, and then writes them if they have not
-//! changed since. All reads are linearizable, unless the system file says otherwise for those of registers.
+//! Every request is one etcd transaction, except for `txn`, which reads its keys and then writes them if they
+//! are unchanged. All reads are linearizable, unless the system file makes register reads serializable.
 
 mod config;
 mod login;
@@ -47,10 +48,10 @@ pub(crate) const REQUESTS: [&str; 13] = [
     "compact revision",
 ];
 
-/// How often a transaction is tried while others change its keys.
+/// Maximum number of attempts of a transaction that conflicts with others.
 const TRIES: usize = 10;
-/// How long a watch goes on after the events that it waits for, if there are no others. Then a notification of progress is due, at
-/// most every 100 ms.
+/// How long an idle watch stays open after the expected events. This leaves time for a progress notification,
+/// which is sent at most every 100 ms.
 const QUIET: Duration = Duration::from_millis(150);
 
 /// One node of etcd.
@@ -78,7 +79,7 @@ impl Protocol for Etcd {
     }
 }
 
-/// A connection while it serves a request. An error of its functions ends the attempt.
+/// A connection while it serves a request. An error from any method ends the attempt.
 struct Session<'a> {
     etcd: &'a Etcd,
     connection: &'a mut HttpConnection,
@@ -118,7 +119,7 @@ impl Session<'_> {
                 Ok(success("add_ok", []))
             }
             "read_set" => {
-                // The character after the slash is the zero.
+                // In ASCII, `0` follows `/`.
                 let range =
                     json!({ "key": encoded(&format!("{key}/")), "range_end": encoded(&format!("{key}0")) });
                 let items = Item::all(&self.call("kv/range", &range).await?)?;
@@ -131,7 +132,7 @@ impl Session<'_> {
                 let put = put(&key, field("owner"));
                 let acquired = self.compare_and(&equals(&key, &Value::Null), &put).await;
                 let reply = acquired.map_err(|error| match error {
-                    // Its holder may release it soon.
+                    // The holder may release the lock soon.
                     Attempt::Error(error) if error.code == ErrorCode::PreconditionFailed => {
                         Attempt::Error(RpcError::unavailable("the lock is taken", None))
                     }
@@ -173,7 +174,7 @@ impl Session<'_> {
         }
     }
 
-    /// Notes the revision of a reply to a client. Returns false if the client has seen a later one before.
+    /// Records the revision of a reply. Returns false if the client has already seen a later revision.
     fn has_seen(&self, request: &Body, reply: &Value) -> bool {
         let session = request.get("session").and_then(Value::as_u64).unwrap_or_default();
         self.etcd.last_seen.note(session, revision(reply) as i64)
@@ -196,7 +197,7 @@ impl Session<'_> {
             let last = notices.iter().map(|notice| (number(&notice[0]), notice[1] == "progress")).max();
             match last {
                 _ if response["result"]["canceled"] == true => Some(Duration::ZERO),
-                // Each write to the store has an event, so one with this revision or a later one must come.
+                // Each write to the store has an event, so an event with at least this revision must arrive.
                 Some((revision, is_progress)) if revision >= current => {
                     Some(if is_progress || revision > current { Duration::ZERO } else { QUIET })
                 }
@@ -205,7 +206,7 @@ impl Session<'_> {
         };
         let message = self.message("watch", &requests);
         let (status, body) = self.connection.exchange_until(message, timeout).await?;
-        // What follows the last line has not arrived completely.
+        // Data after the last newline is incomplete.
         let end = body.iter().rposition(|byte| *byte == b'\n').filter(|_| status.is_success());
         let lines = end.map_or(&body[..], |end| &body[..end]);
         let mut notices = Vec::new();
@@ -223,12 +224,12 @@ impl Session<'_> {
         Ok(success("watch_ok", [("events".to_owned(), notices.into())]))
     }
 
-    /// Removes the events before a revision from which clients may still watch.
+    /// Compacts old events, so that clients can still watch from revision `first`.
     async fn compact(&mut self, first: u64) -> Result<Attempt, Attempt> {
         let is_strict = self.etcd.options.watch == EtcdWatch::Compaction;
         let revision = if is_strict { first } else { first.saturating_sub(1) };
         match self.call("kv/compaction", &json!({ "revision": revision.to_string() })).await {
-            // Another request was faster.
+            // Another request may have compacted this revision already.
             Err(Attempt::Indeterminate(text)) if !text.contains("revision has been compacted") => {
                 Err(Attempt::Indeterminate(text))
             }
@@ -246,7 +247,7 @@ impl Session<'_> {
         Err(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, "it has another value")))
     }
 
-    /// Reads all keys at once, and writes what changed if no key has changed since.
+    /// Reads all keys at once, and writes the new values unless a key was modified meanwhile.
     async fn transaction(&mut self, micro_ops: &[Value]) -> Result<Attempt, Attempt> {
         let keys: BTreeSet<String> = micro_ops.iter().map(|micro_op| plain(&micro_op[1])).collect();
         let reads: Vec<Value> =
@@ -296,13 +297,14 @@ impl Session<'_> {
     }
 }
 
-/// What a reply means. Only these errors say that nothing happened:
+/// Classifies a reply. Only these errors are definite failures:
 ///
 /// - Code 3: the request is invalid, and no member has seen it.
 /// - Code 8 with this text: the member has too many requests, and did not accept it. Another error with code 8 says that the
 ///   database is full. The write that fills it up fails with that error, although it took effect.
 ///
-/// After any other, such as 2 and 14 for timeouts and a change of the leader, the request may still be executed.
+/// After any other error, such as 2 and 14 for timeouts and a change of the leader, the request may still be
+/// executed.
 fn classify(status: StatusCode, body: &[u8]) -> Result<Value, Attempt> {
     let Ok(reply) = serde_json::from_slice::<Value>(body) else {
         let text = format!("unparsable reply: status {status}: {}", beginning(body));
@@ -351,7 +353,7 @@ fn watched(response: &Value) -> Option<Vec<Value>> {
     result["events"].as_array().map_or(&[][..], Vec::as_slice).iter().map(event).collect()
 }
 
-/// A key with its value. One that does not exist has revision 0 and the value null.
+/// A key with its value. A missing key has revision 0 and the value null.
 #[derive(Debug, Default, PartialEq)]
 struct Item {
     key: String,
@@ -376,7 +378,7 @@ impl Item {
     }
 }
 
-/// Executes `[f, key, value]` on these values, and returns it with what it read.
+/// Executes `[f, key, value]` on these values, and returns the micro-operation with its result.
 fn apply(micro_op: &Value, values: &mut BTreeMap<&str, Value>) -> Value {
     let (f, key, value) = (&micro_op[0], &micro_op[1], &micro_op[2]);
     let Some(current) = values.get_mut(plain(key).as_str()) else { return micro_op.clone() };
@@ -395,7 +397,7 @@ fn put(key: &str, value: &Value) -> Value {
     json!({ "request_put": { "key": encoded(key), "value": encoded(&plain(value)) } })
 }
 
-/// The comparison that holds if a key has this value; null is that of a key that does not exist.
+/// The comparison that holds if a key has this value; null stands for a key that does not exist.
 fn equals(key: &str, value: &Value) -> Value {
     match value {
         Value::Null => json!({ "target": "CREATE", "key": encoded(key), "create_revision": "0" }),
@@ -411,7 +413,7 @@ fn decoded(text: &str) -> Option<String> {
     String::from_utf8(BASE64_STANDARD.decode(text).ok()?).ok()
 }
 
-/// A long number; 0 if it is missing.
+/// Parses a 64-bit integer; 0 if it is missing.
 fn number(value: &Value) -> u64 {
     value.as_str().and_then(|text| text.parse().ok()).or(value.as_u64()).unwrap_or(0)
 }

@@ -16,11 +16,11 @@ use crate::template::{JsonTemplate, Template};
 /// A value with its name.
 #[derive(Clone, Debug)]
 pub struct Field {
-    /// Its key in the table.
+    /// The key in the table.
     pub name: String,
     pub(super) origin: Rc<str>,
     pub(super) line: usize,
-    /// Its type in TOML.
+    /// The name of the TOML type.
     pub(super) kind: &'static str,
     pub(super) content: Content,
     pub(crate) scope: Rc<Scope>,
@@ -29,14 +29,14 @@ pub struct Field {
 #[derive(Clone, Debug)]
 pub(super) enum Content {
     Text(String),
-    /// A number or a flag; `null` for what JSON cannot express.
+    /// A number or a boolean; `null` for values that JSON cannot express.
     Scalar(Value),
     List(Vec<Field>),
     Table(Vec<Field>),
 }
 
 impl Field {
-    /// The same field with these placeholders.
+    /// Returns the field with the placeholders of `scope`.
     pub fn within(self, scope: &Rc<Scope>) -> Field {
         Field { scope: Rc::clone(scope), ..self }
     }
@@ -45,7 +45,7 @@ impl Field {
         ProgramError { origin: self.origin.to_string(), line: Some(self.line), reason: redact(reason) }
     }
 
-    /// Its file, line and name, with which a message about it begins.
+    /// The file, line and name of the field, as a prefix for messages.
     pub fn place(&self) -> String {
         self.at(&format!("`{}`", self.name)).to_string()
     }
@@ -55,7 +55,7 @@ impl Field {
         self.at(&format!("`{}`: {reason}", self.name))
     }
 
-    /// Says that the field's name is unknown, and suggests the nearest of the known ones.
+    /// An error for an unknown field name, which suggests the closest name in `known`.
     pub fn unknown(&self, what: &str, known: &[&str]) -> ProgramError {
         self.at(&unknown(what, &self.name, known.iter().copied()))
     }
@@ -64,12 +64,12 @@ impl Field {
         self.error(format!("{expected} is needed, not a TOML {}", self.kind))
     }
 
-    /// A string as it is written.
+    /// The string, without expanding placeholders.
     pub fn raw(&self) -> Result<&str, ProgramError> {
         if let Content::Text(text) = &self.content { Ok(text) } else { Err(self.wrong("a string")) }
     }
 
-    /// A string, a number or a flag as it is written.
+    /// A string, number or boolean as text, without expanding placeholders.
     pub fn word(&self) -> Result<String, ProgramError> {
         match &self.content {
             Content::Scalar(value) if !value.is_null() => Ok(value.to_string()),
@@ -77,12 +77,12 @@ impl Field {
         }
     }
 
-    /// A string that is the same for all nodes. Braces that are no placeholder stand for themselves.
+    /// A string that is the same for all nodes. Braces that do not form a placeholder are literal.
     pub fn text(&self) -> Result<String, ProgramError> {
         self.constant(&self.pattern()?)
     }
 
-    /// A string with placeholders, in which other braces stand for themselves.
+    /// A string with placeholders, in which other braces are literal.
     pub fn pattern(&self) -> Result<Template, ProgramError> {
         self.scope.lenient(self.raw()?).map_err(|reason| self.error(reason))
     }
@@ -100,7 +100,7 @@ impl Field {
         }
     }
 
-    /// A number or a flag, which may come from a setting; `null` for anything else.
+    /// A number or a boolean, which may come from a setting; `null` for anything else.
     pub fn scalar(&self) -> Result<Value, ProgramError> {
         Ok(match &self.content {
             Content::Scalar(value) => value.clone(),
@@ -109,7 +109,7 @@ impl Field {
         })
     }
 
-    /// A whole number in this range.
+    /// An integer in `range`.
     pub fn number(&self, range: Range<u16>) -> Result<u16, ProgramError> {
         let integer = self.scalar()?.as_i64().ok_or_else(|| self.wrong("a number"))?;
         u16::try_from(integer).ok().filter(|number| range.contains(number)).ok_or_else(|| {
@@ -117,7 +117,7 @@ impl Field {
         })
     }
 
-    /// The choice that it names. Messages call it `what`.
+    /// Looks up the value in `choices`. `what` names the kind of choice in errors.
     pub fn choice<T: Copy, const N: usize>(
         &self,
         what: &str,
@@ -133,7 +133,7 @@ impl Field {
         self.scalar()?.as_bool().ok_or_else(|| self.wrong("true or false"))
     }
 
-    /// A time with its unit, such as `"500ms"`.
+    /// A duration with its unit, such as `"500ms"`.
     pub fn duration(&self) -> Result<Duration, ProgramError> {
         let text = self.text()?;
         match humantime::parse_duration(&text) {
@@ -150,7 +150,7 @@ impl Field {
         Ok(list.iter().map(|element| element.clone().within(&self.scope)).collect())
     }
 
-    /// A table. Messages call it `name`.
+    /// The value as a table, called `name` in errors.
     pub fn table(&self, name: impl Into<String>) -> Result<Table, ProgramError> {
         let Content::Table(fields) = &self.content else { return Err(self.wrong("a table")) };
         Ok(Table {
@@ -161,7 +161,7 @@ impl Field {
         })
     }
 
-    /// Whether it is a table.
+    /// Whether the value is a table.
     pub fn is_table(&self) -> bool {
         matches!(self.content, Content::Table(_))
     }

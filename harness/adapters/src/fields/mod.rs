@@ -12,14 +12,14 @@ pub use field::Field;
 pub use scope::{NODE_PLACEHOLDERS, Scope};
 pub use table::{Source, Table};
 
-/// Why a system file is refused.
+/// An error in a system file.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub struct ProgramError {
     /// The file.
     pub origin: String,
-    /// The line, from 1.
+    /// The 1-based line number.
     pub line: Option<usize>,
-    /// What is wrong.
+    /// A description of the error.
     pub reason: String,
 }
 

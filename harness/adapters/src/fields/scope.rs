@@ -12,21 +12,21 @@ use crate::template::{Part, Template};
 /// The placeholders whose values depend on the node.
 pub const NODE_PLACEHOLDERS: [&str; 9] =
     ["index", "node", "ip", "dir", "role", "role-index", "peers", "all", "first"];
-/// What may follow the name of a role, as in `{db.all}`.
+/// The suffixes that may follow the name of a role, as in `{db.all}`.
 const OF_ROLE: [&str; 4] = ["all", "peers", "first", "ip"];
-/// The most settings in one string, including those in other settings.
+/// Maximum number of settings in one string, including those in other settings.
 const MAX_SETTINGS: usize = 200;
 
-/// What the strings of a file can refer to.
+/// The names that placeholders in a file can refer to.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {
-    /// The file's own placeholders. Their values may contain others.
+    /// The file's own placeholders. Their values may contain other placeholders.
     pub settings: BTreeMap<String, String>,
     /// The names of the roles.
     pub roles: Vec<String>,
     /// The folder of the file.
     pub folder: PathBuf,
-    /// Folders with programs, which come before those of `PATH`.
+    /// Folders that are searched for programs before `PATH`.
     pub path: Vec<PathBuf>,
     /// The placeholders of nodes that were found in requests.
     pub in_requests: RefCell<BTreeSet<String>>,
@@ -39,7 +39,7 @@ impl Scope {
         NODE_PLACEHOLDERS.map(str::to_owned).into_iter().chain(of_roles).collect()
     }
 
-    /// Parses a string in which braces that are no known placeholder stand for themselves.
+    /// Parses a string in which braces that do not form a known placeholder are literal.
     pub fn lenient(&self, text: &str) -> Result<Template, String> {
         self.resolve(self.split(text, &[]), &[])
     }
@@ -54,7 +54,8 @@ impl Scope {
         })
     }
 
-    /// Fills in settings and variables of the environment. Other placeholders must be those of nodes, or among `fields`.
+    /// Expands settings and environment variables. Any other placeholder must be a node placeholder or in
+    /// `fields`.
     pub(super) fn resolve(&self, template: Template, fields: &[&str]) -> Result<Template, String> {
         let (mut left, mut parts, mut settings) = (template.0, Vec::new(), 0);
         left.reverse();

@@ -80,10 +80,10 @@ impl Parser {
     }
 }
 
-/// A table, from which fields are taken one by one. What is left in the end is unknown.
+/// A table, from which fields are taken one by one. Any remaining fields are reported as unknown.
 #[derive(Clone, Debug)]
 pub struct Table {
-    /// Its name in messages, such as `[node]`.
+    /// The name in messages, such as `[node]`.
     pub(super) name: String,
     pub(super) place: ProgramError,
     pub(super) fields: Vec<Field>,
@@ -92,24 +92,24 @@ pub struct Table {
 }
 
 impl Table {
-    /// The same table, with what it lacks from another one. Tables in it are merged in the same way.
+    /// Fills in missing fields from `base`, merging nested tables recursively.
     pub fn based_on(self, mut base: Table) -> Table {
         merge(&mut base.fields, self.fields, &[]);
         Table { fields: base.fields, name: base.name, ..self }
     }
 
-    /// Whether it has this field.
+    /// Whether the table has this field.
     pub fn has(&self, key: &str) -> bool {
         self.fields.iter().any(|field| field.name == key)
     }
 
-    /// Takes a field, if it is there.
+    /// Removes and returns an optional field.
     pub fn take(&mut self, key: &str) -> Option<Field> {
         let position = self.fields.iter().position(|field| field.name == key)?;
         Some(self.fields.remove(position).within(&self.scope))
     }
 
-    /// Takes and reads a field, if it is there.
+    /// Removes and parses an optional field.
     pub fn read<T>(
         &mut self,
         key: &str,
@@ -118,12 +118,12 @@ impl Table {
         self.take(key).as_ref().map(read).transpose()
     }
 
-    /// Takes a table whose keys the author chooses, and returns its fields. None if it is missing.
+    /// Removes a table with user-defined keys and returns its fields; empty if the table is missing.
     pub fn entries(&mut self, key: &str) -> Result<Vec<Field>, ProgramError> {
         self.take(key).map_or(Ok(Vec::new()), |field| Ok(field.table(key)?.rest().collect()))
     }
 
-    /// Takes a field that must be there.
+    /// Removes and returns a required field.
     pub fn need(&mut self, key: &str) -> Result<Field, ProgramError> {
         self.take(key).ok_or_else(|| self.error(format!("{} needs `{key}`", self.name)))
     }
@@ -134,7 +134,7 @@ impl Table {
         fields.into_iter()
     }
 
-    /// Refuses what is left. `known` are the fields that could have been there.
+    /// Rejects any remaining field as unknown. `known` lists the valid names, for suggestions.
     pub fn end(self, known: &[&str]) -> Result<(), ProgramError> {
         self.fields
             .first()

@@ -18,15 +18,15 @@ use crate::{LastSeen, Tls};
 
 type Headers = Vec<(HeaderName, Template)>;
 
-/// Requests over HTTP/1.1.
+/// Configuration of HTTP/1.1 clients.
 #[derive(Clone, Debug)]
 pub(crate) struct HttpClient {
-    /// The beginning of every URL: `http://` or `https://`, a host and perhaps a path.
+    /// The base URL: `http://` or `https://`, a host and an optional path.
     pub(crate) base: Template,
     pub(crate) tls: Option<Tls>,
-    /// The statuses that say that nothing happened.
+    /// Status codes that mean a definite failure.
     pub(crate) fail: Vec<u16>,
-    /// By type.
+    /// The requests, by type.
     pub(crate) requests: BTreeMap<String, HttpRequest>,
 }
 
@@ -34,14 +34,16 @@ pub(crate) struct HttpClient {
 #[derive(Clone, Debug)]
 pub(crate) struct HttpRequest {
     pub(crate) method: &'static str,
-    /// What follows the base.
+    /// The path, appended to the base URL.
     pub(crate) path: Template,
     pub(crate) body: HttpBody,
-    /// Its own headers, and those of all requests.
+    /// The headers of this request, including the common headers.
     pub(crate) headers: Headers,
-    /// Whether the fields of the reply are taken as they are. Otherwise a string may contain a number.
+    /// Whether reply fields are used unchanged. Otherwise strings that contain JSON, such as numbers, are
+    /// parsed.
     pub(crate) is_verbatim: bool,
-    /// Values of a successful reply, by JSON pointer. Another value of the same type means no effect.
+    /// Expected values of a successful reply, by JSON pointer. A different value of the same type means that
+    /// the request had no effect.
     pub(crate) expect: Vec<(String, Value)>,
     /// The type of the reply.
     pub(crate) reply: String,
@@ -71,7 +73,7 @@ impl HttpClient {
             (Some(("https", _)), Some(tls)) => Some(Tls::read(&tls)?),
             _ => return Err(field.error("it does not begin with http:// or https://")),
         };
-        // Here, a setting comes before a field that only some requests have.
+        // In common headers, a setting takes precedence over a request field of the same name.
         let mut fields = types.placeholders();
         fields.retain(|name| !table.scope.settings.contains_key(*name) && !NODE_PLACEHOLDERS.contains(name));
         let headers = read_headers(&mut table, &fields, Vec::new())?;
@@ -159,7 +161,7 @@ impl HttpRequest {
     }
 }
 
-/// Adds the table `headers` to `headers`, and replaces those of the same name.
+/// Merges the `headers` field of `table` into `headers`, replacing headers of the same name.
 fn read_headers(table: &mut Table, fields: &[&str], mut headers: Headers) -> Result<Headers, ProgramError> {
     for header in table.entries("headers")? {
         let name: HeaderName = header.name.parse().map_err(|error| header.error(error))?;
@@ -171,7 +173,7 @@ fn read_headers(table: &mut Table, fields: &[&str], mut headers: Headers) -> Res
     Ok(headers)
 }
 
-/// A JSON pointer: the empty text for the whole document, or names after slashes.
+/// Validates a JSON pointer, which is empty (the whole document) or starts with a slash.
 fn pointer(field: &Field, text: &str) -> Result<String, ProgramError> {
     if text.is_empty() || text.starts_with('/') {
         return Ok(text.to_owned());

@@ -32,9 +32,9 @@ use stream::Stream;
 /// One node of a program, over HTTP.
 #[derive(Debug)]
 pub(crate) struct Http {
-    /// The name of the node in each request.
+    /// The value of the `Host` header.
     host: String,
-    /// What the path of each request begins with.
+    /// The path prefix of each request.
     prefix: String,
     tls: Option<Tls>,
     client: Arc<HttpClient>,
@@ -42,7 +42,7 @@ pub(crate) struct Http {
 
 type Driver = http1::Connection<Stream, String>;
 
-/// A connection, with the part of the protocol that reads and writes it.
+/// A connection with its HTTP state.
 #[derive(Debug)]
 pub(crate) struct HttpConnection {
     stream: Arc<TcpStream>,
@@ -51,11 +51,12 @@ pub(crate) struct HttpConnection {
     pub(crate) token: Option<hyper::header::HeaderValue>,
     /// Whether the current request only logs in.
     pub(crate) is_logging_in: bool,
-    /// Missing before the first request.
+    /// `None` before the first request.
     http: Option<(SendRequest<String>, Driver)>,
-    /// Whether the node or the protocol has closed it.
+    /// Whether either side has closed the connection.
     closed: bool,
-    /// Whether the last reply said where it ends. Otherwise it ends with the connection, and a kill may have cut it short.
+    /// Whether the last reply had an explicit length or end marker. Otherwise it ends with the connection,
+    /// and a kill may have truncated it.
     is_framed: bool,
 }
 
@@ -137,7 +138,8 @@ impl HttpConnection {
         }
     }
 
-    /// Sends a request and reads its whole reply. An error is how the attempt ended without one.
+    /// Sends a request and reads its whole reply. If there is no reply, the error is the result of the
+    /// attempt.
     pub(super) async fn exchange(
         &mut self,
         message: Request<String>,
@@ -145,8 +147,8 @@ impl HttpConnection {
         self.exchange_until(message, |_| None).await
     }
 
-    /// Sends a request and reads its reply until it ends, or until it is enough: `timeout` says how long to wait for more than
-    /// what has arrived. `None` is without end.
+    /// Sends a request and reads a possibly streaming reply. Given the body so far, `timeout` returns how
+    /// long to wait for more data, or `None` for no limit.
     pub(super) async fn exchange_until(
         &mut self,
         message: Request<String>,
@@ -161,7 +163,7 @@ impl HttpConnection {
                 _ => failure.to_string().into(),
             }
         })?;
-        // The rest of the reply would be taken for the next one.
+        // The rest of the reply would be mistaken for the next reply.
         self.closed |= timeout(&body).is_some();
         Ok((status, body))
     }
@@ -190,13 +192,13 @@ impl HttpConnection {
         let mut drive =
             |cx: &mut Context<'_>| *closed = *closed || Pin::new(&mut *driver).poll(cx).is_ready();
         let result = poll_fn(|cx| {
-            // Hands the request over, sends it, and takes what has arrived.
+            // Queue the request, drive the connection, and poll for the reply.
             let mut result = exchange.as_mut().poll(cx);
             drive(cx);
             if result.is_pending() {
                 result = exchange.as_mut().poll(cx);
                 if result.is_ready() {
-                    // Now the protocol knows whether the connection stays open.
+                    // Drive the connection again to learn whether it stays open.
                     drive(cx);
                 }
             }
@@ -260,7 +262,7 @@ async fn read_body(
     Ok(bytes)
 }
 
-/// What a node has answered.
+/// The reply of a node.
 struct HttpReply<'a> {
     /// The method and the path of the request.
     request: &'a str,
@@ -270,7 +272,7 @@ struct HttpReply<'a> {
     is_framed: bool,
 }
 
-/// What a reply means.
+/// Converts a reply into the result of the attempt.
 fn classify(expressed: &HttpRequest, fail: &[u16], received: &HttpReply<'_>) -> Result<Attempt, Attempt> {
     let HttpRequest { expect, reply, fields, .. } = expressed;
     let HttpReply { request, status, body, is_framed } = *received;
@@ -278,7 +280,7 @@ fn classify(expressed: &HttpRequest, fail: &[u16], received: &HttpReply<'_>) -> 
         format!("{request}: status {}: {}", status.as_u16(), beginning(body).trim_end().replace("\r\n", "\n"))
     };
     if fail.contains(&status.as_u16()) {
-        // These say that another node may serve the request.
+        // These status codes mean that another node may serve the request.
         let elsewhere = status.is_redirection() || [421, 429, 503].contains(&status.as_u16());
         let code = if elsewhere { ErrorCode::TemporarilyUnavailable } else { ErrorCode::Abort };
         return Ok(Attempt::Error(RpcError::new(code, text())));

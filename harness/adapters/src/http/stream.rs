@@ -16,7 +16,7 @@ trait Transport: AsyncRead + AsyncWrite + Debug + Send + Sync {}
 
 impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync> Transport for T {}
 
-/// A connection, as the protocol uses it.
+/// Adapts a transport to the I/O traits of `hyper`.
 #[derive(Debug)]
 pub(super) struct Stream(Pin<Box<dyn Transport>>);
 

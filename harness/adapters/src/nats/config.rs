@@ -12,7 +12,7 @@ use crate::requests::RequestType;
 use crate::server::{Endpoint, Server};
 use crate::template::Template;
 
-/// Sets and logs in a stream of NATS JetStream. How requests are expressed is fixed.
+/// Configuration of NATS JetStream clients, for sets and logs. The mapping of requests is fixed.
 #[derive(Clone, Debug)]
 pub(crate) struct NatsClient {
     pub(crate) address: Template,

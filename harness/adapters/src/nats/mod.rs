@@ -1,7 +1,7 @@
 //! NATS JetStream: persistent streams of messages, over the text protocol of NATS.
 //!
-//! One stream has everything. Its messages have no content, since their subjects say it all: a single request lists the subjects
-//! of a stream.
+//! One stream holds all data. Messages have no payload: the data is in their subjects, which a single request
+//! can list.
 //!
 //! | subject | meaning |
 //! |---|---|
@@ -34,10 +34,10 @@ pub(crate) use config::NatsClient;
 const NO_STREAM: u64 = 10059;
 /// The error code of a message that does not exist.
 const NO_MESSAGE: u64 = 10037;
-/// The most messages of one log that a poll returns. Each needs a request of its own.
+/// Maximum number of messages of one log that a poll returns. Each needs a request of its own.
 const MAX_POLLED: usize = 8;
 
-/// What clients ask.
+/// A request of a workload.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 enum Request {
@@ -49,7 +49,7 @@ enum Request {
     ListCommittedOffsets { keys: Vec<Word> },
 }
 
-/// A part of a subject. Other characters would change what the subject means.
+/// A subject token, without characters that have a special meaning in subjects.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "Value")]
 struct Word(String);
@@ -68,7 +68,8 @@ impl TryFrom<Value> for Word {
 #[derive(Debug)]
 pub(crate) struct Nats {
     client: Arc<NatsClient>,
-    /// Whether the stream was created, or existed, when this node was asked first. A stream that is lost later is not replaced.
+    /// Whether the first request to this node has created or found the stream. A stream that is lost later is
+    /// not recreated.
     has_created: AtomicBool,
 }
 
@@ -78,12 +79,12 @@ impl Nats {
     }
 }
 
-/// A connection, and what was received and not yet parsed.
+/// A connection with its receive buffer.
 #[derive(Debug)]
 pub(crate) struct NatsConnection {
     stream: TcpStream,
     input: Vec<u8>,
-    /// The beginning of the subjects to which replies are sent. Missing before the first request.
+    /// The prefix of reply subjects. `None` before the first request.
     inbox: Option<String>,
     /// How many replies were requested.
     requests: u64,
@@ -197,14 +198,14 @@ impl Protocol for Nats {
     }
 }
 
-/// The number of a message that the stream should store, or why it has not. `is_first` says whether it is the
-/// first message of its request: a request that has stored another one can no longer fail.
+/// Returns the sequence number of a published message, or why it was not stored. Only the first message of a
+/// request (`is_first`) can cause a definite failure.
 fn stored(reply: Message, is_first: bool) -> Result<Result<u64, Attempt>, Attempt> {
     match reply {
         Message::Json(reply) if reply["error"].is_null() && reply["seq"].is_u64() => {
             Ok(Ok(reply["seq"].as_u64().unwrap_or_default()))
         }
-        // The message was given to no stream.
+        // No stream received the message.
         Message::NoResponders if is_first => {
             Ok(Err(Attempt::Error(RpcError::unavailable(reply.to_string(), None))))
         }
@@ -237,7 +238,7 @@ fn elements(reply: Message) -> Result<Attempt, Attempt> {
         return Ok(success("read_set_ok", [("value".to_owned(), json!([]))]));
     }
     let subjects = reply["state"]["subjects"].as_object().cloned().unwrap_or_default();
-    // Without a filter that matches, there is no total.
+    // The reply has no total if the filter matches nothing.
     if !reply["error"].is_null() || reply["total"].as_u64().unwrap_or(0) != subjects.len() as u64 {
         return Err(Message::Json(reply).to_string().into());
     }
@@ -254,7 +255,7 @@ enum Message {
 }
 
 impl Message {
-    /// How an attempt ends if this reply lacks the result. Without an error, it claims success.
+    /// The result of an attempt whose reply lacks the expected data. A reply without an error is malformed.
     fn unexpected(&self) -> Attempt {
         match self {
             Message::Json(reply) if reply["error"].is_null() => {
@@ -277,7 +278,7 @@ impl std::fmt::Display for Message {
     }
 }
 
-/// What the server sends.
+/// A protocol message from the server.
 #[derive(Debug, PartialEq)]
 enum Received {
     /// A message to this subject.
@@ -288,7 +289,7 @@ enum Received {
     Other,
 }
 
-/// Parses what is at the beginning of `input`, and removes it.
+/// Parses and consumes the first protocol message in `input`.
 fn parse(input: &mut &[u8]) -> Result<Received, Unparsed> {
     let end = input.windows(2).position(|pair| pair == b"\r\n").ok_or(Unparsed::Incomplete)?;
     let line = &input[..end];
@@ -300,7 +301,7 @@ fn parse(input: &mut &[u8]) -> Result<Received, Unparsed> {
         ["PING"] => Received::Ping,
         ["PONG"] => Received::Pong,
         ["INFO", ..] | ["+OK"] => Received::Other,
-        // MSG SUBJECT SUBSCRIPTION SIZE, and HMSG with the size of headers before that of the whole.
+        // `MSG SUBJECT SUBSCRIPTION SIZE`. `HMSG` also has the header size before the total size.
         [kind @ ("MSG" | "HMSG"), subject, .., size] => {
             let size = size.parse().ok().filter(|size| *size <= MAX_REPLY).ok_or_else(invalid)?;
             let (content, rest) = after.split_at_checked(size + 2).ok_or(Unparsed::Incomplete)?;
@@ -323,8 +324,8 @@ fn parse(input: &mut &[u8]) -> Result<Received, Unparsed> {
 }
 
 impl NatsConnection {
-    /// Introduces the client and subscribes to its replies. `number` is unique among all connections of a cluster, whose servers
-    /// pass on replies by their subjects.
+    /// Performs the handshake and subscribes to replies. `number` must be unique in the cluster, since
+    /// servers route replies by subject.
     async fn start(&mut self, number: u64, login: Option<&Login>) -> Result<(), String> {
         let inbox = format!("_INBOX.{number}");
         let mut hello = json!({"verbose": false, "pedantic": false, "headers": true, "no_responders": true});
@@ -402,7 +403,7 @@ mod tests {
         let Ok(Err(Attempt::Error(error))) = stored(none, true) else { panic!("it may have an effect") };
         assert_eq!(error.code, ErrorCode::TemporarilyUnavailable);
         assert!(matches!(stored(Message::NoResponders, false), Err(Attempt::Indeterminate(_))));
-        // An error may come from the middle of the work.
+        // An error may occur after the request partly took effect.
         for content in
             [r#"{"error":{"code":503,"err_code":10077},"seq":0}"#, r#"{"stream":"rashomon"}"#, "[]", "{}"]
         {
@@ -427,7 +428,7 @@ mod tests {
         let two = r#"{"total":2,"state":{"subjects":{"sets.0.5":1,"sets.0.17":1}}}"#;
         assert_eq!(read(two), Some(json!([17, 5])));
         assert_eq!(read(r#"{"total":0,"state":{"messages":9}}"#), Some(json!([])));
-        // A power failure may have taken the whole stream.
+        // A power failure may have destroyed the whole stream.
         assert_eq!(read(r#"{"error":{"code":404,"err_code":10059}}"#), Some(json!([])));
         assert_eq!(read(r#"{"error":{"code":503,"err_code":10008}}"#), None);
         assert_eq!(read(&two.replace("2,", "200000,")), None, "it has only a part of them");

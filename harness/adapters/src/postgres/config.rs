@@ -13,14 +13,14 @@ use crate::requests::{RequestType, RequestTypes, defined};
 use crate::server::{Endpoint, Server};
 use crate::template::Template;
 
-/// Requests as statements of SQL.
+/// Configuration of PostgreSQL clients, which send requests as SQL statements.
 #[derive(Clone, Debug)]
 pub(crate) struct PostgresClient {
     pub(crate) address: Template,
     pub(crate) login: Option<Login>,
     pub(crate) user: String,
     pub(crate) database: String,
-    /// By type.
+    /// The requests, by type.
     pub(crate) requests: BTreeMap<String, PostgresRequest>,
 }
 
@@ -29,21 +29,22 @@ pub(crate) struct PostgresClient {
 pub(crate) enum PostgresRequest {
     /// One statement, which is a transaction by itself.
     Statement(Statement),
-    /// A transaction with a statement for each micro-op. These are by the names of micro-ops.
+    /// A transaction with a statement for each micro-op, keyed by the name of the micro-op.
     Transaction(BTreeMap<String, Template>),
 }
 
-/// A statement of SQL and its result.
+/// An SQL statement and its expected result.
 #[derive(Clone, Debug)]
 pub(crate) struct Statement {
     pub(crate) sql: Template,
-    /// The tag of the result, such as `UPDATE 1`. With any other, nothing happened.
+    /// The expected command tag, such as `UPDATE 1`. With any other tag, the request does not count as
+    /// successful.
     pub(crate) expect: Option<String>,
     /// The type of the reply.
     pub(crate) reply: String,
     /// The field of the reply that gets the first column of the first row.
     pub(crate) field: Option<String>,
-    /// Whether each column of that row is a field of the reply, too.
+    /// Whether each column of the first row is a field of the reply, too.
     pub(crate) has_columns: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The beginning of a session: no password, a plain one, MD5, or SCRAM-SHA-256.
+//! Session startup and authentication: no password, cleartext, MD5, or SCRAM-SHA-256.
 
 use std::io;
 

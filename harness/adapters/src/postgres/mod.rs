@@ -23,7 +23,7 @@ use crate::template::Template;
 pub(crate) use config::PostgresClient;
 use config::PostgresRequest;
 
-/// The server is ready and in no transaction.
+/// The server is ready and not in a transaction.
 const IDLE: u8 = b'I';
 /// Classes of errors that reject a statement or roll its transaction back. A pooler or a distributed server
 /// may report others after a commit, such as 08 (connection), 57 (cancelled), 58 (system) and XX (internal).
@@ -44,9 +44,10 @@ pub(crate) struct Postgres(pub(super) Arc<PostgresClient>);
 #[derive(Debug)]
 pub(crate) struct PostgresConnection {
     stream: TcpStream,
-    /// What was received and not yet parsed.
+    /// The receive buffer.
     input: BytesMut,
-    /// What the server reported last: [`IDLE`], or another state of the session. `None` before that and during a query.
+    /// The last transaction status from the server, such as [`IDLE`]. `None` before the first status and
+    /// during a query.
     state: Option<u8>,
     /// Whether the current request may take effect without another message to the server.
     may_have_effect: bool,
@@ -102,7 +103,8 @@ impl Protocol for Postgres {
                 match &statement.expect {
                     Some(tag) if *tag != result.tag => {
                         let text = format!("the result is `{}`, not `{tag}`", result.tag);
-                        // `UPDATE 2` is not `UPDATE 1` either, but it has changed rows.
+                        // An unexpected tag such as `UPDATE 2` has changed rows, so it is not a definite
+                        // failure.
                         if !result.tag.ends_with(" 0") && result.tag != "ROLLBACK" {
                             return Err(text.into());
                         }
@@ -126,7 +128,7 @@ struct QueryResult {
     columns: Vec<String>,
     /// The first row; empty without rows.
     row: Vec<Value>,
-    /// What was done, such as `UPDATE 1`.
+    /// The command tag, such as `UPDATE 1`.
     tag: String,
 }
 
@@ -148,7 +150,7 @@ impl QueryResult {
 /// An error that the server reported.
 #[derive(Debug, PartialEq)]
 struct ServerError {
-    /// `ERROR` if the session continues. Otherwise it ends.
+    /// `ERROR` if the session continues. Any other severity ends the session.
     severity: String,
     /// The `SQLSTATE`.
     code: String,
@@ -161,7 +163,7 @@ impl ServerError {
             Ok(Some(field)) => String::from_utf8_lossy(field.value_bytes()).into_owned(),
             Ok(None) | Err(_) => String::new(),
         };
-        // `V` is never translated.
+        // Field `V` is the severity, which is never localized.
         ServerError {
             severity: field(b'V'),
             code: field(b'C'),
@@ -169,9 +171,11 @@ impl ServerError {
         }
     }
 
-    /// What it means for a request that might have taken effect. An error says that this is unknown.
+    /// Classifies the error for a request that might have taken effect. Returns `Err` if the outcome is
+    /// unknown.
     ///
-    /// A transaction that is reported as failed was rolled back. The end of the session says nothing about it.
+    /// A transaction that is reported as failed was rolled back. The end of the session says nothing about
+    /// the outcome.
     fn attempt(self) -> Result<Attempt, String> {
         let is_rolled_back = ROLLED_BACK.iter().any(|class| self.code.starts_with(class));
         if self.severity != "ERROR" || !is_rolled_back || self.code == COMPLETION_UNKNOWN {
@@ -180,7 +184,7 @@ impl ServerError {
         Ok(self.without_effect())
     }
 
-    /// The same for a request that has had no effect.
+    /// Classifies the error for a request that has had no effect.
     fn without_effect(self) -> Attempt {
         let code = match self.code.as_str() {
             READ_ONLY => ErrorCode::TemporarilyUnavailable,
@@ -193,7 +197,8 @@ impl ServerError {
 }
 
 impl PostgresConnection {
-    /// Executes all micro-ops of a transaction and commits it. Until then, it certainly has no effect.
+    /// Executes all micro-ops of a transaction and commits it. Before the commit, the transaction definitely
+    /// has no effect.
     async fn transaction(
         &mut self,
         statements: &std::collections::BTreeMap<String, Template>,
@@ -221,7 +226,7 @@ impl PostgresConnection {
                 Ok(_) => {}
                 Err(error) => {
                     if error.severity == "ERROR" {
-                        // Otherwise the session could not be used again. Whether it succeeds does not matter.
+                        // Roll back so that the session can be reused. The result does not matter.
                         let _ = self.query("rollback").await;
                     }
                     return Ok(error.without_effect());
@@ -233,7 +238,7 @@ impl PostgresConnection {
             Ok(result) if result.tag == "COMMIT" => {
                 Ok(success("txn_ok", [("txn".to_owned(), micro_ops.into())]))
             }
-            // The server answers so if the transaction has failed before.
+            // The server answers `ROLLBACK` if the transaction has already failed.
             Ok(result) => {
                 let text = format!("commit was answered by {}", result.tag);
                 if result.tag != "ROLLBACK" {
@@ -306,7 +311,7 @@ impl PostgresConnection {
         }
     }
 
-    /// Reads a message, and the letter of its kind.
+    /// Reads a message and its type byte.
     async fn message(&mut self) -> Result<(char, Message), Attempt> {
         loop {
             if let Some(header) = Header::parse(&self.input).map_err(unparsable)? {

@@ -61,7 +61,7 @@ pub(super) fn row(row: &DataRowBody, types: &[Oid]) -> io::Result<Vec<Value>> {
     values.collect()
 }
 
-/// A value in SQL. A quoted number can be compared with numbers and with strings.
+/// Formats a value as an SQL literal. A quoted number can be compared with numbers and with strings.
 fn literal(value: &Value) -> String {
     if value.is_null() { "null".to_owned() } else { escape_literal(&plain(value)) }
 }

@@ -14,14 +14,14 @@ use crate::requests::{RequestType, RequestTypes, defined};
 use crate::server::{Endpoint, Server};
 use crate::template::Template;
 
-/// Requests as commands of Redis.
+/// Configuration of Redis clients.
 #[derive(Clone, Debug)]
 pub(crate) struct RedisClient {
     pub(crate) address: Template,
     pub(crate) login: Option<Login>,
-    /// The beginnings of errors that say that nothing happened, besides those that are known.
+    /// Additional error prefixes that mean a definite failure.
     pub(crate) fail: Vec<String>,
-    /// By type.
+    /// The requests, by type.
     pub(crate) requests: BTreeMap<String, RedisRequest>,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct RedisClient {
 #[derive(Clone, Debug)]
 pub(crate) struct RedisRequest {
     pub(crate) command: Vec<Template>,
-    /// What the reply must be. Otherwise nothing happened.
+    /// The expected reply. A different reply means that the request had no effect.
     pub(crate) expect: Option<Value>,
     /// The type of the reply.
     pub(crate) reply: String,

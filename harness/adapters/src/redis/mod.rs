@@ -15,10 +15,10 @@ use crate::server::{Connection, MAX_REPLY, Protocol};
 use crate::stream::{self, Unparsed};
 pub(crate) use config::RedisClient;
 
-/// The deepest list in a list.
+/// Maximum nesting depth of lists.
 const MAX_DEPTH: usize = 16;
 
-/// Beginnings of errors that a node sends before it executes anything, and that another node may not send.
+/// Prefixes of errors that a node sends before it executes anything. Another node may accept the request.
 const NOT_STARTED: [&str; 10] = [
     "READONLY",
     "MOVED",
@@ -31,14 +31,14 @@ const NOT_STARTED: [&str; 10] = [
     "NOREPLICAS",
     "MISCONF",
 ];
-/// Beginnings of errors that mean the same at every node.
+/// Prefixes of errors with which every node would reject the request.
 const REJECTED: [&str; 3] = ["NOAUTH", "NOSCRIPT", "ERR unknown command"];
 
 /// One node of a program, over the protocol of Redis.
 #[derive(Debug)]
 pub(crate) struct Redis(pub(super) Arc<RedisClient>);
 
-/// A connection, and what was received and not yet parsed.
+/// A connection with its receive buffer.
 #[derive(Debug)]
 pub(crate) struct RedisConnection {
     stream: TcpStream,
@@ -52,7 +52,7 @@ impl Connection for RedisConnection {
     }
 
     fn is_reusable(&self) -> bool {
-        // A second reply would be taken for that of the next request.
+        // Leftover input would be mistaken for the reply to the next request.
         self.input.is_empty()
     }
 
@@ -103,8 +103,8 @@ impl Protocol for Redis {
     }
 }
 
-/// What an error means. Most errors may come from the middle of a script, so their outcome is unknown. `fail` has the
-/// beginnings of others that say that nothing happened.
+/// Classifies an error. Most errors can occur in the middle of a script, so their outcome is unknown. `fail`
+/// lists additional prefixes of definite failures.
 fn classify(text: String, fail: &[String]) -> Result<Attempt, String> {
     let begins = |with: &str| text.starts_with(with);
     let code = if NOT_STARTED.into_iter().any(begins) {

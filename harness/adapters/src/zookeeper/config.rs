@@ -12,21 +12,21 @@ use crate::requests::RequestType;
 use crate::server::{Endpoint, Server};
 use crate::template::Template;
 
-/// Clients of ZooKeeper. How requests are expressed is fixed.
+/// Configuration of ZooKeeper clients. The mapping of requests is fixed.
 #[derive(Debug)]
 pub(crate) struct ZooKeeperClient {
     address: Template,
     read: ZooKeeperRead,
 }
 
-/// How clients of ZooKeeper read. Real time counts in the last two only.
+/// The read mode. Only `Sync` and `Write` are expected to respect real-time order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ZooKeeperRead {
-    /// From the server that is asked, which may be behind.
+    /// From the connected server, which may lag.
     Local,
     /// After a `sync`, which lets that server catch up with the leader.
     Sync,
-    /// After a write, which lets it catch up with a majority.
+    /// After a write, which lets the server catch up with a majority.
     Write,
 }
 

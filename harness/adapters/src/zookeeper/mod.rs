@@ -21,9 +21,9 @@ use config::ZooKeeperRead;
 /// The requests that these clients can express: the type, and the names of the fields in alphabetical order.
 pub(crate) const REQUESTS: [&str; 3] = ["read key", "write key value", "cas from key to"];
 
-/// The node that a client writes before it reads another.
+/// The znode that a client writes as a barrier before a read.
 const FENCE: &str = "/fence";
-/// A session ends this long after its connection. The servers may shorten it.
+/// The requested session timeout in milliseconds. Servers may shorten it.
 const SESSION: i32 = 10_000;
 
 /// Error codes of replies.
@@ -114,7 +114,7 @@ impl ZooKeeper {
             ZooKeeperRead::Sync => {
                 drop(connection.call(SYNC, Frame::default().text(path)).await?.accepted(&[])?);
             }
-            // Another client sees no effect of this, so the attempt stays one without any.
+            // Other clients cannot observe the fence write, so the attempt still has no effect.
             ZooKeeperRead::Write => {
                 connection.write(FENCE, "").await?;
                 connection.may_have_effect = false;
@@ -143,7 +143,7 @@ impl Item {
         let value = String::from_utf8_lossy(body.bytes()?).into_owned();
         let (_created, modified) = (body.long()?, body.long()?);
         let (_created_at, _modified_at, version) = (body.long()?, body.long()?, body.int()?);
-        // The server may apply a change between the two numbers.
+        // The server may apply a change between reading the reply's `zxid` and reading the data.
         Ok(Item { value: without_text(value.into()), version, seen: reply.zxid.max(modified) })
     }
 }
@@ -161,7 +161,7 @@ impl ZooKeeperConnection {
         Ok(())
     }
 
-    /// Creates or overwrites a node, and returns the number of the change.
+    /// Creates or overwrites a znode, and returns the `zxid` of the change.
     async fn write(&mut self, path: &str, value: &str) -> Result<i64, String> {
         loop {
             let set = Frame::default().text(path).bytes(value.as_bytes()).int(-1);
@@ -217,7 +217,7 @@ impl ZooKeeperConnection {
             let frame = self.receive().await?;
             let mut reply = Reader(&frame);
             let (xid, zxid, error) = (reply.int()?, reply.long()?, reply.int()?);
-            // Others are notifications.
+            // Frames with another `xid` are notifications.
             if xid == self.xid {
                 return Ok(Reply { zxid, error, body: reply.0.to_vec() });
             }
@@ -239,13 +239,12 @@ impl ZooKeeperConnection {
     }
 }
 
-/// The request that creates a node which all may change.
+/// The request that creates a world-writable znode.
 fn create(path: &str, value: &str) -> Frame {
     let node = Frame::default().text(path).bytes(value.as_bytes());
     node.int(1).int(31).text("world").text("anyone").int(0)
 }
 
-/// A reply.
 #[derive(Debug)]
 struct Reply {
     /// The last change that the server has applied.
@@ -255,7 +254,8 @@ struct Reply {
 }
 
 impl Reply {
-    /// Refuses all errors except for these, which say that nothing happened. After any other, the outcome is unknown.
+    /// Accepts success and the given `errors`, which are definite failures. Any other error has an unknown
+    /// outcome.
     fn accepted(self, errors: &[i32]) -> Result<Reply, String> {
         if self.error == 0 || errors.contains(&self.error) {
             return Ok(self);
@@ -295,7 +295,7 @@ impl Frame {
     }
 }
 
-/// What is left to parse of a reply.
+/// The unparsed rest of a reply.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -313,7 +313,7 @@ impl<'a> Reader<'a> {
         Ok(i64::from_be_bytes(self.take(8)?.try_into().expect("it has eight bytes")))
     }
 
-    /// Bytes after their length; -1 stands for none.
+    /// Reads length-prefixed bytes. A length of -1 means empty.
     fn bytes(&mut self) -> Result<&'a [u8], String> {
         let length = self.int()?;
         self.take(usize::try_from(length).unwrap_or(0))

@@ -1,4 +1,4 @@
-//! Systems and nodes without their types.
+//! Type-erased systems and nodes.
 //!
 //! A system is written with its own types of messages, timers and records. The worlds see only what is in this module, so the
 //! simulator and the node process are compiled once for all systems.

@@ -6,7 +6,7 @@ use super::{AnyTimer, AnyValue};
 use crate::rpc::{Body, RpcError};
 use crate::{AnyProbe, Context, Effect, Node, NodeId, Protocol, Rng, Ticket, Time, Value};
 
-/// A [`Node`] of some system.
+/// A type-erased [`Node`].
 pub trait AnyNode: Send {
     /// Handles one input and appends its effects. An error says that the node made an invalid reply.
     fn step(
@@ -33,23 +33,23 @@ pub enum NodeInput {
     Request(Ticket, AnyValue),
 }
 
-/// What a node sees through its [`Context`] during one step.
+/// The environment that a node sees through its [`Context`] during one step.
 pub struct Environment<'a> {
     /// The node itself.
     pub me: NodeId,
-    /// Its wall clock.
+    /// The reading of the node's wall clock.
     pub now: Time,
-    /// The seeded bugs to make.
+    /// The enabled seeded bugs.
     pub bugs: &'a [String],
     /// Whether each [`limit`](Context::limit) is small.
     pub small_limits: bool,
-    /// How many times as long its [work](Context::work) takes.
+    /// The factor by which [work](Context::work) is slowed.
     pub slowdown: u8,
-    /// Its random numbers.
+    /// The node's random number generator.
     pub rng: &'a mut Rng,
 }
 
-/// An [`Effect`] of some system.
+/// A type-erased [`Effect`].
 #[derive(Debug)]
 pub enum AnyEffect {
     /// Append the record to the log.
@@ -58,7 +58,7 @@ pub enum AnyEffect {
     Checkpoint(Vec<AnyValue>),
     /// Do this when all earlier records are durable.
     Visible(VisibleEffect),
-    /// Set a timer, or move it.
+    /// Set or reschedule a timer.
     SetTimer(AnyTimer, Duration),
     /// Cancel a timer.
     CancelTimer(AnyTimer),
@@ -77,7 +77,7 @@ pub enum VisibleEffect {
 
 pub(super) struct TypedNode<P: Protocol> {
     pub(super) node: Box<dyn Node<P>>,
-    /// Empty between steps. Keeping it saves allocations.
+    /// A reused buffer, empty between steps.
     pub(super) effects: Vec<Effect<P>>,
 }
 

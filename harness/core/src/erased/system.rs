@@ -10,7 +10,7 @@ use crate::{
 /// Reads a probe of one system.
 pub type ProbeParser = fn(ProbeRecord) -> serde_json::Result<AnyProbe>;
 
-/// Reads a request of one system, or returns the reply to an invalid one.
+/// Reads a request of one system, or returns an error reply.
 pub type RequestParser = fn(Body) -> Result<AnyValue, RpcError>;
 
 /// Makes the views of a system's state for one run.
@@ -18,10 +18,10 @@ pub type StateViews = fn(&Setup) -> Vec<StateView<AnyProbe>>;
 
 type Boot = fn(&Setup, Vec<AnyValue>) -> Result<Box<dyn AnyNode>, BootError>;
 
-/// A [`System`] without its types.
+/// A type-erased [`System`].
 #[derive(Clone, Copy, Debug)]
 pub struct AnySystem {
-    /// Its name, workloads, roles and other properties.
+    /// The name, workloads, roles and other properties.
     pub info: SystemInfo,
     /// Starts a node from the records of its log.
     pub boot: Boot,
@@ -33,16 +33,16 @@ pub struct AnySystem {
     pub parse_request: RequestParser,
     /// Every kind of probe that its nodes emit.
     pub probes: fn() -> Vec<ProbeKind>,
-    /// Parses one of them.
+    /// Parses a probe.
     pub parse_probe: ProbeParser,
-    /// Its invariants, with fresh state for one run.
+    /// The invariants, with fresh state for one run.
     pub invariants: fn() -> Vec<Invariant<AnyProbe>>,
     /// The views of its state.
     pub state_views: StateViews,
 }
 
 impl AnySystem {
-    /// The system `S`. Its codecs are compiled in the crate that calls this.
+    /// Erases the types of `S`. Its codecs are compiled in the crate that calls this.
     pub fn of<S: System>() -> AnySystem {
         AnySystem {
             info: S::info(),

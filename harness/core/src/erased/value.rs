@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 const OWN_TYPE: &str = "a world returns a value to the system that made it";
 
-/// A message, a record or a request of some system. It prints like the value itself.
+/// A type-erased message, record or request. It prints like the value itself.
 pub struct AnyValue(Box<dyn Erased>);
 
 trait Erased: Any + Debug + Send {
@@ -77,7 +77,7 @@ impl Codec {
     }
 }
 
-/// The name of a timer of some system. It prints and sorts like the name itself.
+/// A type-erased timer name. It prints and sorts like the name itself.
 pub struct AnyTimer {
     pub(super) name: AnyValue,
     compare: fn(&AnyValue, &AnyValue) -> Ordering,

@@ -4,7 +4,7 @@ use rand::seq::IndexedRandom;
 
 use crate::{NodeId, Rng, Roles};
 
-/// What the nemesis knows when it resolves a fault.
+/// The cluster state against which the nemesis resolves a fault.
 #[derive(Clone, Debug)]
 pub struct Cluster<'a> {
     /// Every node.

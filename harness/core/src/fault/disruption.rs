@@ -9,17 +9,17 @@ use super::FaultKind;
 use crate::switch::LinkRule;
 use crate::{Link, NodeId, Skew};
 
-/// A fault resolved to concrete nodes and links: what a schedule stores and a world carries out.
+/// A fault resolved to concrete nodes and links. Schedules store disruptions, and worlds apply them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Disruption {
-    /// Messages on these links obey this rule as well.
+    /// Applies a rule to these links, in addition to other active rules.
     Links {
         /// The kind of fault.
         kind: FaultKind,
         /// The links.
         links: Vec<Link>,
-        /// What happens to their messages.
+        /// The rule for messages on these links.
         rule: LinkRule,
     },
     /// These processes are killed, and started again when healed.
@@ -51,10 +51,10 @@ pub enum Disruption {
     SlowDisk {
         /// The nodes.
         nodes: Vec<NodeId>,
-        /// At least.
+        /// Minimum added delay.
         #[serde(with = "humantime_serde")]
         at_least: Duration,
-        /// At most.
+        /// Maximum added delay.
         #[serde(with = "humantime_serde")]
         at_most: Duration,
     },
@@ -62,12 +62,12 @@ pub enum Disruption {
     Clock {
         /// The nodes.
         nodes: Vec<NodeId>,
-        /// How.
+        /// The skew to apply.
         skew: Skew,
     },
-    /// Some nodes are no longer members of the cluster; all are again when healed.
+    /// Some nodes leave the cluster. All nodes rejoin when the fault is healed.
     ///
-    /// Worlds do nothing for it. The nemesis sends the system a request for each node that joins or leaves
+    /// Worlds take no action. The nemesis sends the system a request for each node that joins or leaves
     /// ([`crate::MembershipChange`]).
     Membership {
         /// The memberships, one after the other. The last one stays until healed.
@@ -78,7 +78,7 @@ pub enum Disruption {
     SlowNode {
         /// The nodes.
         nodes: Vec<NodeId>,
-        /// How slow they are.
+        /// The slowdown factor.
         factor: u8,
     },
     /// These processes are killed and their disks emptied. They start again when healed.
@@ -96,7 +96,7 @@ pub enum Disruption {
 }
 
 impl Disruption {
-    /// What kind of fault it is.
+    /// The kind of fault.
     pub fn kind(&self) -> FaultKind {
         match self {
             Disruption::Links { kind, .. } | Disruption::Operational { kind, .. } => *kind,
@@ -113,7 +113,7 @@ impl Disruption {
         }
     }
 
-    /// The nodes that it targets; empty for links and membership.
+    /// The target nodes; empty for links and membership.
     pub fn nodes(&self) -> &[NodeId] {
         match self {
             Disruption::Links { .. } | Disruption::Membership { .. } => &[],

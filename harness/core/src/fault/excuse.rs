@@ -1,10 +1,10 @@
-//! The complete list of reasons for which a failure may be no violation.
+//! The complete list of reasons why a failure may not count as a violation.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A reason for which the end of a process, or a missed deadline, may be no violation.
+/// A reason why a process exit or a missed deadline may not count as a violation.
 ///
 /// Only the verdict function in `rashomon-run` applies excuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,16 +35,16 @@ pub enum Excuse {
 pub struct ExcuseSpec {
     /// Whether the run can still be valid. Otherwise it is `unknown` at best.
     pub allows: bool,
-    /// The observations that it covers.
+    /// The observations that the excuse covers.
     pub covers: &'static str,
-    /// The span of time in which it applies.
+    /// The period in which the excuse applies.
     pub span: &'static str,
     /// The clause that a verdict prints.
     pub reason: &'static str,
 }
 
 impl Excuse {
-    /// Its description.
+    /// The description.
     pub fn spec(self) -> ExcuseSpec {
         match self {
             Excuse::AskedToStop => ExcuseSpec {

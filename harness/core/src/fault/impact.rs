@@ -35,7 +35,7 @@ pub enum Counter {
 }
 
 impl Counter {
-    /// The words that follow its value in output: singular and plural.
+    /// The singular and plural unit of the counter, for output.
     pub fn unit(self) -> (&'static str, &'static str) {
         match self {
             Counter::Messages => ("message affected", "messages affected"),
@@ -55,7 +55,7 @@ impl Counter {
     }
 }
 
-/// The values of counters. Those that are zero are not stored.
+/// The values of counters. Zero values are not stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Counts(BTreeMap<Counter, u64>);
@@ -84,7 +84,7 @@ impl Counts {
 pub struct Impact {
     /// Whether one of the counters in the [`evidence`](super::FaultSpec::evidence) of its kind is above zero.
     pub took_effect: bool,
-    /// Its counters.
+    /// The counters.
     #[serde(flatten)]
     pub counts: Counts,
     /// Descriptions of what an operational fault did at each node.

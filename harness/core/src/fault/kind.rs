@@ -30,7 +30,7 @@ fault_kinds! {
     Delay,
     /// Messages take longer by amounts that vary.
     Jitter,
-    /// Some messages vanish.
+    /// Some messages are dropped.
     Loss,
     /// Some messages arrive twice.
     Duplicate,
@@ -38,13 +38,13 @@ fault_kinds! {
     Reorder,
     /// Some messages arrive damaged.
     Corrupt,
-    /// Links carry only so many bytes per second.
+    /// Links have limited bandwidth.
     Bandwidth,
     /// A process is killed, and stays down until healed.
     Kill,
-    /// The power fails: like a kill, and what was not synced is lost or torn.
+    /// The power fails: like a kill, and unsynced data is lost or torn.
     PowerOff,
-    /// A process is stopped, and goes on later as if nothing had happened.
+    /// A process is suspended, and later resumes with its state intact.
     Pause,
     /// A process is killed and started again at once.
     Restart,
@@ -62,13 +62,13 @@ fault_kinds! {
     Wipe,
     /// A program is asked to stop, and killed if it does not. It stays down until healed.
     Stop,
-    /// Programs are stopped and started, each when the one before is ready again.
+    /// Programs restart one at a time, each after the previous program is ready.
     RollingRestart,
-    /// The same, and they start as another variant of their system file.
+    /// A rolling restart into another variant of the system file.
     RollingUpgrade,
     /// A program is killed, and comes back with flipped bits in a data file.
     BitFlip,
-    /// A program is killed, and comes back without the end of a data file.
+    /// A program is killed, and restarts with a truncated data file.
     Truncate,
     /// The syncs of a program fail.
     FsyncError,

@@ -1,8 +1,9 @@
-//! What can go wrong, as data.
+//! Faults as data.
 //!
 //! Three things are kept apart: *what* (a [`Fault`], as a plan writes it), *where* (the [`Disruption`] it
-//! resolves to at the moment of injection, with concrete nodes and links) and *how* ([`crate::World::inject`]).
-//! So a schedule can be stored, replayed and shrunk. The [`crate::FaultRecord`] keeps what is active and what it did.
+//! resolves to at the moment of injection, with concrete nodes and links) and *how*
+//! ([`crate::World::inject`]). So a schedule can be stored, replayed and shrunk. The [`crate::FaultRecord`]
+//! tracks the active faults and their effects.
 
 mod cluster;
 mod disruption;
@@ -55,20 +56,20 @@ pub enum Target {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Shape {
-    /// One node alone.
+    /// Separates one node from the others.
     One,
     /// The smaller and the larger half, in order of their numbers.
     Halves,
     /// The smaller and the larger half, at random.
     #[default]
     RandomHalves,
-    /// A random minority alone with the leader, if there is one.
+    /// Separates a random minority, which includes the leader if there is one.
     Minority,
-    /// Every node reaches a majority, but no two reach the same one.
+    /// Every node reaches a majority, but no two reach the same majority.
     MajorityRing,
     /// Two halves that share one node.
     Bridge,
-    /// The leader alone.
+    /// Separates the leader from the others.
     Leader,
     /// One follower apart from the others.
     Follower,
@@ -84,7 +85,7 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// The shapes that need no nodes by name, each with its name.
+    /// The shapes without parameters, with their names.
     pub const NAMED: [(Shape, &'static str); 8] = [
         (Shape::One, "one"),
         (Shape::Minority, "minority"),
@@ -101,12 +102,12 @@ impl Shape {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
-    /// Those from it and those to it.
+    /// Incoming and outgoing messages.
     #[default]
     Both,
-    /// Those to it: it can only send.
+    /// Incoming messages: the node can only send.
     Incoming,
-    /// Those from it: it can only receive. It executes requests, and no client gets a reply.
+    /// Outgoing messages: the node can only receive. It executes requests, and no client gets a reply.
     Outgoing,
 }
 
@@ -149,16 +150,16 @@ pub enum Fault {
         /// The nodes whose links are slow, in both directions.
         #[serde(default = "all")]
         target: Target,
-        /// How much longer.
+        /// The added delay.
         #[serde(default = "fifty_ms", with = "humantime_serde")]
         by: Duration,
     },
     /// See [`FaultKind::Jitter`].
     Jitter {
-        /// The nodes whose links are unsteady, in both directions.
+        /// The nodes whose links have jitter, in both directions.
         #[serde(default = "all")]
         target: Target,
-        /// At most this much longer.
+        /// Maximum added delay.
         #[serde(default = "fifty_ms", with = "humantime_serde")]
         up_to: Duration,
     },
@@ -191,7 +192,7 @@ pub enum Fault {
         /// The percentage of messages that are held back.
         #[serde(default = "twenty")]
         percent: u8,
-        /// For how long at most. With more than the longest timeout of a system, messages outlive an election.
+        /// Maximum delay. If it exceeds the system's longest timeout, messages can outlive an election.
         #[serde(default = "thirty_ms", with = "humantime_serde", skip_serializing_if = "is_thirty_ms")]
         up_to: Duration,
     },
@@ -209,10 +210,10 @@ pub enum Fault {
         /// The nodes whose links are slow, in both directions.
         #[serde(default = "all")]
         target: Target,
-        /// How many bytes each link carries per second.
+        /// The bandwidth of each link.
         #[serde(default = "twenty_kilobytes")]
         bytes_per_second: u32,
-        /// The longest time for which a message waits for the link. Those that would wait longer are dropped.
+        /// Maximum queueing delay. Messages that would wait longer are dropped.
         #[serde(default = "half_a_second", with = "humantime_serde")]
         queue: Duration,
     },
@@ -257,13 +258,13 @@ pub enum Fault {
         /// The nodes with a wrong clock.
         #[serde(default)]
         target: Target,
-        /// How.
+        /// The skew to apply.
         #[serde(default = "two_seconds_ahead")]
         skew: Skew,
     },
     /// See [`FaultKind::Membership`].
     Membership {
-        /// How it changes.
+        /// How the membership changes.
         #[serde(default)]
         change: Reconfiguration,
     },
@@ -272,13 +273,13 @@ pub enum Fault {
         /// The slow nodes.
         #[serde(default)]
         target: Target,
-        /// How many times as long their work takes: 2 to 100.
+        /// The slowdown factor: 2 to 100.
         #[serde(default = "ten")]
         factor: u8,
     },
     /// See [`FaultKind::Wipe`].
     Wipe {
-        /// The nodes that lose their disks. Only those count that [may be wiped](crate::Roles::wipeable).
+        /// The nodes that lose their disks, limited to nodes that [may be wiped](crate::Roles::wipeable).
         #[serde(default)]
         target: Target,
     },
@@ -320,9 +321,9 @@ pub enum Fault {
     },
     /// See [`FaultKind::Custom`].
     Custom {
-        /// Its name in the system file.
+        /// The name in the system file.
         name: String,
-        /// The nodes, among those of its role.
+        /// The target, among the nodes of the fault's role.
         #[serde(default)]
         target: Target,
     },
@@ -382,7 +383,7 @@ impl Fault {
         }
     }
 
-    /// What kind of fault it is.
+    /// The kind of fault.
     pub fn kind(&self) -> FaultKind {
         match self {
             Fault::Partition { .. } => FaultKind::Partition,

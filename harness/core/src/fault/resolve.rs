@@ -9,7 +9,7 @@ use crate::switch::LinkRule;
 use crate::{Link, NodeId, Rng};
 
 impl Fault {
-    /// The nodes that it targets. A partition has a shape instead, and a change of the membership its steps.
+    /// The target. `None` for partitions and membership changes, which have a shape or steps instead.
     fn target_mut(&mut self) -> Option<&mut Target> {
         match self {
             Fault::Partition { .. } | Fault::Membership { .. } => None,
@@ -40,7 +40,7 @@ impl Fault {
         }
     }
 
-    /// Its target, if it has one.
+    /// The target of the fault, if any.
     pub fn target(&self) -> Option<Target> {
         match self {
             Fault::Partition { shape: Shape::Leader } => Some(Target::Leader),
@@ -49,7 +49,7 @@ impl Fault {
         }
     }
 
-    /// The same fault with another target, if it has one.
+    /// Replaces the target, if the fault has one.
     pub fn at(mut self, target: Target) -> Fault {
         if let Some(own) = self.target_mut() {
             *own = target;
@@ -57,7 +57,7 @@ impl Fault {
         self
     }
 
-    /// The same fault, but on any one node if it targets the leader and the cluster has none.
+    /// Targets a random node instead of the leader if the cluster has no leader.
     pub fn or_any_node(mut self, cluster: &Cluster<'_>) -> Fault {
         if cluster.leader.is_none() && self.target() == Some(Target::Leader) {
             let Some(target) = self.target_mut() else { return Fault::Partition { shape: Shape::One } };
@@ -180,7 +180,7 @@ impl Reconfiguration {
         self.steps(&mobile, rng).into_iter().map(with_others).collect()
     }
 
-    /// One membership after the other; none when there are too few nodes for any to leave.
+    /// The sequence of memberships; empty when there are too few nodes for any to leave.
     fn steps(&self, nodes: &[NodeId], rng: &mut Rng) -> Vec<Vec<NodeId>> {
         let most = nodes.len() - (nodes.len() / 2 + 1).min(nodes.len());
         let mut shuffled = nodes.to_vec();
@@ -207,7 +207,7 @@ impl Reconfiguration {
 }
 
 impl Target {
-    /// An operational fault at the nodes that it means, among those that support the fault.
+    /// Resolves an operational fault to target nodes that support it.
     fn operational(&self, kind: FaultKind, cluster: &Cluster<'_>, rng: &mut Rng) -> Option<Disruption> {
         let mut targets = cluster.roles.supporting(kind);
         let mut from = targets.clone();
@@ -224,12 +224,12 @@ impl Target {
         (!nodes.is_empty()).then_some(Disruption::Operational { kind, nodes })
     }
 
-    /// The nodes of `from` that it means. Minority and majority refer to the whole cluster.
+    /// Selects the target nodes among `from`. Minority and majority refer to the whole cluster.
     fn pick(&self, cluster: &Cluster<'_>, from: &[NodeId], rng: &mut Rng) -> Vec<NodeId> {
         self.pick_of(&cluster.roles.fault_targets(), cluster, from, rng)
     }
 
-    /// The same, where only `targets` are drawn and counted.
+    /// Like `pick`, but draws and counts only `targets`.
     fn pick_of(
         &self,
         targets: &[NodeId],
@@ -264,7 +264,7 @@ impl Target {
 }
 
 impl Shape {
-    /// The links that it cuts.
+    /// The links that this shape cuts.
     fn cut(&self, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Link> {
         let nodes = &cluster.roles.fault_targets()[..];
         let mut shuffled = nodes.to_vec();

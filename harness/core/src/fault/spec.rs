@@ -7,29 +7,29 @@ use super::{Counter, Excuse, FaultKind};
 /// The properties of a kind of fault.
 #[derive(Clone, Copy, Debug)]
 pub struct FaultSpec {
-    /// Its name in flags, plans and results.
+    /// The name in flags, plans and results.
     pub name: &'static str,
-    /// What it does, in one line.
+    /// A one-line description.
     pub summary: &'static str,
-    /// The part of a machine that it acts on.
+    /// The part of a machine that the fault acts on.
     pub family: Family,
-    /// Its effect on the availability of a node.
+    /// The effect on the availability of a node.
     pub downtime: Downtime,
-    /// The data on disk that it destroys.
+    /// The data on disk that the fault destroys.
     pub destroys: DataLoss,
-    /// What a world must control to inject it.
+    /// The capability that a world needs to inject the fault.
     pub needs: Need,
-    /// The smallest cluster in which it can reveal a bug.
+    /// The smallest cluster in which the fault can reveal a bug.
     pub min_nodes: u16,
-    /// Whether it is an operational fault. Only programs support those, and `all` leaves them out.
+    /// Whether the fault is operational. Only programs support operational faults, and `all` excludes them.
     pub is_operational: bool,
-    /// The group from which a search draws it. `None` if a search uses it only on request.
+    /// The group from which a search draws the fault. `None` if a search uses it only on request.
     pub group: Option<SearchGroup>,
-    /// It took effect if one of these counters is above zero.
+    /// The fault took effect if one of these counters is above zero.
     pub evidence: &'static [Counter],
-    /// Why a correctly injected fault can have no effect on a program. `None` if it must have one.
+    /// Why a correctly injected fault can have no effect on a program. `None` if it must take effect.
     pub idle_reason: Option<&'static str>,
-    /// The failures that it may explain, in the order in which a verdict tries them.
+    /// The excuses that the fault can provide, in the order in which a verdict tries them.
     pub excuses: &'static [Excuse],
 }
 
@@ -76,7 +76,7 @@ pub enum DataLoss {
     Everything,
 }
 
-/// What a world must control to inject a fault.
+/// A capability that a world needs to inject a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     /// Processes, which every world controls.
@@ -341,7 +341,7 @@ impl FaultKind {
         }
     }
 
-    /// Its name in flags, plans and results.
+    /// The name in flags, plans and results.
     pub fn name(self) -> &'static str {
         self.spec().name
     }
@@ -351,22 +351,22 @@ impl FaultKind {
         self.spec().is_operational
     }
 
-    /// Whether it acts on network links.
+    /// Whether the fault acts on network links.
     pub fn is_link(self) -> bool {
         self.spec().family == Family::Link
     }
 
-    /// Whether it changes single messages instead of cutting links.
+    /// Whether the fault changes single messages instead of cutting links.
     pub fn changes_messages(self) -> bool {
         self.is_link() && self.spec().downtime == Downtime::None
     }
 
-    /// Whether it restarts one node after the other.
+    /// Whether the fault restarts one node after the other.
     pub fn is_rolling(self) -> bool {
         self.spec().downtime == Downtime::Rolling
     }
 
-    /// Whether it changes a part of a file that was synced.
+    /// Whether the fault damages synced data in a file.
     pub fn damages_files(self) -> bool {
         self.spec().destroys == DataLoss::PartOfFile
     }
@@ -381,12 +381,12 @@ impl FaultKind {
         !matches!(self.spec().downtime, Downtime::None | Downtime::Unreachable)
     }
 
-    /// Whether it ends its processes at once, and they are expected to start again without a repair.
+    /// Whether the fault ends processes at once, and they are expected to start again without a repair.
     pub fn is_crash(self) -> bool {
         matches!(self.spec().downtime, Downtime::UntilHealed | Downtime::Restart) && !self.damages_files()
     }
 
-    /// Whether the other nodes have to continue without the nodes that it targets.
+    /// Whether the other nodes have to continue without the target nodes.
     pub fn is_outage(self) -> bool {
         self.is_crash() || self.spec().downtime == Downtime::Unreachable
     }

@@ -1,4 +1,4 @@
-//! The pace of a generator.
+//! Rate limiting for generators.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -27,7 +27,7 @@ impl<G, A> Stagger<G, A> {
         (self.mean, self.due, self.catches_up) = (mean, None, false);
     }
 
-    /// Skips no action that was due while all threads were busy, until the mean changes.
+    /// Catches up on all actions that became due while all threads were busy, until the mean changes.
     pub fn catch_up(&mut self) {
         self.catches_up = !self.mean.is_zero();
     }
@@ -37,12 +37,12 @@ impl<G, A> Stagger<G, A> {
         self.due.filter(|_| self.catches_up)
     }
 
-    /// The generator without the intervals.
+    /// The wrapped generator.
     pub fn inner(&self) -> &G {
         &self.inner
     }
 
-    /// The same, to change it.
+    /// Mutable access to the wrapped generator.
     pub fn inner_mut(&mut self) -> &mut G {
         &mut self.inner
     }

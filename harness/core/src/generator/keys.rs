@@ -17,17 +17,17 @@ pub struct Keys {
     active: Vec<Key>,
     max_ops: u64,
     max_infos: u64,
-    /// Shorter names are filled with leading zeros.
+    /// Minimum name length. Shorter names are padded with leading zeros.
     length: usize,
     /// The position of each active key in `active`.
     positions: BTreeMap<String, usize>,
-    /// How many keys there were so far.
+    /// Number of keys created so far.
     created: u64,
-    /// Every key so far, in order; of very many, the latest and some of the others.
+    /// All keys so far, in order. In long runs, only the latest keys and a sample of older keys.
     all: Vec<String>,
 }
 
-/// What a plan changes about the keys of its workload.
+/// A plan's overrides for the keys of its workload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KeySizes {
@@ -39,7 +39,7 @@ pub struct KeySizes {
     pub length: Option<u16>,
 }
 
-/// The most keys that are remembered after they have retired.
+/// Maximum number of keys that are remembered after they have retired.
 const MAX_REMEMBERED: u64 = 2000;
 
 #[derive(Debug)]
@@ -50,23 +50,23 @@ struct Key {
 }
 
 impl Keys {
-    /// The usual number of ops after which a key retires.
+    /// The default number of ops after which a key retires.
     pub const MAX_OPS: u64 = 200;
-    /// The usual number of ops with unknown outcome after which a key retires.
+    /// The default number of ops with unknown outcome after which a key retires.
     pub const MAX_INFOS: u64 = 8;
 
-    /// This many active keys, with the usual limits.
+    /// Creates `active` keys with the default limits.
     pub fn new(active: usize) -> Keys {
         Keys::with_limits(active, Keys::MAX_OPS, Keys::MAX_INFOS)
     }
 
-    /// This many active keys. Each retires after `max_ops` ops or `max_infos` ops with unknown outcome.
+    /// Creates `active` keys. Each retires after `max_ops` ops or `max_infos` ops with unknown outcome.
     pub fn with_limits(active: usize, max_ops: u64, max_infos: u64) -> Keys {
         assert!(active > 0 && max_ops > 0 && max_infos > 0, "the limits must be positive");
         Keys::of_length(active, max_ops, max_infos, 0)
     }
 
-    /// Begins again, with other sizes.
+    /// Resets the keys with new sizes.
     pub fn resize(&mut self, KeySizes { ops, length }: KeySizes) {
         let (max_ops, length) = (ops.map_or(self.max_ops, u64::from), length.map_or(0, usize::from));
         *self = Keys::of_length(self.active.len(), max_ops, self.max_infos, length);
@@ -87,7 +87,7 @@ impl Keys {
         self.created += 1;
         self.positions.insert(name.clone(), position);
         if self.all.len() as u64 == MAX_REMEMBERED {
-            // Of those before the latest, a few at equal distances.
+            // Keep an evenly spaced sample of the older keys.
             let latest = self.created - MAX_REMEMBERED / 2;
             let distance = (self.created / (MAX_REMEMBERED / 4)).next_power_of_two();
             let is_kept = |number: u64| number >= latest || number.is_multiple_of(distance);

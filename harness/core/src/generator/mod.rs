@@ -1,7 +1,7 @@
 //! Generators decide what happens next: which client ops to invoke, and which faults to inject.
 //!
-//! A generator is polled like a future. It returns the next action, a time before which there is none, or the news that there
-//! will never be one again. It also sees every op that is invoked or completed, so it can react. [`Generator::stagger`] sets its pace.
+//! A generator is polled like a future. It returns the next action, a time to wait for, or that it is done.
+//! It also sees every op that is invoked or completed, so it can react. [`Generator::stagger`] sets its pace.
 
 mod combinators;
 mod keys;
@@ -17,7 +17,7 @@ use crate::{NodeId, Op, Rng, Time};
 pub use combinators::Stagger;
 pub use keys::{KeySizes, Keys};
 
-/// What a generator returns.
+/// The result of polling a generator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Next<A> {
     /// This thread performs this action now.
@@ -28,7 +28,7 @@ pub enum Next<A> {
     Done,
 }
 
-/// What a generator can use to choose the next action.
+/// The inputs from which a generator chooses the next action.
 pub struct GeneratorContext<'a> {
     /// The current time.
     pub now: Time,
@@ -51,13 +51,13 @@ impl GeneratorContext<'_> {
 /// An operation to be invoked.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Invocation {
-    /// Its name.
+    /// The name.
     pub f: &'static str,
-    /// The part of the data that it concerns.
+    /// The key that the operation accesses.
     pub key: Option<String>,
-    /// Its argument.
+    /// The argument.
     pub value: Value,
-    /// The node to send it to first; `None` leaves the choice to the client.
+    /// The node to try first; `None` leaves the choice to the client.
     pub node: Option<NodeId>,
 }
 
@@ -78,7 +78,7 @@ pub trait Generator<A>: Send {
         let _ = (thread, op);
     }
 
-    /// Actions at random intervals with this mean, over all threads together.
+    /// Spaces actions at random intervals with this mean, across all threads.
     fn stagger(self, mean: Duration) -> Stagger<Self, A>
     where
         Self: Sized,

@@ -3,9 +3,9 @@
 //! The outcome rules are the core's. A dead process refuses a request at once. A request in progress when its process dies,
 //! or not answered in time, has an unknown outcome, and a late answer is ignored.
 //!
-//! The switch can deliver a request twice, as if a proxy had repeated it. Such a proxy forwards the first success, or
-//! an error that leaves the outcome open. It forwards a refusal only if every copy was refused: otherwise the client would take
-//! the request for refused, and the other copy could still be executed.
+//! The switch can deliver a request twice, as if a proxy had repeated it. Such a proxy forwards the first
+//! success, or an indeterminate error. It forwards a refusal only if every copy was refused. Otherwise the
+//! client would record a definite failure while the other copy could still be executed.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ struct OpenCall {
 struct CurrentAttempt {
     number: u64,
     node: NodeId,
-    /// The copies of the request that arrive, without those that the node has refused.
+    /// Number of copies of the request that reach the node and have not been refused.
     open_copies: usize,
     /// Whether the answer, or the reset of the connection, is on its way to the client.
     ended: bool,
@@ -46,7 +46,7 @@ struct CurrentAttempt {
 pub(super) struct Clients {
     pub(super) policy: Policy,
     open: BTreeMap<u64, OpenCall>,
-    /// The client process of each attempt that was neither answered nor given up.
+    /// The client process of each attempt that was neither answered nor abandoned.
     tickets: BTreeMap<u64, u64>,
     /// The number of attempts and pauses so far.
     counter: u64,
@@ -62,7 +62,7 @@ impl Clients {
         self.counter
     }
 
-    /// How many attempts wait for a node.
+    /// Number of pending attempts at a node.
     pub(super) fn pending(&self, node: NodeId) -> usize {
         let waits = |open: &&OpenCall| open.current.as_ref().is_some_and(|attempt| attempt.node == node);
         self.open.values().filter(waits).count()
@@ -70,7 +70,6 @@ impl Clients {
 }
 
 impl SimWorld {
-    /// Begins a call.
     pub(super) fn begin_call(&mut self, call: Call) {
         let Call { process, sequence, nodes, read_only, mut body, fallback, .. } = call;
         body.insert("session".to_owned(), process.into());
@@ -158,7 +157,6 @@ impl SimWorld {
         !refused
     }
 
-    /// A request arrives at a node.
     pub(super) fn request_arrives(&mut self, node: NodeId, incarnation: u32, request: ClientRequest) {
         let host = self.host_mut(node);
         // If the process has died, its connections were reset.
@@ -166,7 +164,7 @@ impl SimWorld {
             return;
         }
         if host.paused {
-            // If too many requests wait, this one is dropped and its client runs into a timeout.
+            // If the buffer is full, the request is dropped and its client times out.
             host.keep(Input::Request(request));
             return;
         }
@@ -223,7 +221,8 @@ impl SimWorld {
                 return;
             }
         }
-        // After a lost answer the client waits on. The answer to a second copy of the request may still reach it.
+        // After a lost answer the client keeps waiting. The answer to a second copy of the request may still
+        // reach it.
         if self.send_end(process, node, attempt, end) {
             self.clients.tickets.remove(&attempt);
             if let Some(current) = self.clients.open.get_mut(&process).and_then(|open| open.current.as_mut())
@@ -233,7 +232,7 @@ impl SimWorld {
         }
     }
 
-    /// Sends the end of an attempt to its client. Returns false if the network drops it.
+    /// Sends the result of an attempt to its client. Returns false if the network drops it.
     fn send_end(&mut self, process: u64, node: NodeId, attempt: u64, end: &Attempt) -> bool {
         let link = Link { from: node, to: NodeId::CLIENTS };
         let mut arrivals = std::mem::take(&mut self.arrivals);
@@ -282,7 +281,7 @@ impl SimWorld {
         }
     }
 
-    /// The end of an attempt reaches its client.
+    /// Delivers the result of an attempt to its client.
     pub(super) fn attempt_ended(&mut self, process: u64, attempt: u64, end: Attempt) {
         let Some(open) = self.clients.open.get_mut(&process) else { return };
         if open.current.as_ref().is_some_and(|current| current.number == attempt) {
@@ -292,7 +291,7 @@ impl SimWorld {
         }
     }
 
-    /// The time of an attempt or a pause is over.
+    /// Handles the timeout of an attempt or the end of a pause.
     pub(super) fn client_timeout(&mut self, process: u64, number: u64) {
         let Some(open) = self.clients.open.get_mut(&process) else { return };
         match &open.current {
@@ -313,7 +312,7 @@ fn attempt_of(ticket: Ticket) -> u64 {
     ticket.0 & !SECOND_COPY
 }
 
-/// The seed for the latency of a copy. That of the first copy is the message's own.
+/// The seed for the latency of a copy. The first copy uses the seed of the message.
 fn seed_of_copy(seed: Seed, copy: u64) -> Seed {
     if copy == 0 { seed } else { seed.split_number(copy) }
 }

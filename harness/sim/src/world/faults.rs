@@ -107,7 +107,7 @@ impl FaultActions for SimWorld {
 }
 
 impl SimWorld {
-    /// A fault makes the process unavailable from now on. The attempts that wait for it count as missed.
+    /// Marks the process as unavailable because of a fault. Its pending attempts count as missed.
     fn becomes_absent(&mut self, node: NodeId) {
         let pending = self.clients.pending(node) as u64;
         let host = self.host_mut(node);
@@ -117,7 +117,7 @@ impl SimWorld {
         }
     }
 
-    /// The node serves again.
+    /// Records that the node serves again.
     pub(super) fn returned(&mut self, node: NodeId) {
         let host = &mut self.hosts[usize::from(node.0) - 1];
         host.absent = false;

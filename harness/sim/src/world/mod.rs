@@ -25,15 +25,15 @@ use crate::stale_duplicates::StaleDuplicates;
 use crate::trace::{self, Tracer};
 use clients::Clients;
 
-/// The most nodes of a cluster.
+/// Maximum number of nodes of a cluster.
 const MAX_NODES: u16 = 1000;
 
-/// What the network did, for each link and each node.
+/// Network counters for each link and each node.
 #[derive(Clone, Debug, Default)]
 pub struct Network {
     /// The messages of each link. Their bytes are an estimate unless they are encoded as JSON.
     pub links: BTreeMap<Link, LinkCounts>,
-    /// What happened to each node.
+    /// The counters of each node.
     pub nodes: BTreeMap<NodeId, NodeCounters>,
 }
 
@@ -49,9 +49,9 @@ enum Scheduled {
     Synced(NodeId, u32),
     /// A process has started.
     Boot(NodeId, u32),
-    /// An attempt ends for this client process. The number is the attempt's.
+    /// An attempt ends. Holds the client process, the attempt number and the result.
     AttemptEnded(u64, u64, Attempt),
-    /// The time of an attempt or a pause of this client process is over. The number is that of the attempt or pause.
+    /// An attempt times out or a pause ends. Holds the client process and the number of the attempt or pause.
     ClientTimeout(u64, u64),
 }
 
@@ -86,12 +86,12 @@ pub struct SimWorld {
     faults: FaultRecord,
     /// A record of each kind that was synced so far, if syncs are reported.
     record_kinds: Option<Vec<AnyValue>>,
-    /// Whether a restart is an event.
+    /// Whether restarts are reported as events.
     reports_restarts: bool,
     tracer: Tracer,
-    /// Empty between steps. Keeping it saves allocations.
+    /// A reused buffer, empty between steps.
     effects: Vec<AnyEffect>,
-    /// Likewise.
+    /// A reused buffer for arrival times.
     arrivals: Vec<Time>,
 }
 
@@ -151,7 +151,7 @@ impl SimWorld {
         Ok(world)
     }
 
-    /// What the network did so far.
+    /// The current network counters.
     pub fn network(&self) -> Network {
         Network {
             links: self.switch.counts(),
@@ -281,7 +281,7 @@ impl World for SimWorld {
                 return Some(event);
             }
             if !self.advance(until) {
-                // With nothing left to happen, the clock does not jump to the end of time.
+                // If the queue is empty, do not advance the clock to `Time::MAX`.
                 if until < Time::MAX {
                     self.now = self.now.max(until);
                 }

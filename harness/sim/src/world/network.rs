@@ -1,4 +1,4 @@
-//! Messages between nodes, and what the network does to those of clients.
+//! Routes messages between nodes, and between clients and nodes.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::trace;
 
 /// The size that the switch assumes for every message. So a run is the same whether messages are encoded or not.
 const TYPICAL_BYTES: usize = 256;
-/// What the network did to a message, for traces.
+/// Names the faults that affected a message, for traces.
 pub(super) fn fate_names(config: &Config, link: Link, fate: &Fate) -> Vec<String> {
     match config.overrides.get(&(link, fate.sequence)) {
         Some(Override::Drop) => vec!["dropped".to_owned()],
@@ -22,7 +22,7 @@ pub(super) fn fate_names(config: &Config, link: Link, fate: &Fate) -> Vec<String
     }
 }
 
-/// The longest message that fits into a frame of the live world.
+/// Maximum message size in bytes that fits into a frame of the live world.
 const MAX_MESSAGE: usize = 8 * 1024 - 64;
 
 impl SimWorld {
@@ -57,7 +57,7 @@ impl SimWorld {
         let is_duplicated = arrivals.len() == 2;
         let old = self.stale_duplicates.as_mut().and_then(|old| old.exchange(link, &envelope, is_duplicated));
         if let Some(old) = old {
-            // It takes the place of the first copy.
+            // The stale duplicate replaces the first copy.
             let first = arrivals.remove(0);
             self.trace_message(link, &old, &[first], |_| vec!["stale duplicate".to_owned()]);
             self.queue.push(first, Scheduled::Message(to, old));
@@ -93,7 +93,7 @@ impl SimWorld {
 
     /// Decides the fate of a message, and puts the times at which its copies arrive into `arrivals`.
     ///
-    /// `latency` is that of a copy, by the message's number on its link and the copy's number.
+    /// `latency` returns the latency of a copy, given the message's sequence number and the copy's index.
     pub(super) fn route(
         &mut self,
         link: Link,
@@ -105,7 +105,7 @@ impl SimWorld {
         arrivals.clear();
         match self.config.overrides.get(&(link, fate.sequence)) {
             Some(Override::Drop) => {}
-            // Never at once: two nodes could exchange messages forever without time passing.
+            // Latency must be positive, or two nodes could exchange messages forever without time passing.
             Some(Override::Deliver(latency)) => {
                 arrivals.push(self.now + (*latency).max(Duration::from_nanos(1)));
             }
@@ -115,7 +115,7 @@ impl SimWorld {
                     if delivery.flip.is_none() {
                         arrivals.push(delivery.at + latency(copy));
                     } else if link.to != NodeId::CLIENTS {
-                        // Its checksum does not match.
+                        // The receiver drops a corrupted message because of its checksum.
                         let host = self.host_mut(link.to);
                         host.counters.damaged += 1;
                         host.counters.missed += u64::from(host.absent);
@@ -126,7 +126,6 @@ impl SimWorld {
         fate
     }
 
-    /// A message arrives at a node.
     pub(super) fn message_arrives(&mut self, to: NodeId, envelope: Envelope) {
         let host = self.host_mut(to);
         host.counters.missed += u64::from(host.absent);

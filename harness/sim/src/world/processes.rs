@@ -1,4 +1,4 @@
-//! The start, the end and the pauses of processes.
+//! Starts, crashes and pauses of processes.
 
 use rashomon_core::erased::NodeInput;
 use rashomon_core::{AnyProbe, Event, NodeId, ProbeKind, Seed, TraceEvent};
@@ -23,7 +23,7 @@ impl SimWorld {
         seed.split_number(node.0.into()).split_number(self.host(node).incarnation.into())
     }
 
-    /// The time to start a process is over. It serves now, unless it was killed or is paused.
+    /// Boots a process after its startup delay, unless it was killed or is paused.
     pub(super) fn process_started(&mut self, node: NodeId, incarnation: u32) {
         let host = self.host_mut(node);
         if host.incarnation != incarnation || !host.is_alive() {
@@ -72,7 +72,7 @@ impl SimWorld {
         }
     }
 
-    /// A process ends by itself.
+    /// Handles a process that exits by itself.
     pub(super) fn crash(&mut self, node: NodeId, report: String) {
         self.reset_connections(node);
         let at = self.now;
@@ -93,7 +93,7 @@ impl SimWorld {
         let writes = host.disk.end_sync();
         let (paused, durable) = (host.paused, host.syncing);
         if paused {
-            // When it continues, a timer may begin the next sync before it gets this result.
+            // On resume, a timer may begin the next sync before the process gets this result.
             host.keep(Input::Synced(durable));
         }
         let at = self.now;

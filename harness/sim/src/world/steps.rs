@@ -11,7 +11,7 @@ use crate::disk::Write;
 use crate::host::ProcessState;
 use crate::trace;
 
-/// No machine takes this many steps in a millisecond. A node that does is in an endless loop.
+/// Maximum number of steps per millisecond. A node that exceeds it is in an endless loop.
 const MAX_STEPS: u32 = 100_000;
 
 impl SimWorld {
@@ -110,7 +110,7 @@ impl SimWorld {
         }
     }
 
-    /// Begins to sync everything that waits for it, unless a sync is in progress. See [`SyncBegins::has_sent`].
+    /// Begins to sync all pending writes, unless a sync is in progress. See [`SyncBegins::has_sent`].
     fn begin_sync(&mut self, node: NodeId, has_sent: bool) {
         let (seed, sync) = (self.seeds.sync.split_number(node.0.into()), self.config.timing.sync);
         let host = self.host_mut(node);
@@ -130,7 +130,7 @@ impl SimWorld {
         self.report_sync(node, duration, has_sent);
     }
 
-    /// Reports a sync that begins, if someone wants to know.
+    /// Reports the start of a sync, if sync reports are enabled.
     fn report_sync(&mut self, node: NodeId, takes: Duration, has_sent: bool) {
         let Some(known) = &mut self.record_kinds else { return };
         let mut records = 0;
@@ -164,7 +164,7 @@ impl SimWorld {
     /// Fires the timers that are due, and schedules a wake-up for the next.
     pub(super) fn fire_timers(&mut self, node: NodeId) {
         let now = self.now;
-        // A timer that is set again without delay fires in the next round, so that one round ends.
+        // A timer that is set again without delay fires in the next round, so that this loop terminates.
         for _ in 0..self.host(node).timers.count() {
             let host = self.host_mut(node);
             let local = host.monotonic.reading(now);

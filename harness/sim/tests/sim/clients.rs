@@ -1,4 +1,4 @@
-//! What faults of the network do to requests and replies.
+//! The effects of network faults on requests and replies.
 
 use std::time::Duration;
 
@@ -125,7 +125,8 @@ fn a_refusal_of_one_copy_says_nothing_about_the_other() {
     // Both copies are refused, so the request has no effect.
     let outcome = cluster.call(1, json!({"type": "unknown"}));
     assert!(matches!(outcome, Outcome::Fail(_)), "{outcome:?}");
-    // The refusal arrives, and the answer to the second copy does not: the client must not take it for refused.
+    // The refusal arrives, and the answer to the second copy does not: the client must not record a definite
+    // failure.
     let mut cluster = TestCluster::new(with_sessions(4));
     cluster.world.inject(FAULT, &on(&[TO_NODE], twice)).unwrap();
     cluster
@@ -155,7 +156,7 @@ fn requests_and_replies_can_be_late() {
     cluster.ok(1, json!({"type": "write", "value": 7}));
     let took = cluster.world.now().since(begun);
     assert!((200 * MILLISECOND..202 * MILLISECOND).contains(&took), "{took:?}");
-    // A request that arrives after its client's timeout is executed all the same.
+    // A request that arrives after its client's timeout is still executed.
     cluster.world.heal(FAULT).unwrap();
     let later = LinkRule { delay: Duration::from_secs(2), ..LinkRule::default() };
     cluster.world.inject(FaultId(1), &on(&[TO_NODE], later)).unwrap();

@@ -1,4 +1,4 @@
-//! Wrong clocks: the time that nodes see, and when their timers fire.
+//! Clock skew: the time that nodes see, and when their timers fire.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ fn a_fast_or_slow_clock_affects_old_and_new_timers() {
     cluster.world.inject(FAULT, &clock(Skew::Fast(50))).unwrap();
     set_timer(&mut cluster, 2, 900);
     cluster.pass(700 * MILLISECOND);
-    // The rest of the time passes in two thirds of it.
+    // On the fast clock, the remaining time takes only two thirds as long.
     let fast = timers(&cluster);
     assert_eq!(fast.len(), 2);
     assert!(fast.iter().all(|(when, _)| at(690) < *when && *when < at(710)), "{fast:?}");

@@ -1,4 +1,4 @@
-//! What faults do to nodes, disks, clients and messages, and when they take effect.
+//! The effects of faults on nodes, disks, clients and messages, and when they take effect.
 
 use std::time::Duration;
 

@@ -95,7 +95,7 @@ fn run_text(seed: Seed) -> String {
             _ => panic!("{event:?}"),
         }
     }
-    // Without what was not counted when the digest was made.
+    // Omit the counters that the recorded digest does not cover.
     for (link, counts) in cluster.world.network().links.iter().filter(|(link, _)| !link.is_of_clients()) {
         let counts = serde_json::to_string(counts).unwrap().replace(r#","overflowed":0"#, "");
         writeln!(text, "{link} {counts}").unwrap();
@@ -105,7 +105,8 @@ fn run_text(seed: Seed) -> String {
 
 /// The digest of one run. It is the same on any machine and in any build.
 ///
-/// If it changes, every recorded seed gives another run. That is only right if the simulation was changed on purpose.
+/// If the digest changes, every recorded seed gives another run. That is only right if the simulation was
+/// changed on purpose.
 #[test]
 fn the_run_of_seed_42_never_changes() {
     let text = run_text(Seed(42));

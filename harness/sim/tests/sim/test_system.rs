@@ -1,4 +1,4 @@
-//! A system for tests. Its nodes do what clients ask for, mistakes included.
+//! A system for tests. Clients control its nodes, and can make them misbehave.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ pub(crate) enum Probe {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Message {
     text: String,
-    /// If it is not a number, it becomes `null` in JSON, which cannot be parsed again.
+    /// NaN becomes `null` in JSON, which cannot be parsed again.
     fraction: f64,
 }
 
@@ -61,7 +61,7 @@ pub(crate) enum Request {
     Read,
     /// Refuse the first such request, and write the value for every other.
     RefuseOnce { value: u64 },
-    /// Leave the outcome of the first such request open, and refuse every other.
+    /// Answer the first such request with an indeterminate error, and refuse all later ones.
     DoubtOnce,
     /// Never reply.
     Ignore,

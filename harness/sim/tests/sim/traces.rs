@@ -17,7 +17,7 @@ fn send_with_loss(config: Config) -> (Vec<String>, Trace) {
     send(config, 50)
 }
 
-/// The same with another percentage of lost messages.
+/// Like `send_with_loss`, but loses `loss` percent of the messages.
 fn send(config: Config, loss: u8) -> (Vec<String>, Trace) {
     let mut cluster = TestCluster::new(Config { trace: 1000, ..config });
     let rule = LinkRule { loss, ..LinkRule::default() };

@@ -7,11 +7,11 @@ use serde::Serialize;
 
 use super::operations::{Operations, Outcome, bucket_width, micros};
 
-/// The grid that thins the points: columns of the whole run, and rows of a factor of ten.
+/// The grid for downsampling points: columns per run, and rows per factor of ten.
 const COLUMNS: u64 = 360;
 const ROWS_PER_DECADE: f64 = 24.0;
 
-/// The most points that are kept. If a run fills more cells of the grid, every nth point is kept.
+/// Maximum number of points kept. If a run fills more cells of the grid, every nth point is kept.
 const MAX_POINTS: usize = 16_000;
 
 /// Exact quantiles for each bucket, and points for single operations.
@@ -66,7 +66,7 @@ pub(crate) fn latency(operations: &Operations, end: Time) -> Latency {
     Latency { width, quantiles, points, ended, drawn }
 }
 
-/// The smallest value that at least this share of a sorted list does not exceed.
+/// The nearest-rank quantile of a sorted list.
 fn quantile(sorted: &[u64], share: f64) -> Option<u64> {
     let rank = (sorted.len() as f64 * share).ceil().max(1.0) as usize;
     sorted.get(rank - 1).copied()

@@ -9,20 +9,20 @@ use super::operations::{Operation, Operations, Outcome, bucket_width};
 use super::rows::Rows;
 use crate::describe;
 
-/// The most operations that are listed.
+/// Maximum number of operations listed.
 pub(crate) const MAX: usize = 10_000;
 
-/// The most bytes of text that they may have: values from outside can be long.
+/// Maximum total text size of the listed operations, in bytes. Untrusted values can be long.
 const MAX_TEXT: usize = 700 << 10;
 
-/// The longest text of one field, in characters.
+/// Maximum length of a field, in characters.
 pub(crate) const LONGEST_TEXT: usize = 90;
 
-/// How many operations near an anomaly are preferred, and how many with an unknown outcome.
+/// Number of operations that get priority: near an anomaly, and with an unknown outcome.
 const NEAR: usize = 1_500;
 const OPEN: usize = 1_000;
 
-/// The most keys of one transaction by which it is found.
+/// Maximum number of searchable keys per transaction.
 const MAX_KEYS: usize = 16;
 
 /// The position of an anomaly.
@@ -79,7 +79,7 @@ pub(crate) struct Shown {
     pub(crate) counted: [u64; 3],
     /// Operations on rows that are not drawn.
     pub(crate) undrawn: u64,
-    /// The number of such rows.
+    /// Number of rows that are not drawn.
     pub(crate) rows: u64,
 }
 
@@ -146,7 +146,7 @@ pub(crate) fn choose(
     (detail, Bins { width, rows: bins.into_iter().map(flat).collect() }, shown)
 }
 
-/// The numbers of all operations, the most interesting first.
+/// The indices of all operations, the most interesting first.
 fn by_interest(
     history: &History,
     operations: &Operations,
@@ -175,7 +175,7 @@ fn by_interest(
         let outside = mark.from.0.saturating_sub(operation.to.unwrap_or(operation.from))
             + operation.from.saturating_sub(mark.to.0);
         let is_other_key = operation.invocation(history).key.as_deref() != mark.key;
-        // Operations on the same key matter from further away.
+        // An operation on another key counts as further away.
         if is_other_key { outside.saturating_mul(8) } else { outside }
     };
     let mut rank: Vec<u8> = vec![3; operations.0.len()];
@@ -223,7 +223,7 @@ impl Strings {
         if let Some(id) = self.known.get(&text) {
             return *id;
         }
-        // With quotes, a comma, and escapes.
+        // Allow for quotes, a comma and escapes.
         self.bytes += text.len() * 2 + 3;
         self.all.push(text.clone());
         self.known.insert(text, self.all.len() - 1);

@@ -24,13 +24,13 @@ pub(crate) use detail::Shown;
 pub(crate) use operations::Operation;
 pub(crate) use operations::{Operations, Outcome, micros};
 
-/// How many anomalies the page shows, of all checkers together.
+/// Maximum number of anomalies on the page, across all checkers.
 pub(crate) const ANOMALIES: usize = 6;
 
-/// The most faults that are drawn.
+/// Maximum number of faults drawn.
 pub(crate) const MAX_FAULTS: usize = 400;
 
-/// The most keys of a cycle that are marked.
+/// Maximum number of keys of a cycle that are marked.
 const MAX_KEYS: usize = 50;
 
 /// All data of the scripts. Times are microseconds since the start of the run.
@@ -50,7 +50,6 @@ pub(crate) struct Data {
     latency: curves::Latency,
 }
 
-/// A fault.
 #[derive(Debug, Serialize)]
 struct Fault {
     kind: String,
@@ -69,7 +68,7 @@ struct Core {
     ops: Vec<u64>,
     impossible: Vec<u64>,
     key: Option<String>,
-    /// Its key, or those of a cycle.
+    /// The key of the anomaly, or the keys of a cycle.
     keys: Vec<String>,
     from: u64,
     to: u64,
@@ -82,7 +81,7 @@ pub(crate) fn end(history: &History, spans: &[FaultSpan]) -> Time {
     ops.chain(faults).max().unwrap_or_default().max(Time(1_000_000))
 }
 
-/// The time at which every chart of a page ends, also if the last thing that it shows is no operation.
+/// The end of the time axis of all charts, including state changes after the last operation.
 pub(crate) fn end_of_page(parts: &Parts<'_>, spans: &[FaultSpan]) -> Time {
     state::times(parts).fold(end(parts.history, spans), Time::max)
 }

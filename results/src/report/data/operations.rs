@@ -11,7 +11,6 @@ pub(crate) enum Outcome {
     Info = 2,
 }
 
-/// One operation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Operation {
     /// The index of its invocation.
@@ -26,7 +25,7 @@ pub(crate) struct Operation {
 }
 
 impl Operation {
-    /// Its invocation in the history that it was made from.
+    /// Looks up the invocation in the operation's history.
     pub(crate) fn invocation<'h>(&self, history: &'h History) -> &'h Op {
         history.op(self.invoke).expect("an operation belongs to the history it was made from")
     }
@@ -58,11 +57,11 @@ pub(crate) fn micros(time: Time) -> u64 {
     time.0 / 1000
 }
 
-/// The most and the fewest buckets of a run. A bucket of the page is about four pixels wide.
+/// Maximum and minimum number of buckets. A bucket of the page is about four pixels wide.
 const MAX_BUCKETS: u64 = 240;
 const FEWEST_BUCKETS: u64 = 24;
 
-/// The least width of a bucket, in microseconds.
+/// Minimum width of a bucket, in microseconds.
 const NARROWEST: u64 = 1_000;
 
 /// The width of a bucket, in microseconds, for about `each` operations in every bucket.

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::{History, Process};
 use serde::Serialize;
 
-/// The most rows that are drawn.
+/// Maximum number of rows drawn.
 const MAX: usize = 64;
 
 /// A row: one client thread. If an operation ends with an unknown outcome, the thread continues as a new process.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
-    /// Its first process.
+    /// The first process of the thread.
     first: u64,
-    /// How many processes it had.
+    /// Number of processes of the thread.
     processes: u64,
-    /// The node that received most of its operations, if there is one.
+    /// The node that received most of the thread's operations, if there is one.
     node: Option<String>,
 }
 
@@ -24,7 +24,7 @@ pub(crate) struct Row {
 pub(crate) struct Rows {
     pub(crate) drawn: Vec<Row>,
     of: BTreeMap<u64, usize>,
-    /// How many more rows there are.
+    /// Number of rows that are not drawn.
     pub(crate) hidden: u64,
 }
 

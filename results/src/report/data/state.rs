@@ -8,34 +8,34 @@ use serde::Serialize;
 use super::{ANOMALIES, Parts, micros};
 use crate::describe;
 
-/// The most views that are shown, and the most lanes of each.
+/// Maximum number of views, and of lanes per view.
 const MAX_VIEWS: usize = 4;
 const MAX_LANES: usize = 40;
-/// The longest text of a state, in characters.
+/// Maximum length of a state's text, in characters.
 const LONGEST: usize = 80;
-/// The most bytes that all states may have in the page.
+/// Maximum total size of the states in the page, in bytes.
 const MAX_BYTES: usize = 150 << 10;
 
-/// A view, and the lanes of it that the page shows.
+/// A view with its visible lanes.
 #[derive(Debug)]
 pub(crate) struct ShownView<'a> {
     pub(crate) view: &'a RecordedView,
     pub(crate) lanes: Vec<ShownLane<'a>>,
-    /// How many more there are.
+    /// Number of hidden lanes.
     pub(crate) hidden: u64,
 }
 
-/// What the page shows of a lane.
+/// The visible part of a lane.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ShownLane<'a> {
     pub(crate) subject: &'a str,
-    /// Its last changes.
+    /// The latest changes.
     pub(crate) changes: &'a [(Time, Option<LaneState>)],
-    /// How many earlier changes are missing.
+    /// Number of earlier changes that are omitted.
     pub(crate) left_out: u64,
-    /// How many events it has in the whole run.
+    /// Number of events in the whole run.
     pub(crate) events: u64,
-    /// Whether an anomaly names it.
+    /// Whether an anomaly mentions the subject.
     pub(crate) is_named: bool,
 }
 
@@ -50,7 +50,7 @@ impl<'a> ShownLane<'a> {
         ShownLane { subject, changes, left_out: *left_out, events, is_named }
     }
 
-    /// Leaves out the first changes if all take more than this many bytes.
+    /// Drops the oldest changes until the rest fit in `most` bytes.
     fn limit(&mut self, most: usize) {
         let sizes = self.changes.iter().rev().scan(0, |sum, (_, state)| {
             *sum += state.as_ref().map_or(4, size);
@@ -63,7 +63,7 @@ impl<'a> ShownLane<'a> {
     }
 }
 
-/// The most bytes that a state takes in the page, with its time.
+/// An upper bound on the size of a state and its time in the page, in bytes.
 fn size(state: &LaneState) -> usize {
     let escaped = |c: char| if c.is_alphanumeric() || c == ' ' { c.len_utf8() } else { 6 };
     text(state).chars().map(escaped).sum::<usize>()
@@ -94,13 +94,13 @@ fn anomalies<'a>(parts: &Parts<'a>) -> impl Iterator<Item = &'a Anomaly> {
     checkers.iter().flat_map(|checker| &checker.anomalies).take(ANOMALIES)
 }
 
-/// Whether an anomaly is about a subject, or about one of several that are joined by `of`.
+/// Whether an anomaly mentions `subject`, or any part of a compound subject such as `a of b`.
 fn names(anomaly: &Anomaly, subject: &str) -> bool {
     let is_key = |one: &str| anomaly.key.as_deref() == Some(one.strip_prefix("key ").unwrap_or(one));
     subject.split(" of ").any(|one| is_key(one) || has_words(&anomaly.because, one))
 }
 
-/// Whether a text has these words, and not only as a part of others: `chunk 12` does not have `chunk 1`.
+/// Whether `text` contains `words` at word boundaries: `chunk 12` does not contain `chunk 1`.
 fn has_words(text: &str, words: &str) -> bool {
     let is_end = |next: Option<char>| !next.is_some_and(char::is_alphanumeric);
     text.match_indices(words).any(|(at, _)| {
@@ -122,7 +122,7 @@ fn numbered(text: &str) -> Vec<(String, u64)> {
     parts
 }
 
-/// A state in words.
+/// Formats a state.
 pub(crate) fn text(state: &LaneState) -> String {
     match state {
         LaneState::Quantity(quantity) => describe::count(*quantity),
@@ -145,7 +145,7 @@ struct Changes {
     name: String,
     named: bool,
     from: Vec<u64>,
-    /// A number, a text, the end and the text of events, or null once the subject is gone.
+    /// Each state is a number, a string, the end time and text of events, or null once the subject is gone.
     state: Vec<Value>,
 }
 
@@ -180,14 +180,15 @@ fn time(anomaly: &Anomaly) -> Option<Time> {
     anomaly.details.get("time")?.as_u64().map(Time)
 }
 
-/// When the invariants were violated that the page shows.
+/// The invariant violations that the page shows, with their times.
 pub(super) fn violations(parts: &Parts<'_>) -> Vec<Violation> {
     let name = |anomaly: &Anomaly| describe::clean(&anomaly.name, LONGEST);
     let violation = |anomaly| Some(Violation { at: micros(time(anomaly)?), name: name(anomaly) });
     anomalies(parts).filter_map(violation).collect()
 }
 
-/// The last changes and the violations. A shrunk run may have no operations after them, or none at all.
+/// The times of the last changes and of the violations. A shrunk run may have no operations after them, or
+/// none at all.
 pub(super) fn times(parts: &Parts<'_>) -> impl Iterator<Item = Time> {
     let lanes = parts.state.iter().flat_map(|view| &view.lanes);
     let changes = lanes.filter_map(|lane| lane.changes.last()).map(|(at, _)| *at);

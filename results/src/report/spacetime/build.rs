@@ -1,4 +1,4 @@
-//! Chooses what the diagram shows of a trace.
+//! Selects the events of a trace that the diagram shows.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,16 +11,16 @@ use super::repeats;
 use crate::describe::{self, Pair};
 use crate::faults::FaultSpan;
 
-/// The most messages, requests and replies that are drawn: the last ones before the anomaly.
+/// Maximum number of messages, requests and replies drawn: the last ones before the anomaly.
 const MESSAGES: usize = 260;
-/// The most clients that have a lane.
+/// Maximum number of clients that have a lane.
 const CLIENTS: usize = 6;
-/// The most nodes that have a lane.
+/// Maximum number of nodes that have a lane.
 const NODES: usize = 9;
 /// About how many lanes of nodes fit beside one lane of a client, and how many lanes fit the page.
 const LANES: usize = 6;
 
-/// When an anomaly was complete: the time of the report that shows it, or of the last of its operations.
+/// When an anomaly became visible: the time of the probe that shows it, or of its last operation.
 fn shown_at(parts: &Parts<'_>, anomaly: &Anomaly) -> Option<Time> {
     if let Some(time) = anomaly.details.get("time").and_then(serde_json::Value::as_u64) {
         return Some(Time(time));

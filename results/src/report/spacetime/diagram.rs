@@ -1,4 +1,4 @@
-//! What the diagram shows: its lanes, and everything on and between them.
+//! The content of the diagram: lanes, arrows, marks and bars.
 
 use std::fmt;
 
@@ -26,13 +26,13 @@ impl fmt::Display for Lane {
 /// How a message ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// The receiver gets it at this time.
+    /// Delivered at this time.
     Received(Time),
-    /// It arrives at this time, and the receiver does not get it: it is down, for example.
+    /// Arrives at this time but is not delivered, for example because the receiver is down.
     Undelivered(Time),
-    /// The network drops it, or the connection is refused.
+    /// Dropped by the network, or the connection is refused.
     Dropped,
-    /// It arrives after the end of the diagram.
+    /// Arrives after the end of the diagram.
     Later,
 }
 
@@ -44,19 +44,19 @@ pub(super) struct Arrow {
     pub(super) at: Time,
     pub(super) end: End,
     pub(super) class: &'static str,
-    /// Its text, which is cut to what fits.
+    /// The label, which is truncated to fit.
     pub(super) text: String,
     pub(super) tip: String,
 }
 
-/// What a mark on a lane stands for.
+/// The meaning of a mark on a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MarkKind {
     /// A timer fired.
     Timer,
     /// Records became durable.
     Durable,
-    /// A node reported something that it reports often.
+    /// A very frequent probe, drawn as a dot.
     Dot,
     /// Nodes refused the requests of a client, which sent them again.
     Refused,
@@ -64,15 +64,15 @@ pub(super) enum MarkKind {
     Up,
     /// A process ended or was paused.
     Down,
-    /// A node reported something about itself.
+    /// A node emitted a probe.
     Report,
-    /// The same, of a kind that is too frequent for the list of steps.
+    /// A probe of a kind that is too frequent for the list of steps.
     FrequentReport,
-    /// The report that shows the anomaly.
+    /// The probe that shows the anomaly.
     Anomaly,
 }
 
-/// Something that happened on one lane.
+/// An event on one lane.
 #[derive(Debug)]
 pub(super) struct Mark {
     pub(super) lane: usize,
@@ -102,7 +102,7 @@ pub(super) struct Bar {
     pub(super) to: Option<Time>,
     pub(super) class: &'static str,
     pub(super) is_impossible: bool,
-    /// Whether it is one of the operations that show the anomaly.
+    /// Whether the operation is part of the anomaly.
     pub(super) is_core: bool,
     pub(super) key: Option<String>,
     pub(super) action: String,
@@ -116,11 +116,11 @@ pub(super) struct Line {
     pub(super) at: Time,
     pub(super) class: &'static str,
     pub(super) text: String,
-    /// Its name on the page, for links.
+    /// The HTML anchor for links.
     pub(super) anchor: Option<String>,
 }
 
-/// A fault while it is active, by the lines at its ends; `None` where an end is outside the diagram.
+/// The active period of a fault, given by the lines at its ends; `None` where an end is outside the diagram.
 #[derive(Debug)]
 pub(super) struct Band {
     pub(super) from: Option<usize>,
@@ -144,7 +144,7 @@ pub(super) struct Diagram {
     pub(super) lines: Vec<Line>,
     pub(super) bands: Vec<Band>,
     pub(super) steady: Vec<SteadyPeriod>,
-    /// What is not drawn, in words.
+    /// Notes about omitted content.
     pub(super) left_out: Vec<String>,
 }
 

@@ -9,12 +9,13 @@ use super::labels;
 use super::layout::{Element, Layout, Point, layout};
 use crate::describe;
 
-/// Widths in pixels: the margin with the times, the column of a client, and the least and the most for a node.
+/// Widths in pixels: the margin with the times, the column of a client, and the minimum and maximum column of
+/// a node.
 const MARGIN: f64 = 104.0;
 const CLIENT: f64 = 168.0;
 const NARROWEST: f64 = 132.0;
 const WIDEST: f64 = 320.0;
-/// The width that the columns fill, if there are few.
+/// The total width to fill if there are few columns.
 const USUAL: f64 = 1134.0;
 /// The distance of a client's lane from the left edge of its column.
 const INSET: f64 = 24.0;
@@ -128,7 +129,7 @@ pub(super) fn draw(diagram: &Diagram) -> Markup {
     let columns = Columns::new(&diagram.lanes);
     let plot = Plot::new(diagram);
     let (width, height) = (columns.width, plot.layout.height);
-    // The label that each pair of lanes showed last: a label that repeats is left out.
+    // The last label between each pair of lanes. Repeated labels are omitted.
     let mut last: BTreeMap<(usize, usize), String> = BTreeMap::new();
     html! {
         div.diagram tabindex="0" role="group" aria-label="Space-time diagram; scrolls" {

@@ -9,11 +9,11 @@ use super::labels;
 use super::repeats::{RARE, Refusals, is_touched};
 use crate::describe;
 
-/// A kind of report that is no more frequent than this is listed as a step, too.
+/// A kind of probe that occurs at most this often is also listed as a step.
 const LISTED: usize = 6;
 
 impl Diagram {
-    /// Adds every event. `shown_by_report` says whether a report shows the anomaly, at the end of the diagram.
+    /// Adds every event. `shown_by_report` says whether a probe shows the anomaly, at the end of the diagram.
     pub(super) fn add_events(&mut self, events: &[&TraceEvent], shown_by_report: bool) {
         let mut reports: BTreeMap<&str, usize> = BTreeMap::new();
         let mut undelivered: BTreeMap<(Link, u64, Time), &str> = BTreeMap::new();
@@ -171,14 +171,14 @@ impl Diagram {
         self.arrows.push(Arrow { from, to, at, end, class, text, tip });
     }
 
-    /// A process ends or is paused.
+    /// Records that a process exits or is paused.
     fn goes_down(&mut self, node: NodeId, at: Time, class: &'static str, text: &str, tip: String) {
         let Some(lane) = self.lane(Lane::Node(node)) else { return };
         self.downtimes.push(Downtime { lane, from: Some(self.marks.len()), to: None, class });
         self.mark(Lane::Node(node), at, MarkKind::Down, text, tip);
     }
 
-    /// A process starts or continues.
+    /// Records that a process starts or resumes.
     fn goes_up(&mut self, node: NodeId, at: Time, text: &str, tip: String) {
         let (Some(lane), mark) = (self.lane(Lane::Node(node)), self.marks.len()) else { return };
         if let Some(open) = self.downtimes.iter_mut().rfind(|time| time.lane == lane && time.to.is_none()) {
@@ -188,7 +188,7 @@ impl Diagram {
     }
 }
 
-/// What the network did to a message, for its tip.
+/// Describes the network faults that affected a message, for its tooltip.
 fn fates(fate: &[String]) -> String {
     if fate.is_empty() { String::new() } else { format!(", {}", describe::clean(&fate.join(", "), 80)) }
 }

@@ -1,11 +1,11 @@
-//! Short labels for messages, replies and reports. Their full text is in the tips.
+//! Short labels for messages, replies and probes. Tooltips have the full text.
 
 use rashomon_core::ProbeRecord;
 use serde_json::Value;
 
 use crate::describe;
 
-/// The most informative fields of a report, in order of preference. Other fields follow in their own order.
+/// The most informative fields of a probe, in order of preference. Other fields follow in their own order.
 const PREFERRED: [&str; 12] = [
     "candidate",
     "leader",
@@ -24,7 +24,7 @@ const PREFERRED: [&str; 12] = [
 /// Fields that mean nothing to a reader.
 const HIDDEN: [&str; 6] = ["digest", "chain", "hash", "snapshot", "last_term", "last"];
 
-/// The longest value of a field, in characters.
+/// Maximum length of a field value, in characters.
 const LONGEST: usize = 14;
 
 /// The name of a value in a trace, and its short fields: `Vote`, `term 3`, `granted`.
@@ -37,7 +37,7 @@ fn fields(text: &str) -> (String, Vec<String>) {
     (describe::clean(&name, 40), fields.collect())
 }
 
-/// The text between the commas of the outermost level.
+/// Splits text at top-level commas.
 fn split(text: &str) -> Vec<&str> {
     let (mut depth, mut start, mut pieces) = (0_i32, 0, Vec::new());
     for (position, c) in text.char_indices() {
@@ -55,7 +55,7 @@ fn split(text: &str) -> Vec<&str> {
     pieces
 }
 
-/// A field such as `commit: Index (3)` as `commit 3`; `None` if it has no short form.
+/// Shortens a field such as `commit: Index (3)` to `commit 3`; `None` if it has no short form.
 fn field(piece: &str) -> Option<String> {
     let (name, value) = match piece.split_once(": ") {
         Some((name, value)) if name.chars().all(|c| c.is_alphanumeric() || c == '_') => (name, value),
@@ -112,7 +112,7 @@ pub(super) fn label(text: &str, longest: usize) -> String {
     label
 }
 
-/// The end of an attempt: `ok`, `not the leader`, `connection reset`.
+/// The label for the result of an attempt: `ok`, `not the leader`, `connection reset`.
 pub(super) fn reply(text: &str) -> String {
     let quoted = |from: &str| text.split_once(from)?.1.split_once('"').map(|(quoted, _)| quoted);
     let label = if text.starts_with("Reply") {
@@ -123,7 +123,7 @@ pub(super) fn reply(text: &str) -> String {
     describe::clean(label, 24)
 }
 
-/// What a node reports about itself: `leader term 3`.
+/// The label of a probe: `leader term 3`.
 pub(super) fn report(probe: &ProbeRecord) -> String {
     let fields = probe.fields.iter().map(|(name, value)| (name.as_str(), value));
     let mut fields: Vec<(&str, &Value)> = fields.filter(|(name, _)| !HIDDEN.contains(name)).collect();

@@ -1,8 +1,8 @@
-//! How far down each event is drawn: in order of time but not to scale, and without overlapping labels.
+//! The vertical position of each event: in order of time but not to scale, and without overlapping labels.
 
 use rashomon_core::Time;
 
-/// What is drawn at a point. Elements of the same time are drawn in this order.
+/// The element drawn at a point. Simultaneous elements are drawn in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Element {
     /// A line across all lanes.
@@ -26,7 +26,7 @@ pub(super) enum Element {
 }
 
 impl Element {
-    /// The space that it needs above and below on its lane.
+    /// The space that the element needs above and below on its lane.
     fn extent(self) -> (f64, f64) {
         match self {
             Element::Line | Element::LastLine => (17.0, 9.0),
@@ -69,7 +69,7 @@ pub(super) struct Layout {
     pub(super) height: f64,
 }
 
-/// From this length on, a time without events is drawn as a gap. In nanoseconds.
+/// Minimum idle time that is drawn as a gap, in nanoseconds.
 const LONG: u64 = 30_000_000;
 
 /// The height of a stretch of time. It grows with the logarithm of its length.
@@ -83,7 +83,7 @@ fn height(nanoseconds: u64) -> f64 {
     }
 }
 
-/// Places points on so many lanes.
+/// Lays out `points`. `lanes` is the number of lanes.
 pub(super) fn layout(points: &[Point], lanes: usize) -> Layout {
     let mut order: Vec<usize> = (0..points.len()).collect();
     order.sort_by_key(|number| (points[*number].at, points[*number].element));
@@ -118,7 +118,7 @@ pub(super) fn layout(points: &[Point], lanes: usize) -> Layout {
     layout
 }
 
-/// The highest position at which a point clears the one before it on its lane.
+/// The highest position at which a point clears the previous point on its lane.
 fn below((y, element, at): (f64, Element, Time), point: Point) -> f64 {
     let is_joined = match (element, point.element) {
         // A message leaves from the timer, operation or record that caused it.

@@ -1,8 +1,8 @@
-//! What happened in a failing simulated run: which messages were sent, and what became of them.
+//! The messages of a failing simulated run, and their fates.
 //!
-//! A space-time diagram (Lamport, *Time, Clocks, and the Ordering of Events in a Distributed System*, 1978): a lane
-//! for each client and node, time running down, messages as arrows between the lanes. What the failure needs is listed
-//! before it.
+//! A space-time diagram (Lamport, *Time, Clocks, and the Ordering of Events in a Distributed System*, 1978):
+//! a lane for each client and node, time running down, messages as arrows between the lanes. The causes of
+//! the failure are listed above the diagram.
 
 mod labels;
 

@@ -1,4 +1,4 @@
-//! Repetition that the diagram summarises: requests that are refused and sent again, and periods without news.
+//! Repetition that the diagram summarises: refused and retried requests, and periods without notable events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,9 +7,9 @@ use rashomon_core::{History, Kind, NodeId, Process, Time, TraceEvent};
 use super::labels;
 use crate::faults::FaultSpan;
 
-/// A kind of report that is more frequent than this is no news.
+/// A kind of probe that occurs more often than this is not notable.
 pub(super) const RARE: usize = 14;
-/// Everything is drawn for this long before and after news.
+/// Time before and after a notable event in which everything is drawn, in nanoseconds.
 const AROUND: u64 = 45_000_000;
 /// Periods with fewer messages than this are drawn.
 const MANY: u64 = 8;
@@ -112,7 +112,7 @@ pub(super) fn refusals(events: &[&TraceEvent], history: &History) -> Vec<Refusal
 pub(super) struct SteadyPeriod {
     pub(super) from: Time,
     pub(super) to: Time,
-    /// How many messages, requests and replies it contains.
+    /// Number of messages, requests and replies in the period.
     pub(super) messages: u64,
 }
 
@@ -137,8 +137,8 @@ pub(super) fn is_touched(event: &TraceEvent) -> bool {
     }
 }
 
-/// The periods between news. News is a fault, an operation, a process that starts or ends, a message that the network
-/// changed, or a report of a rare kind.
+/// The periods between notable events: faults, operations, process starts and exits, messages that the
+/// network changed, and rare probes.
 pub(super) fn steady_periods(
     events: &[&TraceEvent],
     history: &History,
@@ -156,7 +156,7 @@ pub(super) fn steady_periods(
         let is_news = match event {
             event if is_touched(event) => true,
             TraceEvent::Probe { probe, .. } => reports[probe.probe.as_str()] <= RARE,
-            // The start of an operation is news. Another attempt is not, until the reply differs.
+            // The start of an operation is notable. A retry is notable only if its reply differs.
             TraceEvent::Answer { process, text, .. } => replies.insert(*process, text) != Some(text),
             TraceEvent::Message { .. }
             | TraceEvent::Timer { .. }
@@ -246,7 +246,8 @@ mod tests {
             error: None,
             node: None,
         };
-        // The first operation takes attempts 1 to 4, the second one attempt 5, which is refused for good.
+        // The first operation takes attempts 1 to 4, the second one attempt 5, which is refused and not
+        // retried.
         let history = History::new(vec![
             op(0, 10, Kind::Invoke),
             op(1, 45, Kind::Ok),

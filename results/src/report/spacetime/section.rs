@@ -1,4 +1,4 @@
-//! The section around the diagram: what the failure needs, the diagram, and all other steps in words.
+//! The section with the causes of the failure, the diagram, and a list of the other steps.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::describe;
 use crate::faults::FaultSpan;
 use crate::store::Shrunk;
 
-/// The most entries of each list.
+/// Maximum number of entries of each list.
 const CAUSES: usize = 24;
 const STEPS: usize = 40;
 
@@ -70,7 +70,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
     }
 }
 
-/// What was shrunk to what.
+/// Compares the size of the run before and after shrinking.
 fn statistics(shrunk: &Shrunk) -> Markup {
     let (before, after) = (&shrunk.before, &shrunk.after);
     let rows = [
@@ -103,13 +103,13 @@ struct Entry {
     at: Time,
     class: &'static str,
     text: String,
-    /// More about it.
+    /// Additional detail.
     note: String,
-    /// Where the diagram shows it.
+    /// The anchor of the event in the diagram.
     anchor: Option<String>,
 }
 
-/// The last entries of a list fit on the page; the anomaly is always last.
+/// Renders the last entries of a list, up to a limit. The anomaly is always last.
 fn list(class: &str, entries: &[Entry]) -> Markup {
     let most = if class == "causes" { CAUSES } else { STEPS };
     let spare = entries.len().saturating_sub(most);
@@ -233,7 +233,7 @@ fn steps(diagram: &Diagram, is_minimal: bool) -> Vec<Entry> {
     steps
 }
 
-/// `killed` as part of a sentence: `is killed`.
+/// Turns a label into a verb phrase: `killed` becomes `is killed`.
 fn verb(text: &str) -> String {
     match text {
         "killed" | "paused" => format!("is {text}"),

@@ -8,17 +8,16 @@ use serde_json::Value;
 
 use crate::describe::{self, Pair};
 
-/// The most lines of a card.
+/// Maximum number of lines of a card.
 const LINES: usize = 7;
 
-/// A transaction.
 #[derive(Debug)]
 pub(crate) struct Card {
-    /// Its events and its outcome: `ops 3–9 · ok`.
+    /// The event indices and the outcome: `ops 3–9 · ok`.
     pub(crate) events: String,
     pub(crate) outcome: &'static str,
     pub(crate) lines: Vec<Line>,
-    /// How many lines are left out.
+    /// Number of omitted lines.
     pub(crate) left_out: usize,
 }
 
@@ -113,7 +112,7 @@ fn text(parts: &[Value], width: usize) -> String {
     words.join(" ")
 }
 
-/// The end of a list, as far as it fits.
+/// Formats as many of the last items as fit in `width`.
 fn tail(items: &[Value], width: usize) -> String {
     let mut shown: Vec<String> = Vec::new();
     let mut length = 2;
@@ -148,13 +147,13 @@ pub(super) fn is_read(parts: &[Value]) -> bool {
     matches!(parts.first().and_then(Value::as_str), Some("r" | "read" | "poll"))
 }
 
-/// The most transactions that are shown.
+/// Maximum number of transactions shown.
 const TRANSACTIONS: usize = 12;
 
-/// The longest line of these cards, in characters.
+/// Maximum line length of a card, in characters.
 const WIDTH: usize = 44;
 
-/// Micro-operations that show an anomaly: those of a verb in one transaction.
+/// Selects the micro-operations that show an anomaly, by transaction and verb.
 struct Mark<'a> {
     /// The invocation of the transaction.
     event: u64,

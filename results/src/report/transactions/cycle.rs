@@ -8,11 +8,10 @@ use serde_json::Value;
 
 use crate::describe;
 
-/// The most edges that are listed.
+/// Maximum number of edges listed.
 const LISTED: usize = 200;
 
-/// A cycle of transactions. Each edge leads from the transaction of the same number to the next one, and the last edge to
-/// the first.
+/// A cycle of transactions. Edge `i` leads from member `i` to the next member, wrapping around at the end.
 #[derive(Debug)]
 pub(crate) struct Cycle {
     pub(crate) members: Vec<Member>,
@@ -28,7 +27,7 @@ pub(crate) struct Member {
     pub(crate) process: String,
 }
 
-/// Why one transaction comes before the next.
+/// A dependency that orders one transaction before the next.
 #[derive(Debug)]
 pub(crate) struct Edge {
     pub(crate) class: Class,
@@ -77,7 +76,7 @@ impl Class {
 }
 
 impl Edge {
-    /// The edge in short: `rw x`.
+    /// A short label: `rw x`.
     pub(crate) fn label(&self, longest: usize) -> String {
         match &self.key {
             Some(key) => format!("{} {}", self.class.name(), describe::shortened(key, longest)),
@@ -133,7 +132,7 @@ impl Cycle {
         all.find(|member| member.invoke == invoke).map(|member| member.name.as_str())
     }
 
-    /// Every edge in words. The arrows of the drawing link to them by `id` and their number.
+    /// Lists the explanations of the edges. The arrows of the drawing link to them by `id` and their number.
     pub(crate) fn list(&self, id: &str) -> Markup {
         html! {
             ol.edges {

@@ -1,8 +1,8 @@
 //! The drawing of a cycle: its transactions on a ring, and an arrow from each to the next.
 //!
-//! It is part of the page and needs no script, so it also prints. Each row of the drawing has one transaction, or one on each
-//! side, so that boxes never overlap. A transaction outside the cycle stands beside the ring, if its read shows the order of
-//! two writes.
+//! The drawing is part of the page and needs no script, so it also prints. Each row of the drawing has one
+//! transaction, or one on each side, so that boxes never overlap. A transaction outside the cycle stands
+//! beside the ring, if its read shows the order of two writes.
 
 use maud::{Markup, html};
 use rashomon_core::{History, Value};
@@ -11,10 +11,10 @@ use super::card::{Card, is_on, is_read};
 use super::cycle::{Class, Cycle, Edge, Member};
 use crate::describe;
 
-/// The most transactions that are drawn. In a longer cycle one box stands for the rest.
+/// Maximum number of transactions drawn. In a longer cycle one box stands for the rest.
 const DRAWN: usize = 12;
 
-/// Measures in pixels.
+/// Sizes in pixels.
 const LINE: f64 = 19.0;
 const HEAD: f64 = 46.0;
 const LETTER: f64 = 7.3;
@@ -22,13 +22,13 @@ const NARROWEST: f64 = 168.0;
 const BETWEEN: f64 = 84.0;
 const MARGIN: f64 = 12.0;
 
-/// The smallest scale of the drawing. On a narrower screen it scrolls.
+/// Minimum scale of the drawing. On a narrower screen the drawing scrolls.
 const SMALLEST: f64 = 0.68;
 
-/// The longest line in a box, in characters.
+/// Maximum line length in a box, in characters.
 const WIDTH: usize = 30;
 
-/// The longest key on an arrow.
+/// Maximum length of a key on an arrow.
 const KEY: usize = 14;
 
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +46,7 @@ impl Point {
         Point::new(self.x + (other.x - self.x) * share, self.y + (other.y - self.y) * share)
     }
 
-    /// The point so far away in the direction of another.
+    /// The point at distance `length` in the direction of `other`.
     fn towards(self, other: Point, length: f64) -> Point {
         let (x, y) = (other.x - self.x, other.y - self.y);
         let all = x.hypot(y).max(1e-9);
