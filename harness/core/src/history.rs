@@ -47,7 +47,7 @@ impl HistoryError {
 
 /// A valid history: the input of every checker.
 ///
-/// The indices are dense from 0, unless it is an [`excerpt`](History::excerpt). A process has at most one
+/// The indices are dense from 0, except in an [`excerpt`](History::excerpt). A process has at most one
 /// open op at a time. Each completion follows an invocation with the same process and `f`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {

@@ -36,7 +36,7 @@ pub(crate) struct FaultSpan {
 impl FaultSpan {
     /// The name of the fault's kind, or `fault` if none was recorded.
     pub(crate) fn name(&self) -> &str {
-        self.kind.map(FaultKind::name).or(self.named.as_deref()).unwrap_or("fault")
+        self.kind.as_ref().map(FaultKind::name).or(self.named.as_deref()).unwrap_or("fault")
     }
 
     /// The kind and the target: `pause n2`.

@@ -19,7 +19,7 @@ const OPS: usize = 24;
 /// Maximum size of the evidence shown, in bytes.
 const EVIDENCE: usize = 12_000;
 
-/// Maximum number of isolation levels shown.
+/// Maximum number of isolation levels, or of further anomalies, in a list.
 const LINES: usize = 20;
 
 pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {

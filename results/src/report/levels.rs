@@ -25,7 +25,7 @@ const COLUMNS: [(&str, &str); 3] =
 /// Maximum number of tables. Each checker has one table.
 const TABLES: usize = 30;
 
-/// The most allowed anomalies that are named.
+/// Maximum number of allowed anomalies listed by name.
 const NAMES: usize = 20;
 
 /// Whether a checker determined levels.
