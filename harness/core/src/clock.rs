@@ -40,7 +40,7 @@ pub enum Skew {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SkewError {
     /// The jump is zero or too large.
-    #[error("a clock can jump by more than nothing and at most an hour")]
+    #[error("a clock jump must be greater than zero and at most an hour")]
     Jump,
     /// The period of a strobe is too short.
     #[error("a clock can strobe every 1ms at most")]

@@ -64,7 +64,7 @@ fn of_run(run: &RunFolder) -> Row {
     let verdict: Result<Option<Row>, StoreError> = document::read(&run.verdict_file(), "verdict");
     let row = verdict
         .map_err(|error| error.to_string())
-        .and_then(|row| row.ok_or_else(|| "no verdict: the run is going on, or was killed".to_owned()));
+        .and_then(|row| row.ok_or_else(|| "no verdict: the run is in progress, or was killed".to_owned()));
     let mut row = row.unwrap_or_else(|summary| Row {
         valid: None,
         summary,
@@ -251,7 +251,10 @@ mod tests {
             suite.write_beside_runs(out.path()).unwrap();
         }
         let page = fs::read_to_string(write(out.path()).unwrap()).unwrap();
-        assert!(page.contains("no verdict: the run is going on") && page.contains("&lt;raft&gt;"), "{page}");
+        assert!(
+            page.contains("no verdict: the run is in progress") && page.contains("&lt;raft&gt;"),
+            "{page}"
+        );
         assert!(page.contains("sim lock") && !page.contains("test lock"), "{page}");
         assert!(!page.contains("http:") && !page.contains("https:"), "nothing is fetched");
     }

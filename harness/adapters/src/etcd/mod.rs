@@ -274,7 +274,7 @@ impl Session<'_> {
                 return Ok(success("txn_ok", done));
             }
         }
-        Err(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, "others changed its keys again and again")))
+        Err(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, "too many conflicts with other writes")))
     }
 
     /// Calls a method of the gateway and returns its reply.

@@ -90,7 +90,7 @@ impl Protocol for Http {
         let message = match self.message(expressed, request) {
             Ok(message) => message,
             Err(error) => {
-                let text = format!("`{kind}` makes no valid request: {error}");
+                let text = format!("`{kind}` expands to an invalid request: {error}");
                 return Ok(Attempt::Error(RpcError::new(ErrorCode::MalformedRequest, text)));
             }
         };

@@ -155,7 +155,7 @@ impl ZooKeeperConnection {
         let mut reply = Reader(&self.receive().await?);
         let (_protocol, timeout) = (reply.int()?, reply.int()?);
         if timeout <= 0 {
-            return Err("the server opens no session".to_owned());
+            return Err("the server refused to open a session".to_owned());
         }
         self.xid = 1;
         Ok(())
