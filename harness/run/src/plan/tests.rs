@@ -99,7 +99,7 @@ fn errors_name_file_line_and_reason() {
     );
     wrong(
         "{\"version\":1,\"system\":\"raft\",\"nodes\":3,\"nemesis\":{\n\"recorded\":[{\"at\":\"1s\",\"fault\":{\"fault\":\"clock\"},\"disruption\":{\"do\":\"clock\",\"nodes\":[\"n1\"],\"skew\":{\"behind\":\"2h\"}}}]}}",
-        "plan.json:2: fault 1 of those recorded: a clock can jump",
+        "plan.json:2: fault 1 of those recorded: a clock jump must",
     );
     wrong(
         "{\"version\":1,\"system\":\"raft\",\n\"nemesis\":{\"script\":[{\"at\":\"1s\",\"heal\":[\"x\"]}]}}",
