@@ -5,9 +5,10 @@ use crate::{NodeId, ParseError};
 
 /// A request to a system to add or remove one node.
 ///
-/// It has the form of a client's request: `{"type": "membership", "add": "n5"}` or `{"type": "membership", "remove": "n2"}`.
-/// Systems that support it say so in their [`SystemInfo`](crate::SystemInfo). They reply as soon as the membership is as
-/// requested and will stay so until the next request, even if nothing had to change.
+/// The change is sent as a client request: `{"type": "membership", "add": "n5"}` or
+/// `{"type": "membership", "remove": "n2"}`. Systems that support it say so in their
+/// [`SystemInfo`](crate::SystemInfo). They reply as soon as the membership is as requested and will stay so
+/// until the next request, even if nothing had to change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MembershipChange {
     /// Make the node a member.

@@ -11,14 +11,14 @@ use crate::{BootError, FaultKind, NodeId};
 /// Nodes are assigned in order: the first role takes as many as it may, and leaves enough for the roles after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct RoleInfo {
-    /// Its name, by which plans refer to it.
+    /// The name that plans use.
     #[serde(rename = "role")]
     pub name: &'static str,
-    /// What its nodes do, in one line.
+    /// A one-line description.
     pub summary: &'static str,
-    /// The fewest nodes that must play it.
+    /// Minimum number of nodes with this role.
     pub at_least: u16,
-    /// The most nodes that may play it.
+    /// Maximum number of nodes with this role.
     pub at_most: u16,
     /// The requests that its nodes serve. Clients send each request to a node that serves it.
     pub serves: Serves,
@@ -72,7 +72,7 @@ pub enum Wipes {
     Minority,
     /// `Of(2, 5)` is two of five or more nodes, and at most the same share of fewer nodes.
     Of(u16, u16),
-    /// This number, whatever the size of the role is.
+    /// A fixed number, independent of the size of the role.
     #[serde(untagged)]
     UpTo(u16),
 }
@@ -111,7 +111,7 @@ impl Serves<Vec<String>> {
 }
 
 impl RoleInfo {
-    /// A role for one or more nodes that serve every request: the base from which other roles differ.
+    /// A role for one or more nodes that serve every request. Other roles override these defaults.
     pub const fn new(name: &'static str, summary: &'static str) -> RoleInfo {
         RoleInfo {
             name,
