@@ -41,7 +41,7 @@ fn each_observed_event_triggers_its_fault() {
 #[test]
 fn a_script_must_not_wait_for_an_event_that_never_comes() {
     let (code, text) = run("sim", &json!([on("ack", "pause"), on("restart", "pause")]));
-    assert!(code == Some(2) && text.contains("the event `restart`, which never came"), "{text}");
+    assert!(code == Some(2) && text.contains("event `restart`, which never came"), "{text}");
     let (code, text) = run("sim", &json!([on("vote", "pause")]));
     assert!(code == Some(254) && text.contains("`vote`"), "{text}");
 }

@@ -55,7 +55,7 @@ fn a_store_that_keeps_nothing_is_not_durable() {
     let echo = r#"txn=${line#*\"txn\":}; reply="\"type\":\"txn_ok\",\"txn\":${txn%%]]*}]]""#;
     let project = Project::new("workloads = ['append']\nisolation = 'read-committed'", echo);
     let (code, output) = project.run(r#""$R" test store.toml --seed 1 --full-length --json"#);
-    assert!(code == Some(1) && output.contains("no node has it"), "{output}");
+    assert!(code == Some(1) && output.contains("every node lacks it"), "{output}");
 }
 
 #[test]

@@ -18,7 +18,9 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
         mark_idle_faults(record);
     }
     let faults = || record.coverage.values();
-    let all_idle = faults().any(|fault| fault.idle) && faults().all(|fault| fault.took_effect == 0);
+    let all_idle = !guarantees.may_avoid_faults
+        && faults().any(|fault| fault.idle)
+        && faults().all(|fault| fault.took_effect == 0);
     let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
     for gap in all_idle.into_iter().chain(too_little_work(record)) {
         record.problems.push(Problem::new(Cause::Vacuous, format!("vacuous: {gap}")));

@@ -30,13 +30,19 @@ pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom
 pub(crate) struct Guarantees {
     /// Whether only its behaviour is known. Its timers may then use the wall clock, and a fault may not affect it.
     pub(crate) is_black_box: bool,
+    /// Whether a run is valid even if no fault finds anything to affect, as in some exercises of Maelstrom.
+    pub(crate) may_avoid_faults: bool,
     /// The fraction of operations that must succeed.
     pub(crate) availability: Option<f64>,
 }
 
 impl Guarantees {
     pub(crate) fn of(plan: &Plan) -> Guarantees {
-        Guarantees { is_black_box: plan.system.kind.is_black_box(), availability: None }
+        Guarantees {
+            is_black_box: plan.system.kind.is_black_box(),
+            may_avoid_faults: matches!(plan.system.kind, crate::system::SystemKind::Maelstrom),
+            availability: None,
+        }
     }
 }
 
