@@ -10,19 +10,19 @@ use rashomon_core::{Link, NodeId, Rng};
 /// The address of every node.
 pub(crate) type NodeAddresses = std::collections::BTreeMap<NodeId, Ipv4Addr>;
 
-/// The most nodes that fit. The upper half of the /24 is for the relays.
+/// Maximum number of nodes. The upper half of the /24 is for the relays.
 pub(crate) const MAX_NODES: u16 = 100;
 
-/// The first port of a run, unless the kernel assigns it by itself.
+/// The first port of a run, unless the run's ports would overlap the ephemeral range.
 const PREFERRED_PORT: u16 = 20_000;
 
-/// How many networks are tried if they are in use.
+/// Maximum number of attempts to find an unused network.
 const TRIES: usize = 32;
 
 /// The addresses of one run.
 ///
-/// The kernel never assigns the ports by itself. So no other socket has them by accident, a connection to a dead node is
-/// refused, and no client can connect to itself.
+/// The ports are outside the ephemeral range. So no other socket has them by accident, a connection to a dead
+/// node is refused, and no client can connect to itself.
 #[derive(Debug)]
 pub(crate) struct Addresses {
     prefix: [u8; 3],
@@ -94,7 +94,7 @@ impl Addresses {
     }
 }
 
-/// The ports that the kernel assigns by itself.
+/// The kernel's ephemeral port range.
 fn ephemeral_ports() -> io::Result<RangeInclusive<u16>> {
     let text = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range")?;
     let mut numbers = text.split_whitespace().map(str::parse);

@@ -20,17 +20,18 @@ pub struct Config {
     pub parse_probe: ProbeParser,
     /// The program that the nodes run, if it is an external one.
     pub program: Option<Arc<Program>>,
-    /// Whether each program gets a disk of its own, which can be full and whose power can fail. Only root can have that.
+    /// Whether each program gets a disk of its own, which can be full and whose power can fail. Requires
+    /// root.
     pub own_disks: bool,
     /// How many nodes; at most 100.
     pub nodes: u16,
-    /// All random draws of the world descend from it.
+    /// The seed for all random choices of the world.
     pub seed: Seed,
     /// Distinguishes the run from others on the network.
     pub run: RunId,
     /// The run's folder. The world writes `nodes/<id>/` and `messages.jsonl.gz` there.
     pub dir: PathBuf,
-    /// The seeded bugs that the nodes make.
+    /// The seeded bugs to enable in the nodes.
     pub bugs: Vec<String>,
     /// The options of the system that the plan sets.
     pub options: Map<String, Value>,
@@ -44,7 +45,7 @@ pub struct Config {
     pub executable: PathBuf,
     /// How long a node may take to start, or to answer an order.
     pub ready_timeout: Duration,
-    /// The most bytes of the message journal, before compression.
+    /// Maximum size of the message journal in bytes, before compression.
     pub journal_cap: u64,
 }
 
@@ -55,7 +56,7 @@ impl Config {
         Config::named(S::info().name, parse_probe, nodes, seed, run, dir)
     }
 
-    /// The same for a system that is known by name and by the parser of its probes.
+    /// Like [`Config::new`], for a system that is known by name and by the parser of its probes.
     pub fn named(
         system: impl Into<String>,
         parse_probe: ProbeParser,

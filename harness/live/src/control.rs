@@ -16,7 +16,7 @@ pub(crate) const MAX_LINE: usize = 256 * 1024;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "order", rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum Order {
-    /// Acknowledge this.
+    /// Do nothing except acknowledge.
     Ping {
         /// The number for the acknowledgement.
         id: u64,
@@ -25,19 +25,19 @@ pub(crate) enum Order {
     SlowDisk {
         /// The number for the acknowledgement.
         id: u64,
-        /// By how much; `None` for no delay.
+        /// The delay per sync; `None` for no delay.
         delay: Option<DurationRange>,
     },
-    /// Take longer for work from now on.
+    /// Slow the node down from now on.
     SlowNode {
         /// The number for the acknowledgement.
         id: u64,
-        /// How many times as long; 1 for as long as usual.
+        /// The slowdown factor; 1 is normal speed.
         factor: u8,
     },
     /// Send a signal to the program.
     Signal { id: u64, signal: i32 },
-    /// Let the syncs of the program fail from now on, or not.
+    /// Set whether the program's syncs fail from now on.
     FailSyncs { id: u64, fail: bool },
     /// Send [`Report::Sync`] from now on. The host of a program always does.
     ReportSyncs { id: u64 },
@@ -89,18 +89,18 @@ pub(crate) enum Report {
 
 /// Sends a report at once, from any thread of a node.
 pub(crate) fn report(report: &Report) {
-    // Without a harness to read it, nothing depends on it.
+    // A write error means that the harness is gone, so the report is not needed.
     let line = serde_json::to_string(report).expect("a report is plain data");
     let _ = writeln!(io::stdout(), "{line}");
 }
 
-/// How wrong the clocks of a node are.
+/// The offset and rate of a node's clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ClockState {
     /// Nanoseconds that the wall clock is ahead.
     pub(crate) ahead: i64,
-    /// What the clock of its timers counts in a million.
+    /// The rate of the timer clock, in parts per million of real time.
     pub(crate) rate: u32,
 }
 
@@ -109,7 +109,7 @@ impl ClockState {
     pub(crate) const CORRECT: ClockState = ClockState { ahead: 0, rate: TRUE_RATE };
 }
 
-/// What the driver of a node has counted.
+/// The counters of a node's driver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeCounters {
@@ -125,7 +125,7 @@ pub struct NodeCounters {
     pub foreign: u64,
     /// Frames dropped because they were from or for another node.
     pub misaddressed: u64,
-    /// Frames that arrived after one of a later process of their sender.
+    /// Frames that arrived after a frame from a later incarnation of their sender.
     pub stale: u64,
     /// Records written to the log.
     pub records: u64,

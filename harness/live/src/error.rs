@@ -1,4 +1,4 @@
-//! The error of checks of this machine.
+//! The error returned by checks of this machine's capabilities.
 
 /// A feature that this machine or user lacks, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -20,7 +20,7 @@ const VERSION: u8 = 1;
 const HEADER: usize = 4 + 1 + 2 + 2 + 4 + 8;
 const CHECKSUM: usize = 4;
 
-/// What a frame says about its message.
+/// The header of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     /// The run.
@@ -36,16 +36,16 @@ pub(crate) struct Header {
 /// Why a datagram is not a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub(crate) enum Damage {
-    /// It is shorter than a header.
+    /// The datagram is shorter than a header.
     #[error("too short for a frame")]
     Short,
-    /// It was damaged.
+    /// The checksum does not match.
     #[error("checksum does not match")]
     Checksum,
-    /// It comes from another program.
+    /// The datagram comes from another program.
     #[error("not a frame of this program")]
     Magic,
-    /// It comes from another version of this program.
+    /// The datagram comes from another version of this program.
     #[error("frame version {0} is unknown")]
     Version(u8),
 }

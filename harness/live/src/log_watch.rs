@@ -22,15 +22,15 @@ const REPORTS: [&str; 9] = [
     "fatal error: ",
     "Exception in thread \"",
 ];
-/// The most lines of an excerpt.
+/// Maximum number of lines in an excerpt.
 const EXCERPT: usize = 8;
 
 /// The lines of one kind in the output of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogMatches {
-    /// How many there are.
+    /// The number of matching lines.
     pub count: u64,
-    /// The first one, and a few lines after it.
+    /// The first matching line, and a few lines after it.
     pub excerpt: Vec<String>,
 }
 
@@ -43,14 +43,14 @@ impl LogMatches {
     }
 }
 
-/// What the output of a node shows, over all its processes.
+/// The findings in a node's output, over all its processes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogFindings {
     /// Lines that match the `fatal-log` of the system file.
     pub fatal: LogMatches,
     /// Other lines that report a panic, a data race, or an error that a sanitizer found.
     pub suspicious: LogMatches,
-    /// What its Antithesis SDK has reported.
+    /// The findings reported by the node's Antithesis SDK.
     pub sdk: SdkFindings,
 }
 
@@ -77,7 +77,7 @@ impl LogWatch {
             process.events.iter().map(|(name, pattern)| (name.clone(), context.regex(pattern))).collect();
     }
 
-    /// What a line says about the leader and the events of a program.
+    /// Extracts leader and event notices from a line of a program's output.
     pub(crate) fn notices(&self, node: NodeId, incarnation: u32, line: &str) -> Vec<Notice> {
         let event = |(name, pattern): &(String, Regex)| {
             let groups = pattern.captures(line)?;
@@ -104,7 +104,7 @@ impl LogWatch {
         findings.suspicious.observe(line, is_suspicious);
     }
 
-    /// Changes what is known from the SDK.
+    /// Updates the SDK findings.
     pub(crate) fn sdk<T>(&self, change: impl FnOnce(&mut SdkFindings) -> T) -> T {
         change(&mut self.findings.lock().unwrap_or_else(PoisonError::into_inner).sdk)
     }

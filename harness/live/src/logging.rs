@@ -34,7 +34,8 @@ pub fn is_verbose() -> bool {
 
 /// Writes the events of this thread to the log in a run's folder, until the guard is dropped.
 pub fn start(run: &Path) -> io::Result<DefaultGuard> {
-    // While only one subscriber exists, `tracing` disables an event that a thread without it reaches first.
+    // With a single subscriber, `tracing` disables a callsite that is first reached by a thread without a
+    // subscriber.
     static SECOND: OnceLock<Dispatch> = OnceLock::new();
     SECOND.get_or_init(|| Dispatch::new(NoSubscriber::new()));
     Ok(tracing::subscriber::set_default(RunLog {

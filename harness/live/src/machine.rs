@@ -22,7 +22,7 @@ type Job = Box<dyn FnOnce() + Send>;
 pub(crate) enum Isolation {
     /// Among the other processes of the host.
     None,
-    /// Each in a PID namespace of its own. When it ends, so does everything that it has started.
+    /// Each process has its own PID namespace, so its descendants end with it.
     PidNamespace,
 }
 
@@ -39,9 +39,9 @@ pub(crate) struct Machine {
 pub(crate) struct Spawned {
     /// The process.
     pub(crate) child: Child,
-    /// Means this process even after its number belongs to another one.
+    /// Refers to this process even after its PID is reused.
     pub(crate) pidfd: OwnedFd,
-    /// Ends when the process has ended.
+    /// A thread that ends when the process exits.
     pub(crate) watcher: JoinHandle<()>,
 }
 
@@ -87,7 +87,7 @@ impl Machine {
     ) -> io::Result<Pending<T>> {
         let (answer, answered) = channel();
         let job = Box::new(move || {
-            // The result may be of no interest any more.
+            // The caller may no longer be waiting for the result.
             let _ = answer.send(job());
         });
         self.jobs.as_ref().ok_or_else(ended)?.send(job).map_err(|_| ended())?;
@@ -104,8 +104,8 @@ impl Machine {
 
     /// Spawns a process on the machine. `on_exit` runs when it has ended.
     ///
-    /// It should ask for a parent-death signal, which the kernel sends when the *thread* that spawned it ends. So each process
-    /// has a thread, which lives as long as the process.
+    /// The process should ask for a parent-death signal, which the kernel sends when the *thread* that
+    /// spawned it ends. So each process has a thread, which lives as long as the process.
     pub(crate) fn spawn(
         &self,
         mut command: Command,

@@ -1,4 +1,4 @@
-//! Clients that are programs themselves: they read a request a line and write a reply a line.
+//! Client programs, which read one request per line and write one reply per line.
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -24,9 +24,9 @@ use crate::program::command_line::{CommandLine, PROGRAM_VARIABLE};
 use crate::program::supervisor::{PIPES, PipedProgram};
 use crate::program::tree;
 
-/// How many processes of one node may owe a reply before requests wait for one of them, and no other is started.
+/// Maximum number of late processes per node. At the limit, requests wait instead of starting a new process.
 const MAX_LATE: usize = 4;
-/// How long a process may need to start, or owe a reply, before it is ended.
+/// How long a process may take to start, or to send an overdue reply, before it is killed.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause before the late processes are checked again.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -36,7 +36,7 @@ const LAST_OUTPUT: Duration = Duration::from_secs(1);
 /// Where the client processes of a node run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClientEnvironment<'a> {
-    /// Spawns them.
+    /// The machine that spawns the processes.
     pub(crate) machine: &'a Arc<Machine>,
     /// The program that runs their supervisors as `PROGRAM node program-pipes --config FILE`.
     pub(crate) executable: &'a Path,
@@ -50,7 +50,7 @@ pub(crate) struct ClientEnvironment<'a> {
 #[derive(Debug)]
 pub(crate) struct CommandClient {
     command: Vec<String>,
-    /// What that command runs, if it is a supervisor.
+    /// The supervised program, if `command` starts a supervisor.
     program: String,
     machine: Arc<Machine>,
     log: PathBuf,
@@ -61,7 +61,7 @@ pub(crate) struct CommandClient {
 #[derive(Debug, Default)]
 struct Processes {
     idle: Vec<Process>,
-    /// Those that have not replied in time, with the number of that request and the end of its time.
+    /// Processes that did not reply in time, each with its request's id and deadline.
     late: Vec<(u64, Instant, Process)>,
     /// The last lines of standard error of the latest process that failed.
     last_lines: Vec<String>,
@@ -89,7 +89,8 @@ impl CommandClient {
         CommandClient { command, program: String::new(), machine, log, processes: Mutex::default() }
     }
 
-    /// Passes a request to a process and waits for its reply. `until` is moved by the time that a new process needs to start.
+    /// Passes a request to a process and waits for its reply. `until` is extended by the time that a new
+    /// process needs to start.
     pub(super) async fn request(&self, request: &Body, until: &mut Instant) -> Attempt {
         let mut process = match self.take(*until).await {
             Ok(process) => process,
@@ -127,15 +128,15 @@ impl CommandClient {
             }
             Ok(Err(reason)) => self.end(process, &reason.to_string()),
             Err(_) => {
-                // It may wait for a node that a fault has paused, so it is kept.
+                // Keep the process: it may be waiting for a paused node.
                 self.processes().late.push((msg_id, *until, process));
                 Attempt::Indeterminate("timed out".to_owned())
             }
         }
     }
 
-    /// Ends a process for this reason. The attempt has the reason, how the process ended by itself if it did, and its last
-    /// line of log.
+    /// Kills a process. The returned attempt has `reason`, the exit status if the process exited by itself,
+    /// and its last log line.
     fn end(&self, mut process: Process, reason: &str) -> Attempt {
         let killed = Some(Signal::KILL.as_raw());
         let status = process.kill().ok().filter(|status| status.signal() != killed);
@@ -166,7 +167,7 @@ impl CommandClient {
         self.processes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A process without a request.
+    /// Takes an idle process or starts a new process.
     async fn take(&self, until: Instant) -> io::Result<Process> {
         loop {
             if let Some(process) = self.take_idle() {
@@ -189,7 +190,7 @@ impl CommandClient {
             match process.has_replied(msg_id) {
                 Ok(true) => idle.push(process),
                 Ok(false) if since.elapsed() < TIMEOUT => late.push((msg_id, since, process)),
-                // It hangs, has ended or writes nonsense.
+                // The process hangs, has exited or wrote invalid output.
                 Ok(false) | Err(_) => drop(process),
             }
         }
@@ -217,7 +218,7 @@ impl CommandClient {
 #[derive(Debug)]
 struct Process {
     child: Child,
-    /// When it was spawned, until it gets its first request.
+    /// The spawn time; `None` after the first request.
     spawned: Option<Instant>,
     stdin: Sender,
     stdout: Receiver,
@@ -241,12 +242,12 @@ impl Process {
         }
     }
 
-    /// Whether it has neither read its request nor written anything.
+    /// Whether the process has neither read its request nor written anything.
     fn is_starting(&self) -> bool {
         ioctl_fionread(&self.stdin).is_ok_and(|bytes| bytes > 0) && ioctl_fionread(&self.stdout) == Ok(0)
     }
 
-    /// Ends it and everything that it has started.
+    /// Kills the process and its descendants.
     fn kill(&mut self) -> io::Result<ExitStatus> {
         tree::kill_with_supervisor(&mut self.child)
     }
@@ -254,7 +255,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // What cannot be killed ends with the harness.
+        // A process that cannot be killed ends with the harness.
         self.kill().or_log("killing a client");
     }
 }

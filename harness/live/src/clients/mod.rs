@@ -1,7 +1,7 @@
 //! The clients of the system under test.
 //!
-//! Each open call is a task, which runs in the thread of the world while that waits for events. The outcome rules are the
-//! core's [`Attempts`]. The task reports to it how each attempt ended.
+//! Each open call is a task that runs on the world's thread while the world waits for events. The task
+//! reports the result of each attempt to the core's [`Attempts`], which decides the outcome.
 //!
 //! The protocols are in [`rashomon_adapters`]. Only clients that are programs are here, since they need processes.
 
@@ -34,7 +34,8 @@ use command::CommandClient;
 /// A node, with the protocol that its clients speak.
 #[derive(Debug)]
 pub(crate) enum AnyServer {
-    /// With the values of the node's placeholders that requests have. The last endpoint is for [reserved](Call::reserved) calls.
+    /// The endpoints, and the node's values for placeholders in requests. The last endpoint is for
+    /// [reserved](Call::reserved) calls.
     Tcp(Vec<Box<dyn Endpoint>>, Body),
     Command(CommandClient),
 }
@@ -72,7 +73,7 @@ impl AnyServer {
         })
     }
 
-    /// Makes one attempt. `until` is moved by the time that a client program needs to start.
+    /// Makes one attempt. `until` is extended by the time that a client program needs to start.
     async fn request(
         &self,
         connector: &Connector,
@@ -94,7 +95,7 @@ impl AnyServer {
     fn process_ended(&self) {
         match self {
             AnyServer::Tcp(servers, _) => servers.iter().for_each(|server| server.process_ended()),
-            // They have connections of their own.
+            // Client programs manage their own connections.
             AnyServer::Command(_) => {}
         }
     }
@@ -109,7 +110,7 @@ pub(crate) struct ClientPool {
     shared: Arc<Shared>,
 }
 
-/// What every call needs.
+/// State shared by all calls.
 #[derive(Debug)]
 struct Shared {
     clock: Clock,
@@ -159,7 +160,7 @@ impl ClientPool {
         client.last_lines()
     }
 
-    /// Ends the client programs. One that serves an open call ends when the runtime is dropped.
+    /// Ends the client programs. A program that serves an open call ends when the runtime is dropped.
     pub(crate) fn end_processes(&self) {
         for server in self.shared.servers.values() {
             if let AnyServer::Command(client) = server {
@@ -197,12 +198,14 @@ impl Shared {
                         && is_unsent
                         && Instant::now() >= instant(attempts.deadline())
                     {
-                        // The deadline has cut this attempt short. The one before has the reason, such as a wrong password.
+                        // The deadline has cut this attempt short. The previous attempt has the reason, such
+                        // as a wrong password.
                         presence.request_ends();
                         break attempts.conclude();
                     }
                     attempts.ended(attempt);
-                    // Only once, so that the op ends although a client crashes again and again.
+                    // Extend the deadline only once, so that the operation ends even if a client keeps
+                    // crashing.
                     if end > instant(until) && !std::mem::replace(&mut is_extended, true) {
                         attempts.extend(end - instant(until));
                     }

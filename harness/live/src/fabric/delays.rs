@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{Link, Time};
 
-/// The most bytes that may wait. It is more than a second of traffic at the highest rate of a fabric.
+/// Maximum total size of delayed messages in bytes. This is more than a second of traffic at the highest rate
+/// of a fabric.
 const MAX_BYTES: usize = 256 * 1024 * 1024;
 
 /// Messages by the time of their delivery, and then in the order in which they were added.

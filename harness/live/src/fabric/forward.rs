@@ -15,7 +15,7 @@ use crate::clock::Clock;
 use crate::pcap::{self, PacketLog};
 use crate::poller::{Interest, Poller, Ready, Waker};
 
-/// How many messages of one port are forwarded before it is the turn of others.
+/// Maximum number of messages forwarded from one port before serving other ports.
 const BATCH: usize = 64;
 const WAKER: u64 = u64::MAX;
 
@@ -37,12 +37,12 @@ pub(crate) trait Ports: Debug + Send + 'static {
     fn needs_process(message: &[u8]) -> bool;
 }
 
-/// What waited at a port.
+/// The result of reading from a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Received {
     /// A message of this link and length.
     Message(Link, usize),
-    /// Something that is not from an endpoint of the run to another. It is dropped and counted.
+    /// A message that is not between two endpoints of the run. It is dropped and counted.
     Stray,
     /// Nothing.
     Nothing,

@@ -31,7 +31,7 @@ use rashomon_core::switch::Fate;
 use rashomon_core::{Link, NodeId, RunId, Time};
 use serde::Serialize;
 
-/// How many entries may wait to be written. Further ones are left out and counted.
+/// Capacity of the write queue. Entries that do not fit are left out and counted.
 const QUEUE: usize = 16 * 1024;
 /// How long an entry may stay in memory. A harness that is killed loses these entries.
 const FLUSH_AFTER: Duration = Duration::from_millis(500);
@@ -43,7 +43,7 @@ pub(crate) struct JournalPlan {
     pub(crate) path: PathBuf,
     /// The run.
     pub(crate) run: RunId,
-    /// The most bytes, before compression.
+    /// Maximum size in bytes, before compression.
     pub(crate) cap: u64,
 }
 
@@ -122,7 +122,7 @@ impl Journal {
     /// Creates the file and starts the thread, which ends when the writer is dropped.
     pub(crate) fn start(plan: &JournalPlan) -> io::Result<(Journal, JournalWriter)> {
         let file = BufWriter::new(File::create(&plan.path)?);
-        // The lowest level, because the nodes need the processors.
+        // Use the fastest compression, to leave CPU time for the nodes.
         let mut encoder = GzEncoder::new(file, Compression::fast());
         let header =
             serde_json::json!({"format": "rashomon-messages", "version": 1, "run": plan.run.to_string()});
@@ -149,7 +149,7 @@ impl Journal {
     }
 }
 
-/// The work of the thread. Counts the entries written.
+/// The journal thread's main loop. Counts the entries written.
 fn write(
     mut encoder: GzEncoder<BufWriter<File>>,
     queue: &Receiver<Entry>,

@@ -1,4 +1,4 @@
-//! The network of a run: it carries every message, and one [`Switch`] decides about each.
+//! The network of a run: it carries every message, and one [`Switch`] decides the fate of each message.
 //!
 //! There are two fabrics. The loopback [`Relay`] needs no privileges, and carries the messages between nodes of reference
 //! systems. With [`Tun`], every node has a network of its own, so it carries everything that any program sends.
@@ -39,7 +39,7 @@ pub(crate) use forward::{Ports, Received};
 pub use journal::JournalSummary;
 pub(crate) use journal::{Entry, Journal, JournalPlan, JournalWriter};
 
-/// The most bytes of the file for packets.
+/// Maximum size of the packet capture in bytes.
 const MAX_PACKETS: u64 = 1 << 30;
 
 /// How the nodes of a run are connected.
@@ -79,12 +79,12 @@ impl FromStr for FabricKind {
     }
 }
 
-/// What the forwarding thread and the harness share.
+/// State shared by the forwarding thread and the harness.
 #[derive(Debug)]
 struct Shared {
     switch: Mutex<Switch>,
     presence: Arc<BTreeMap<NodeId, Presence>>,
-    /// Messages that did not come from an endpoint of the run, or were not for another one.
+    /// Messages whose sender or receiver is not an endpoint of the run.
     strays: AtomicU64,
     stop: AtomicBool,
 }
@@ -111,31 +111,31 @@ pub(crate) struct Fabric {
     drops: KernelDrops,
 }
 
-/// What a network needs besides the machines.
+/// The settings of a fabric.
 #[derive(Debug)]
 pub(crate) struct Settings {
     /// Which nodes are unavailable because of a fault.
     pub(crate) presence: Arc<BTreeMap<NodeId, Presence>>,
-    /// Draws the addresses, if they must differ from those of other runs.
+    /// The seed for the addresses, if they must differ from those of other runs.
     pub(crate) addresses: Seed,
-    /// Draws the fate of messages.
+    /// The seed for the fate of messages.
     pub(crate) decisions: Seed,
     /// The run's clock.
     pub(crate) clock: Clock,
     /// The journal of messages.
     pub(crate) journal: JournalPlan,
-    /// The file for every packet, if they are kept. Only the `tun` fabric has packets.
+    /// The packet capture file, if enabled. Only the `tun` fabric has packets.
     pub(crate) packets: Option<PathBuf>,
 }
 
-/// What the network did.
+/// Traffic statistics of the network.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Traffic {
     /// The messages of each link by fate.
     pub(crate) links: BTreeMap<Link, LinkCounts>,
-    /// What the kernel counted on each machine that has a network of its own.
+    /// The kernel's counters for each machine that has a network of its own.
     pub(crate) machines: BTreeMap<NodeId, MachineCounters>,
-    /// Messages that did not come from an endpoint of the run, or were not for another one.
+    /// Messages whose sender or receiver is not an endpoint of the run.
     pub(crate) strays: u64,
 }
 
@@ -252,7 +252,7 @@ impl Fabric {
         self.thread.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
-    /// Reads what the kernel has dropped so far. Some of its counters are gone when a process ends.
+    /// Reads the kernel's drop counters. Some counters disappear when a process ends.
     pub(crate) fn read_drops(&mut self) -> io::Result<()> {
         if self.counters.is_empty() {
             let sockets = std::fs::read_to_string("/proc/net/udp")?;
@@ -271,7 +271,7 @@ impl Fabric {
         }
     }
 
-    /// What the network did so far.
+    /// The traffic statistics so far.
     pub(crate) fn traffic(&mut self) -> io::Result<Traffic> {
         self.read_drops()?;
         let mut links = self.shared.switch().counts();

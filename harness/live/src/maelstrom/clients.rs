@@ -39,13 +39,13 @@ impl OpenCalls {
         OpenCalls { policy, open: BTreeMap::new(), deadlines: BTreeSet::new(), last_msg_id: 0, processes: 0 }
     }
 
-    /// A number for a request, which its reply repeats.
+    /// Allocates a request id, which the reply echoes.
     pub(super) fn next_msg_id(&mut self) -> u64 {
         self.last_msg_id += 1;
         self.last_msg_id
     }
 
-    /// Begins a call. Returns the node that it asks, and the message.
+    /// Begins a call. Returns the target node and the message.
     pub(super) fn begin(&mut self, call: Call, now: Time) -> (NodeId, Vec<u8>) {
         let Call { process, nodes, read_only, mut body, .. } = call;
         let mut attempts = Attempts::new(self.policy, vec![nodes[0]], read_only, now);
@@ -73,7 +73,8 @@ impl OpenCalls {
         (1..=self.processes).contains(&number).then(|| number - 1)
     }
 
-    /// Parses a reply. Returns the client process that waits for it, if there is one, and an error if it is no reply.
+    /// Parses a reply and returns the client process waiting for it, if any. Fails if the message is not a
+    /// valid reply.
     pub(super) fn reply(&self, message: &Message<'_>) -> Result<Option<(u64, Attempt)>, String> {
         let (Some(process), mut body) = (self.process(&message.dest), message.body()) else {
             return Ok(None);
@@ -93,7 +94,7 @@ impl OpenCalls {
         Ok(Some((process, attempt)))
     }
 
-    /// Ends the call of a process, if it has one. Returns the node that it asked.
+    /// Ends the call of a process, if it has one. Returns the target node and the outcome.
     pub(super) fn end(&mut self, process: u64, attempt: Attempt) -> Option<(NodeId, Outcome)> {
         let mut open = self.open.remove(&process)?;
         self.deadlines.remove(&(open.deadline, process));

@@ -1,9 +1,10 @@
 //! Programs that speak Maelstrom's protocol: JSON lines on standard input and standard output.
 //!
-//! [`MaelstromWorld`] starts one process per node and is the network between them. It reads each message from the standard
-//! output of its sender, asks the same [`Switch`](rashomon_core::switch::Switch) as every other world what becomes of it, and
-//! writes it to the standard input of its receiver. So every fault of links works without privileges. Clients are part of the
-//! harness, and their messages pass the switch as well. Those of the services do not: no fault affects them.
+//! [`MaelstromWorld`] starts one process per node and is the network between them. It reads each message from
+//! the standard output of its sender, asks the same [`Switch`](rashomon_core::switch::Switch) as every other
+//! world what becomes of it, and writes it to the standard input of its receiver. So every fault of links
+//! works without privileges. Clients are part of the harness, and their messages pass the switch as well.
+//! Messages of the services do not: no fault affects them.
 //!
 //! One thread does all of this, in [`World::poll`](rashomon_core::World::poll). It never waits for a program.
 
@@ -42,7 +43,8 @@ pub struct Shown {
 pub struct MaelstromConfig {
     /// The program that runs a node, and its arguments.
     pub command: Vec<String>,
-    /// This program, which hosts the other as `PROGRAM node program-pipes --config FILE`.
+    /// The harness executable, which supervises the node program as
+    /// `PROGRAM node program-pipes --config FILE`.
     pub executable: PathBuf,
     /// The nodes, in order.
     pub nodes: Vec<NodeId>,
@@ -56,12 +58,12 @@ pub struct MaelstromConfig {
     pub timeout: Duration,
     /// How long a node may take to start.
     pub ready_timeout: Duration,
-    /// All random draws of the world descend from it.
+    /// The seed for all random choices of the world.
     pub seed: Seed,
     /// Identifies the run in the message journal.
     pub run: RunId,
     /// The run's folder. The world writes `nodes/<id>/` and `messages.jsonl.gz` there.
     pub dir: PathBuf,
-    /// The most bytes of the message journal, before compression.
+    /// Maximum size of the message journal in bytes, before compression.
     pub journal_cap: u64,
 }

@@ -15,7 +15,7 @@ use crate::fabric::{Entry, Journal, JournalPlan, JournalWriter};
 pub struct Latency {
     /// The mean.
     pub mean: Duration,
-    /// How the latencies are distributed around it.
+    /// How the latencies are distributed around the mean.
     pub distribution: LatencyDistribution,
 }
 
@@ -25,7 +25,7 @@ pub enum LatencyDistribution {
     /// Always the mean.
     #[default]
     Constant,
-    /// Each up to twice the mean is equally likely.
+    /// Uniform between zero and twice the mean.
     Uniform,
     /// Most are short, and a few very long.
     Exponential,
@@ -49,13 +49,13 @@ impl Latency {
 pub(super) struct Delivery {
     /// The receiver: a node, or a client.
     pub(super) to: NodeId,
-    /// Where it comes from, and how many messages that link carried before; `None` if no fault can affect it.
+    /// The message's link and sequence number; `None` if no fault can affect the message.
     pub(super) origin: Option<(Link, u64)>,
     /// The message.
     pub(super) line: Vec<u8>,
 }
 
-/// The messages on their way.
+/// The messages in flight.
 #[derive(Debug)]
 pub(super) struct Messages {
     pub(super) switch: Switch,
@@ -79,7 +79,7 @@ impl Messages {
         })
     }
 
-    /// Decides the fate of a message, and records it. `kind` is its name for people.
+    /// Decides the fate of a message, and records it. `kind` is the message's name in the journal.
     pub(super) fn route(
         &mut self,
         now: Time,

@@ -21,9 +21,9 @@ use crate::program::command_line::CommandLine;
 use crate::program::supervisor::{PIPES, PipedProgram};
 use crate::program::tree;
 
-/// The longest message.
+/// Maximum message size in bytes.
 const MAX_MESSAGE: usize = 64 * 1024 * 1024;
-/// The most bytes that may wait for a program to read them.
+/// Maximum size of a program's queued input in bytes.
 const MAX_WAITING: usize = 64 * 1024 * 1024;
 /// How many bytes are read at a time.
 const CHUNK: usize = 64 * 1024;
@@ -36,21 +36,22 @@ pub(super) struct Process {
     pidfd: OwnedFd,
     /// `None` after the program has closed it.
     stdin: Option<ChildStdin>,
-    /// What it has not read yet, from `written` on.
+    /// Queued input. The bytes from `written` on are not in the pipe yet.
     waiting: Vec<u8>,
     written: usize,
-    /// What it may read only when it is ready.
+    /// Input held back until the program is ready.
     held: Vec<u8>,
     /// `None` after the program has closed it.
     stdout: Option<ChildStdout>,
     lines: LineSplitter,
-    /// The room for each read.
+    /// The read buffer.
     chunk: Vec<u8>,
     stderr: PipeReader,
 }
 
 impl Process {
-    /// Starts the program of a node in its folder `data`. Its standard error goes to `stderr.log` beside that.
+    /// Starts the program of a node in its folder `data`. Its standard error goes to `stderr.log` next to
+    /// that folder.
     pub(super) fn start(
         config: &MaelstromConfig,
         node: NodeId,
@@ -103,12 +104,12 @@ impl Process {
         self.stdout.as_ref()
     }
 
-    /// A descriptor that is readable once it has ended.
+    /// A descriptor that is readable once the program has ended.
     pub(super) fn end(&self) -> &OwnedFd {
         &self.pidfd
     }
 
-    /// Adds a message to its input. Returns false if too much waits already.
+    /// Queues a message for the program. Returns false if the queue is full.
     pub(super) fn send(&mut self, line: &[u8]) -> bool {
         let fits = self.waiting.len() - self.written + line.len() <= MAX_WAITING;
         if fits {
@@ -117,7 +118,7 @@ impl Process {
         fits
     }
 
-    /// Keeps a message until [`release`](Process::release). Returns false if too much waits already.
+    /// Keeps a message until [`release`](Process::release). Returns false if the buffer is full.
     pub(super) fn hold(&mut self, line: &[u8]) -> bool {
         let fits = self.held.len() + line.len() <= MAX_WAITING;
         if fits {
@@ -126,12 +127,12 @@ impl Process {
         fits
     }
 
-    /// Adds the messages that were held back to its input.
+    /// Moves the held messages to the input queue.
     pub(super) fn release(&mut self) {
         self.waiting.append(&mut self.held);
     }
 
-    /// Writes as much of its input as the pipe takes. Returns whether some is left.
+    /// Writes as much queued input as the pipe accepts. Returns whether input remains.
     pub(super) fn flush(&mut self) -> bool {
         while let Some(stdin) = self.stdin.as_mut().filter(|_| self.written < self.waiting.len()) {
             match stdin.write(&self.waiting[self.written..]) {
@@ -154,12 +155,12 @@ impl Process {
         false
     }
 
-    /// Reads a part of its output and passes the complete lines to `take`. Returns whether there was any.
+    /// Reads a chunk of output and passes the complete lines to `take`. Returns whether any output was read.
     pub(super) fn read(&mut self, take: impl FnMut(&[&[u8]])) -> bool {
         let Some(stdout) = &mut self.stdout else { return false };
         match stdout.read(&mut self.chunk) {
             Ok(0) => {
-                // A last line without a line end is no message: a kill may have cut it short.
+                // An unterminated last line is not a message: a kill may have truncated it.
                 self.stdout = None;
                 false
             }
@@ -171,32 +172,31 @@ impl Process {
         }
     }
 
-    /// Kills it and waits for its end. The status shows if it ended otherwise just before.
+    /// Kills the program and waits for it to exit. The status shows whether it had already exited by itself.
     pub(super) fn kill(&mut self) -> io::Result<ExitStatus> {
-        // If the host died first, the program would no longer be below it.
+        // If the supervisor died first, the program would no longer be its descendant.
         tree::kill(self.pid)?;
-        // It may have ended already.
+        // The supervisor may have ended already.
         let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
         self.host.wait()
     }
 
-    /// Stops it until it is resumed.
+    /// Pauses the program.
     pub(super) fn stop(&self) -> io::Result<()> {
         tree::stop(self.pid)
     }
 
-    /// Continues it after a stop.
+    /// Resumes the paused program.
     pub(super) fn resume(&self) -> io::Result<()> {
         tree::resume(self.pid)
     }
 
-    /// How it ended, if it has.
+    /// The exit status, if the program has exited.
     pub(super) fn exit_status(&mut self) -> io::Result<Option<ExitStatus>> {
         self.host.try_wait()
     }
 
-    /// The end of a sentence with the last lines that it wrote to its standard error. Waits no longer than `timeout` for
-    /// the last of them.
+    /// The last lines of standard error, as a suffix for an error message. Waits at most `timeout` for them.
     pub(super) fn last_lines(&self, timeout: Duration) -> String {
         match &self.stderr.last_lines(timeout)[..] {
             [] => "; it wrote nothing to its standard error".to_owned(),

@@ -59,7 +59,7 @@ impl ServiceRequest {
         }
     }
 
-    /// What the request does to a key with this value: the new value, if it changes, and the reply.
+    /// Applies the request to a key's current value. Returns the new value, if changed, and the reply.
     fn apply(&self, current: Option<&Value>) -> Result<(Option<Value>, Body), RpcError> {
         let missing = || RpcError::new(ErrorCode::KeyDoesNotExist, "key does not exist");
         match self {
@@ -139,7 +139,7 @@ impl Services {
 struct Store {
     /// The number of the latest state.
     latest: u64,
-    /// The values of each key, with the first state in which the key had each.
+    /// The values of each key, each with the number of the state that introduced it.
     values: BTreeMap<String, Vec<(u64, Value)>>,
 }
 
@@ -159,7 +159,7 @@ impl Store {
             let oldest = self.latest.saturating_sub(WINDOW);
             let values = self.values.entry(key).or_default();
             values.push((self.latest, value));
-            // The last value from before the window is the one at its beginning.
+            // Keep the last value written before the window: it is still current when the window starts.
             let current = values.iter().rposition(|(since, _)| *since <= oldest).unwrap_or(0);
             values.drain(..current);
         }
@@ -182,7 +182,7 @@ struct Replica {
 }
 
 impl Replicas {
-    /// Answers from one of the replicas. Before every other request, on average, they exchange their writes.
+    /// Answers from one of the replicas. With probability 0.5, the replicas first exchange their writes.
     fn answer(&mut self, request: &ServiceRequest, rng: &mut Rng) -> Result<Body, RpcError> {
         if rng.random_bool(0.5) {
             self.exchange();

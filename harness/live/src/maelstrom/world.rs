@@ -34,7 +34,7 @@ use crate::world::{Network, doing};
 const MAX_INVALID: u32 = 5;
 /// How long the last lines of a program may take to arrive after its end.
 const LAST_LINES: Duration = Duration::from_secs(1);
-/// How many chunks of output are read from one program before it is the turn of others.
+/// Maximum number of chunks read from one program before serving other programs.
 const CHUNKS: u32 = 16;
 
 /// Programs on this machine, and the network between them.
@@ -56,7 +56,7 @@ pub struct MaelstromWorld {
 /// A node, across restarts of its process.
 #[derive(Debug)]
 pub(super) struct Member {
-    /// Its folder. What its programs store in `data` outlives them.
+    /// The node's folder. Files in `data` survive restarts.
     dir: PathBuf,
     pub(super) state: State,
     pub(super) paused: bool,
@@ -66,7 +66,7 @@ pub(super) struct Member {
     blocked: bool,
     /// How many invalid lines it has written.
     invalid: u32,
-    /// Whether there was too much input for it.
+    /// Whether the node's input queue has overflowed.
     overflowed: bool,
     watch: LogWatch,
 }
@@ -74,7 +74,7 @@ pub(super) struct Member {
 /// The process of a node.
 #[derive(Debug)]
 pub(super) enum State {
-    /// It must answer the request with this number, by this time, before it is ready.
+    /// The process must answer the request with this id by this deadline to become ready.
     Starting(Process, u64, Time),
     /// It serves clients.
     Ready(Process),
@@ -101,7 +101,7 @@ impl Member {
         })
     }
 
-    /// When it must be ready, if it is starting.
+    /// The startup deadline, if the node is starting.
     fn ready_by(&self) -> Option<Time> {
         match self.state {
             State::Starting(_, _, ready_by) if !self.paused => Some(ready_by),
@@ -120,7 +120,7 @@ impl Member {
         matches!(self.state, State::Starting(..) | State::Ready(_))
     }
 
-    /// Why it does not serve; `None` if it does.
+    /// Why the node is not serving; `None` if it is serving.
     pub(super) fn problem(&self) -> Option<String> {
         match &self.state {
             State::Ready(_) if self.paused => Some("is paused".to_owned()),
@@ -234,13 +234,13 @@ impl MaelstromWorld {
         self.members.get_mut(&node).expect("every node has a state")
     }
 
-    /// Handles what has happened. Waits for something no later than `until` if there was nothing.
+    /// Handles pending events. If there are none, waits for an event, at most until `until`.
     pub(super) fn pump(&mut self, until: Time) {
         self.flush_all();
         let due = [self.network.next_due(), self.clients.next_due(), self.next_ready_by()];
         let next = due.into_iter().flatten().fold(until, Time::min);
         let mut ready: Vec<Ready> = Vec::new();
-        // It only fails for lack of memory, and then there is nothing to handle.
+        // Polling only fails for lack of memory, and then there is nothing to handle.
         self.poller.wait(Some(next.since(self.clock.now())), &mut ready).or_log("polling the nodes");
         for ready in &ready {
             let node = NodeId((ready.token >> 2) as u16);
@@ -273,7 +273,7 @@ impl MaelstromWorld {
             }
             return;
         }
-        // What a client misses is counted while it waits.
+        // Missed client requests are counted separately, while the client waits.
         if let Some(origin) = origin.filter(|(link, _)| !link.is_of_clients())
             && !self.members[&to].presence.message_arrives()
         {
@@ -284,7 +284,8 @@ impl MaelstromWorld {
         self.write(to, &line, later);
     }
 
-    /// Adds a message to the input of a node, if it has a process. With `later`, it follows when the node is ready.
+    /// Adds a message to the input of a node, if it has a process. With `later`, the message is held until
+    /// the node is ready.
     fn write(&mut self, node: NodeId, line: &[u8], later: bool) {
         let shows = self.config.shows.received;
         let member = self.member(node);
@@ -306,7 +307,7 @@ impl MaelstromWorld {
         }
     }
 
-    /// Writes what waits for a node. Whatever its pipe does not take is written when there is room.
+    /// Writes a node's queued input. Input that does not fit into the pipe is written later.
     fn flush(&mut self, node: NodeId) {
         let member = self.members.get_mut(&node).expect("every node has a state");
         let Some(process) = member.process() else { return };
@@ -344,7 +345,8 @@ impl MaelstromWorld {
         more
     }
 
-    /// Handles a line that a node has written. An error says why it is no message to an existing receiver.
+    /// Handles a line that a node has written. An error says why the line is not a message to an existing
+    /// receiver.
     fn receive(&mut self, node: NodeId, mut text: Vec<u8>) -> Result<(), (String, Vec<u8>)> {
         if self.config.shows.sent {
             eprintln!("{node} sent {}", String::from_utf8_lossy(&text));
@@ -433,7 +435,7 @@ impl MaelstromWorld {
         }
     }
 
-    /// When the next starting node must be ready.
+    /// The earliest startup deadline.
     fn next_ready_by(&self) -> Option<Time> {
         self.members.values().filter_map(Member::ready_by).min()
     }
@@ -462,7 +464,7 @@ impl MaelstromWorld {
 
     /// Reports with an event that a node stays down. Its process must have ended.
     fn stays_down(&mut self, node: NodeId, end: &str, event: impl FnOnce(String) -> Event) {
-        // Its last messages count.
+        // Handle the node's last messages first.
         while self.read_chunk(node) {}
         let Some(process) = self.member(node).process() else { return };
         let report = end.to_owned() + &process.last_lines(LAST_LINES);

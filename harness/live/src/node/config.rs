@@ -36,15 +36,15 @@ pub(crate) struct NodeConfig {
     pub(crate) clients: SocketAddrV4,
     /// The other nodes.
     pub(crate) peers: Vec<Peer>,
-    /// The seeded bugs to make.
+    /// The seeded bugs to enable.
     pub(crate) bugs: Vec<String>,
     /// The options that the plan sets.
     pub(crate) options: Map<String, Value>,
     /// The folder of the log.
     pub(crate) log: PathBuf,
-    /// By how much each sync is delayed from the start.
+    /// The initial delay of each sync.
     pub(crate) disk_delay: Option<DurationRange>,
-    /// How many times as long its work takes.
+    /// The slowdown factor; 1 is normal speed.
     pub(crate) slowdown: u8,
     /// The wall clock of the node.
     pub(crate) wall: WallClock,

@@ -43,7 +43,7 @@ impl Console {
         Ok(())
     }
 
-    /// Sends the lines that wait.
+    /// Sends the buffered lines.
     pub(super) fn flush(&mut self) -> Result<(), NodeError> {
         if !self.pending.is_empty() {
             let mut stdout = self.stdout.lock();

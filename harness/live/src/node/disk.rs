@@ -20,7 +20,7 @@ enum Write {
     Checkpoint(u64, Vec<Vec<u8>>),
 }
 
-/// What both threads share.
+/// State shared by the main thread and the disk thread.
 #[derive(Debug, Default)]
 struct Shared {
     durable: AtomicU64,
@@ -124,7 +124,8 @@ fn run(
         let delay = *lock(&shared.delay);
         if let Some(delay) = delay {
             shared.slow_syncs.fetch_add(1, Ordering::Relaxed);
-            // The main thread reports it. The power may fail before anything else wakes that thread.
+            // The main thread reports the slow sync. The power may fail before anything else wakes that
+            // thread.
             waker.wake();
             thread::sleep(delay.draw(seed.split_number(number)));
         }
@@ -140,7 +141,8 @@ fn run(
                     (last, pending) = (number, true);
                 }
                 Write::Checkpoint(number, payloads) => {
-                    // The records that it replaces need no sync: nothing is released before the checkpoint is durable.
+                    // The replaced records need no sync: nothing is released before the checkpoint is
+                    // durable.
                     log.checkpoint(&payloads, &mut before_sync)?;
                     shared.records.fetch_add(payloads.len() as u64, Ordering::Relaxed);
                     (last, pending) = (number, false);

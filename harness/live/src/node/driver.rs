@@ -21,7 +21,7 @@ const STDIN: u64 = 1;
 const PEERS: u64 = 16;
 const CLIENTS: u64 = 1024;
 
-/// How many messages of one node are handled before it is the turn of others.
+/// Maximum number of messages handled from one peer before serving other peers.
 const PEER_BATCH: usize = 64;
 
 /// How often changed counters are reported.
@@ -36,11 +36,11 @@ pub(super) struct Driver {
     wall: WallClock,
     /// The clock that its timers follow.
     monotonic: MonotonicClock,
-    /// How many times as long its work takes.
+    /// The slowdown factor; 1 is normal speed.
     slowdown: u8,
     rng: Rng,
     node: Box<dyn AnyNode>,
-    /// The seeded bugs to make.
+    /// The seeded bugs to enable.
     bugs: Vec<String>,
     effects: Vec<AnyEffect>,
     timers: Timers<AnyTimer>,
@@ -167,7 +167,7 @@ impl Driver {
 
     fn fire_timers(&mut self) -> Result<(), NodeError> {
         let now = self.monotonic.reading(self.clock.now());
-        // A timer that is set again without delay fires in the next round, so that one round ends.
+        // A timer that is set again without delay fires in the next round, so that every round terminates.
         for _ in 0..self.timers.count() {
             let Some(timer) = self.timers.pop_due(now) else { break };
             self.step(NodeInput::Timer(timer))?;

@@ -53,9 +53,9 @@ pub enum NodeError {
     /// A message or a record cannot be written as JSON.
     #[error("{what} cannot be written as JSON: {reason}")]
     Encode {
-        /// What it is.
+        /// The kind of value.
         what: &'static str,
-        /// Why.
+        /// The encoder's error message.
         reason: String,
     },
     /// A message does not fit into a frame.
@@ -78,7 +78,7 @@ pub enum NodeError {
     },
 }
 
-/// Adds to an error what the process was doing.
+/// Adds context to an I/O error.
 pub(crate) fn doing(context: &'static str) -> impl FnOnce(io::Error) -> NodeError {
     move |source| NodeError::Io { context, source }
 }

@@ -1,4 +1,4 @@
-//! Clients that are programs, and what becomes of those that misbehave. The programs are shell scripts.
+//! Tests of client programs, including misbehaving programs. The programs are shell scripts.
 
 use std::path::Path;
 

@@ -14,7 +14,8 @@ enum End {
     Wait,
 }
 
-/// Starts a server. For each connection it has the replies to successive requests, and how it ends. It returns the requests.
+/// Starts a server with scripted replies and an ending for each connection. Its thread returns the requests
+/// received.
 fn serve(connections: Vec<(Vec<String>, End)>) -> (AnyServer, JoinHandle<Vec<String>>) {
     let (port, thread) = listen(connections);
     (server(port), thread)
@@ -64,7 +65,7 @@ fn server(port: u16) -> AnyServer {
     server_with(port, &[409, 421], "/done")
 }
 
-/// The same with these statuses in `fail`, and this pointer in `expect`.
+/// Like `server`, with these statuses in `fail`, and this pointer in `expect`.
 fn server_with(port: u16, fail: &[u16], pointer: &str) -> AnyServer {
     let program = parse(&format!(
         r#"

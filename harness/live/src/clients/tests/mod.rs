@@ -26,7 +26,7 @@ mod redis;
 /// What a server does with a connection.
 type Script = fn(TcpStream, BufReader<TcpStream>, u64);
 
-/// Starts a server that treats as many connections as there are scripts, one after the other.
+/// Starts a server that handles one connection per script, in order.
 fn serve(scripts: Vec<Script>) -> (SocketAddrV4, JoinHandle<()>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let SocketAddr::V4(address) = listener.local_addr().unwrap() else { panic!("bound to v4") };
@@ -83,7 +83,7 @@ impl TestClients {
         TestClients::of(servers, policy)
     }
 
-    /// Clients that wait for as long as it takes, without sessions.
+    /// Clients with a long timeout and no sessions.
     fn patient(servers: Vec<AnyServer>) -> TestClients {
         let timeout = Duration::from_mins(1);
         let policy = Policy { deadline: timeout, attempt: timeout, sessions: false, ..Policy::default() };

@@ -13,7 +13,7 @@ fn message(kind: char, body: &[u8]) -> Vec<u8> {
     [&[kind as u8], &length.to_be_bytes()[..], body].concat()
 }
 
-/// What the server sends when it is ready for a query; `I`: in no transaction, `T`: in one, `E`: in one that has failed.
+/// A `ReadyForQuery` message. `state` is `I` (idle), `T` (in a transaction) or `E` (in a failed transaction).
 fn ready(state: char) -> Vec<u8> {
     message('Z', &[state as u8])
 }
@@ -50,8 +50,8 @@ fn receive(stream: &mut impl Read, is_first: bool) -> String {
     }
 }
 
-/// How one attempt ends, and the statements that the server received. It has a reply to each, the first for the start of the
-/// session, and closes the connection after the last.
+/// How one attempt ends, and the statements that the server received. The server sends `replies` in order,
+/// the first at session startup, then closes the connection.
 fn attempt(request: &Value, replies: Vec<Vec<u8>>) -> (Attempt, Vec<String>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -109,7 +109,7 @@ fn transaction(replies: &[Vec<u8>]) -> (Attempt, String) {
     (attempt, statements.pop().unwrap())
 }
 
-/// It had no effect.
+/// Asserts that the attempt definitely failed with this code and reason.
 fn fail(attempt: &Attempt, code: ErrorCode, reason: &str) {
     let is_expected = |error: &RpcError| error.code == code && error.text.contains(reason);
     assert!(
