@@ -28,7 +28,7 @@ pub(crate) enum Notice {
     },
     /// A process of this node ended.
     Exit(NodeId),
-    /// This incarnation of a node of a program has begun or ceased to lead.
+    /// This incarnation of a node of a program has gained or lost leadership.
     Leads(NodeId, u32, bool),
     /// A line in the log of a program matches one of its `events`, or its SDK has sent an event.
     Event(NodeId, ProbeRecord),
@@ -43,7 +43,7 @@ pub(crate) enum OutputLine {
     Probe(u64, ProbeRecord),
     /// The driver reports something.
     Report(Report),
-    /// Neither. The text is the beginning of the line.
+    /// Neither a probe nor a report. The text is the beginning of the line.
     Invalid(String),
 }
 

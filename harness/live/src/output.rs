@@ -15,11 +15,11 @@ use rashomon_core::NodeId;
 use crate::control::MAX_LINE;
 use crate::notice::{Notice, Notices, OutputLine, beginning};
 
-/// The most bytes of one log file.
+/// Maximum size of a log file in bytes.
 const MAX_LOG: u64 = 64 * 1024 * 1024;
 /// How many of the last lines of standard error are reported when a node ends.
 const LAST_LINES: usize = 24;
-/// How many indented lines in a row are among them. A long backtrace would replace the message before it.
+/// Maximum number of consecutive indented lines kept, so that a long backtrace does not push out its message.
 const BACKTRACE: usize = 12;
 /// How many invalid lines of one process are reported. The log file has them all.
 const MAX_INVALID: usize = 100;
@@ -53,7 +53,7 @@ impl PipeReader {
                         continue;
                     }
                 }
-                // Without a world to receive it, the line is still in the log.
+                // If the world has ended, the line is still in the log.
                 let _ = notices.blocking_send(Notice::Output { node, incarnation, line });
             }
         })
@@ -64,7 +64,7 @@ impl PipeReader {
         PipeReader::watched(pipe, log, |_| {})
     }
 
-    /// The same, and passes each line to `watch`.
+    /// Like `stderr`, but also passes each line to `watch`.
     pub(crate) fn watched(
         pipe: impl Read + Send + 'static,
         log: &Path,
@@ -105,7 +105,7 @@ impl PipeReader {
                 let _ending = ending;
                 let mut chunk = vec![0; 64 * 1024];
                 let mut lines = LineSplitter::new(MAX_LINE);
-                // A secret may span two chunks, so then the log gets whole lines.
+                // A secret may span two chunks, so log whole lines if there are secrets.
                 let has_secrets = secrets::exist();
                 loop {
                     let count = match pipe.read(&mut chunk) {

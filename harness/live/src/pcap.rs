@@ -9,8 +9,8 @@
 //! tshark -r packets.pcapng -Y 'frame.comment contains "cut"'
 //! ```
 //!
-//! A thread writes the file. The switch only copies a packet into a buffer, and never waits for the disk. What does not fit
-//! into the buffer or into the file is left out and counted, in the file as well.
+//! A thread writes the file. The switch only copies a packet into a buffer, and never waits for the disk.
+//! Packets that do not fit into the buffer or the file are left out, and the file records their number.
 
 use crate::logging::OrLog;
 use std::fs::File;
@@ -23,7 +23,7 @@ use std::time::Duration;
 use rashomon_core::switch::Fate;
 use rashomon_core::{NodeId, Time};
 
-/// How many bytes may wait to be written.
+/// Size of the write buffer in bytes.
 const BUFFER: usize = 8 << 20;
 /// How long a packet stays in memory at most. A harness that is killed loses these packets, and no others.
 const FLUSH_AFTER: Duration = Duration::from_millis(200);
@@ -58,7 +58,7 @@ pub struct PacketSummary {
 #[derive(Debug)]
 struct Shared {
     state: Mutex<State>,
-    /// Wakes the thread before its time: the buffer is half full, or the log ends.
+    /// Wakes the thread early: the buffer is half full, or the log ends.
     hurry: Condvar,
 }
 
@@ -66,7 +66,7 @@ struct Shared {
 struct State {
     /// Whole blocks that are not written yet.
     buffer: Vec<u8>,
-    /// The most bytes of the file, and how many it has with the buffer.
+    /// Maximum file size in bytes, and the current size including the buffer.
     limit: u64,
     length: u64,
     packets: u64,
@@ -95,11 +95,11 @@ impl PacketLog {
         });
         for interface in 0..=nodes {
             block(&mut header, INTERFACE_DESCRIPTION, |body| {
-                // Packets of any length, as a whole.
+                // No snapshot length: packets are never truncated.
                 words(body, [LINKTYPE_RAW, 0]);
                 let endpoint = if interface == 0 { NodeId::CLIENTS } else { NodeId(interface) };
                 option(body, 2, endpoint.to_string().as_bytes());
-                // Times are in units of 10 to the power of -9 seconds.
+                // Timestamps are in nanoseconds.
                 option(body, 9, &[9]);
                 option(body, 0, &[]);
             });
@@ -148,7 +148,7 @@ impl PacketLog {
         }
     }
 
-    /// Writes what is left, and how many packets were left out.
+    /// Writes the buffered packets and the number of packets left out.
     pub fn close(mut self) -> PacketSummary {
         let error = self.end().err().map(|error| format!("the packet log was cut short: {error}"));
         let state = self.shared.state();
@@ -170,7 +170,7 @@ impl Drop for PacketLog {
     }
 }
 
-/// The work of the thread: writes the buffer now and then, and the statistics at the end.
+/// The writer thread: flushes the buffer periodically and writes the statistics at the end.
 fn write(mut file: File, shared: &Shared) -> io::Result<()> {
     let mut blocks = Vec::new();
     loop {
@@ -186,7 +186,7 @@ fn write(mut file: File, shared: &Shared) -> io::Result<()> {
         drop(state);
         for (interface, count) in (0_u32..).zip(left_out.iter().flatten()) {
             block(&mut blocks, INTERFACE_STATISTICS, |body| {
-                // No time.
+                // The timestamp is zero.
                 words(body, [interface, 0, 0]);
                 option(body, 5, &count.to_le_bytes());
                 option(body, 0, &[]);
@@ -223,7 +223,7 @@ fn words<const COUNT: usize>(out: &mut Vec<u8>, words: [u32; COUNT]) {
     }
 }
 
-/// Fills up to a multiple of four bytes. Every block begins at one.
+/// Pads to a multiple of four bytes, the alignment of blocks.
 fn pad(out: &mut Vec<u8>) {
     out.resize(out.len().next_multiple_of(4), 0);
 }

@@ -44,7 +44,7 @@ impl Interest {
 /// A descriptor that is ready.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ready {
-    /// The number under which it was registered.
+    /// The token under which the descriptor was registered.
     pub(crate) token: u64,
     /// Reading does not block: there are bytes, the end of the stream or an error.
     pub(crate) readable: bool,

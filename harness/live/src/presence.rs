@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
-/// Whether a fault has killed or paused the process of a node, and what needed the node since then.
+/// Whether a fault has killed or paused the process of a node, and how many messages and requests the node
+/// missed.
 ///
 /// The relay, the clients and the world share it.
 #[derive(Debug, Default)]
@@ -14,7 +15,8 @@ pub(crate) struct Presence {
 }
 
 impl Presence {
-    /// Sets whether a fault makes the node unavailable. Requests in progress when that begins count as missed.
+    /// Sets whether a fault makes the node unavailable. Requests in progress when the node becomes
+    /// unavailable count as missed.
     pub(crate) fn set_absent(&self, absent: bool) {
         if !self.absent.swap(absent, SeqCst) && absent {
             self.missed.fetch_add(self.pending.load(SeqCst), SeqCst);

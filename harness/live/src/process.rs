@@ -30,7 +30,7 @@ use crate::sdk::{self, Tail};
 /// How long it may take until a stopped process is shown as stopped in `/proc`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What it takes to start a node.
+/// The parameters for starting a node.
 #[derive(Debug)]
 pub(crate) struct StartRequest<'a> {
     /// The program.
@@ -39,13 +39,13 @@ pub(crate) struct StartRequest<'a> {
     pub(crate) system: &'a str,
     /// The node.
     pub(crate) node: NodeId,
-    /// How often it was started, this start included.
+    /// How often the node was started, this start included.
     pub(crate) incarnation: u32,
     /// The node's folder, which contains its `config.json`.
     pub(crate) dir: &'a Path,
-    /// The external program whose supervisor the process is.
+    /// The external program that the process supervises, if any.
     pub(crate) program: Option<&'a SupervisedProgram>,
-    /// Watches what it prints.
+    /// Watches the node's output.
     pub(crate) watch: &'a LogWatch,
     /// The clock of the run.
     pub(crate) clock: Clock,
@@ -64,7 +64,7 @@ impl StartRequest<'_> {
             Tail::create(self.dir.join(sdk::file_name(self.incarnation)), owner, watch.clone())?;
         let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), move |line| {
             for notice in watch.sdk(|findings| findings.observe(clock.now(), node, line)) {
-                // If the world has ended, the findings still have a violation.
+                // If the world has ended, the findings still record the violation.
                 let _ = notices.blocking_send(notice);
             }
         })?;
@@ -72,12 +72,12 @@ impl StartRequest<'_> {
     }
 }
 
-/// A process that was not waited for yet.
+/// A node process that has not been reaped yet.
 #[derive(Debug)]
 pub(crate) struct NodeProcess {
     child: Child,
     pid: Pid,
-    /// Whether faults concern the processes below it, and not the process itself.
+    /// Whether faults target the process's descendants instead of the process itself.
     is_supervisor: bool,
     pub(crate) pidfd: Arc<OwnedFd>,
     stdin: ChildStdin,
@@ -153,7 +153,7 @@ impl NodeProcess {
         pidfd_send_signal(&self.pidfd, signal)
     }
 
-    /// Stops it and waits until it has stopped.
+    /// Stops the process and waits until it has stopped.
     pub(crate) fn stop(&self) -> io::Result<()> {
         if self.is_supervisor {
             return tree::stop(self.pid());
@@ -170,7 +170,7 @@ impl NodeProcess {
         Err(io::Error::new(io::ErrorKind::TimedOut, "the process did not stop"))
     }
 
-    /// Continues it after a stop.
+    /// Resumes the stopped process.
     pub(crate) fn resume(&self) -> io::Result<()> {
         if self.is_supervisor {
             return tree::resume(self.pid());
@@ -178,24 +178,26 @@ impl NodeProcess {
         Ok(self.signal(Signal::CONT)?)
     }
 
-    /// How it ended, if it has.
+    /// The exit status, if the process has exited.
     pub(crate) fn exit_status(&mut self) -> io::Result<Option<ExitStatus>> {
         self.child.try_wait()
     }
 
-    /// Kills it and waits for its end. Returns its status if it had ended by itself just before.
+    /// Kills the process and waits for it. Returns the exit status if it had already exited by itself.
     pub(crate) fn kill(&mut self) -> io::Result<Option<ExitStatus>> {
         if self.is_supervisor {
-            // It ends in reaction to the end of the program, so its later status does not show what has ended the program.
+            // Check before the kill: the supervisor exits with the program, so a later status cannot
+            // distinguish a crash from this kill.
             if let Some(status) = self.child.try_wait()? {
                 return Ok(Some(status));
             }
-            // If the supervisor died first, the program would no longer be below it. If it ran on, it might start the next command.
+            // Stop the supervisor first. If killed, it would orphan the program; if left running, it might
+            // start the next command.
             self.signal(Signal::STOP).or_log("stopping a supervisor");
             tree::kill(self.pid())?;
         }
         match self.signal(Signal::KILL) {
-            // It has already ended.
+            // The process has already ended.
             Ok(()) | Err(Errno::SRCH) => {}
             Err(error) => return Err(error.into()),
         }
@@ -210,7 +212,7 @@ impl NodeProcess {
         [self.stdout.into_thread(), self.stderr.into_thread(), self.watcher].into_iter().chain(sdk)
     }
 
-    /// How it ended and the last lines of its log, for people.
+    /// Describes how the process ended, with its last log lines.
     pub(crate) fn exit_report(&self, end: &str) -> String {
         let lines = self.stderr.last_lines(Duration::from_secs(1));
         if lines.is_empty() {
@@ -239,13 +241,13 @@ pub(crate) fn piped(program: impl AsRef<std::ffi::OsStr>) -> Command {
     command
 }
 
-/// Takes the pipes of its process.
+/// Takes the pipes of a child process.
 pub(crate) fn pipes(child: &mut Child) -> (ChildStdin, ChildStdout, ChildStderr) {
     let mut take = || Some((child.stdin.take()?, child.stdout.take()?, child.stderr.take()?));
     take().expect("the command has three pipes")
 }
 
-/// How a process ended, for people.
+/// Describes an exit status in words.
 pub(crate) fn describe(status: ExitStatus) -> String {
     let name = match fatal_signal(status) {
         Some(libc::SIGILL) => " (SIGILL)",

@@ -18,7 +18,7 @@ struct Peer {
     node: NodeId,
     address: SocketAddrV4,
     socket: UdpSocket,
-    /// Its latest incarnation of which a message has arrived.
+    /// The highest incarnation seen in this peer's messages.
     incarnation: u32,
 }
 
@@ -113,7 +113,7 @@ impl Peers {
 }
 
 impl Peer {
-    /// Whether the datagram is a frame from this node to `me`. Otherwise it is counted by what is wrong with it.
+    /// Whether the datagram is a frame from this node to `me`. Rejected datagrams are counted by reason.
     fn accept(&mut self, run: RunId, me: NodeId, datagram: &[u8], counters: &mut NodeCounters) -> bool {
         let Ok(header) = frame::decode(datagram) else {
             counters.damaged += 1;

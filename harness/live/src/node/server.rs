@@ -12,13 +12,13 @@ use serde::Serialize;
 use super::{NodeError, doing};
 use crate::poller::{Interest, Poller};
 
-/// The longest request.
+/// Maximum request length in bytes.
 const MAX_LINE: usize = 64 * 1024;
-/// The most bytes of replies that wait for a client that does not read.
+/// Maximum size in bytes of the unsent replies to one client.
 const MAX_BACKLOG: usize = 1024 * 1024;
-/// The most connections at a time.
+/// Maximum number of open connections.
 const MAX_CONNECTIONS: usize = 768;
-/// The most clients that have closed their side and still wait for replies, as `echo ... | nc` does.
+/// Maximum number of clients that have closed their side and still wait for replies, as `echo ... | nc` does.
 const MAX_HALF_CLOSED: usize = 64;
 
 /// A client's connection.
@@ -55,7 +55,7 @@ pub(super) struct Server {
     tickets: BTreeMap<Ticket, (u64, Option<u64>)>,
     next_ticket: u64,
     half_closed: VecDeque<u64>,
-    /// Connections for which something else may have to be awaited now.
+    /// Connections whose poll interest may have changed.
     changed: Vec<u64>,
     chunk: Vec<u8>,
 }
@@ -237,7 +237,8 @@ impl Server {
         }
     }
 
-    /// Waits for room where replies did not fit, and closes connections that have all their replies.
+    /// Polls for writability where replies are still unsent, and closes connections that have all their
+    /// replies.
     pub(super) fn update_interests(&mut self, poller: &Poller) -> Result<(), NodeError> {
         while let Some(token) = self.changed.pop() {
             let Some(connection) = self.connections.get_mut(&token) else { continue };

@@ -20,8 +20,8 @@ use crate::clock::Clock;
 
 /// How long it may take to change the clocks of all processes, or to stop one. A thread stops only after its sync.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// After a process has begun to execute a program, the processes are checked after this time, and then at intervals twice as
-/// long each, until `LAST_CHECK`.
+/// Delay between an `exec` and the first check of all processes. The interval then doubles up to
+/// `LAST_CHECK`.
 const FIRST_CHECK: Duration = Duration::from_micros(200);
 const LAST_CHECK: Duration = Duration::from_secs(2);
 
@@ -45,7 +45,8 @@ impl ProgramClock {
         Vdso::read().map(drop)
     }
 
-    /// The true clock of everything below the process `root`. `run` shows the time on which the errors depend.
+    /// Creates an initially correct clock for the descendants of `root`. Clock errors are functions of the
+    /// time on `run`.
     pub(super) fn new(root: i32, run: Clock) -> io::Result<ProgramClock> {
         let (messages, queue) = channel();
         let processes = Processes { root, run, vdso: Vdso::read(), wanted: None, next_check: None };
@@ -53,8 +54,8 @@ impl ProgramClock {
         Ok(ProgramClock { messages, reads: Arc::default() })
     }
 
-    /// Sets what is wrong with the clock, and returns when all processes show it. The program must have been started: until it
-    /// is executed, its process shares the memory of this one.
+    /// Sets the clock error and waits until all processes have it. The program must have started: before
+    /// `exec`, its process shares memory with the supervisor.
     pub(super) fn set(&self, wall: WallClock) -> io::Result<()> {
         let ended = || io::Error::other("the thread that sets the clock has ended");
         let (answer, answered) = channel();
@@ -80,12 +81,12 @@ impl ProgramClock {
     }
 }
 
-/// What the thread knows.
+/// The state of the clock thread.
 struct Processes {
     root: i32,
     run: Clock,
     vdso: Result<Vdso, String>,
-    /// What is wrong with the clock; `None` if it is true.
+    /// The wanted clock error; `None` for a correct clock.
     wanted: Option<Parameters>,
     /// When the processes are checked next, and the time until the check after that.
     next_check: Option<(Instant, Duration)>,
@@ -129,7 +130,7 @@ impl Processes {
         }
     }
 
-    /// Changes the clock of each process that does not show the wanted one, until all do.
+    /// Updates the processes until all have the wanted clock.
     fn apply(&mut self) -> io::Result<()> {
         let vdso = match (&self.vdso, &self.wanted) {
             (Ok(vdso), _) => vdso,
@@ -163,7 +164,7 @@ impl Processes {
         }
     }
 
-    /// Ends the marking of reads, since one was observed. It would slow the program down.
+    /// Stops marking clock reads after the first is observed, because marking slows the program down.
     fn unmark(&self) {
         let (Ok(vdso), Ok(processes)) = (&self.vdso, tree::descendants(self.root)) else { return };
         for pid in processes {
@@ -173,7 +174,7 @@ impl Processes {
     }
 }
 
-/// Translates the error of a clock, which depends on the run's time, to one that depends on the true wall clock.
+/// Converts a clock error from a function of the run's time to a function of the true wall clock.
 fn parameters(wall: &WallClock, run: Clock) -> io::Result<Option<Parameters>> {
     if wall.is_correct() {
         return Ok(None);
@@ -195,20 +196,21 @@ fn parameters(wall: &WallClock, run: Clock) -> io::Result<Option<Parameters>> {
                     || io::Error::other(format!("a clock can have {MAX_STROBES} strobes at a time"));
                 *strobes.next().ok_or_else(too_many)? = Some((nanoseconds(*every), nanoseconds(*by)));
             }
-            // They are part of the rate.
+            // The rate already includes these skews.
             Skew::Fast(_) | Skew::Slow(_) => {}
         }
     }
     Ok(Some(parameters))
 }
 
-/// Acts while every thread of these processes is stopped. A process that was stopped before stays so.
+/// Runs `act` while every thread of these processes is stopped. Processes that were already stopped stay
+/// stopped.
 ///
 /// Parents stop first and continue last. A running parent could continue its child too early, as `tini` does
 /// when it forwards SIGCONT, or react to the stop of its child, as `su` does.
 fn while_stopped(lineage: &[i32], act: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     let Some((&pid, below)) = lineage.split_first() else { return act() };
-    // This descriptor means one process, whichever number it has in the PID namespace of this thread.
+    // This descriptor identifies the process regardless of its PID in this thread's namespace.
     let process = File::open(format!("/proc/{pid}"))?;
     let was_stopped = is_stopped(pid)?;
     if !was_stopped {
@@ -223,7 +225,7 @@ fn while_stopped(lineage: &[i32], act: impl FnOnce() -> io::Result<()>) -> io::R
             Err(error) => break Err(error),
         }
     };
-    // If a fault has paused it in the meantime, that signal is pending.
+    // If a fault has paused the process in the meantime, a SIGSTOP is pending.
     if !was_stopped && !has_pending_stop(pid) {
         pidfd_send_signal(&process, Signal::CONT)?;
     }
@@ -315,8 +317,8 @@ mod tests {
             self.read(before)
         }
 
-        /// By how many nanoseconds its wall clock is ahead, at least and at most, and what its monotonic clock shows. It must have
-        /// read the clocks after `before`.
+        /// Lower and upper bounds on the program's wall clock offset in nanoseconds, and its monotonic time.
+        /// The program must have read the clocks after `before`.
         fn read(&mut self, before: i64) -> ([i64; 2], i64) {
             loop {
                 let mut line = String::new();
@@ -329,7 +331,7 @@ mod tests {
             }
         }
 
-        /// Whether its wall clock is as wrong as this one.
+        /// Whether the program's wall clock has the same error as `wall`.
         fn agrees_with(&mut self, wall: &WallClock, run: Clock) -> bool {
             let before = wall.error(run.now());
             let [least, most] = self.clocks("").0;
@@ -371,7 +373,7 @@ mod tests {
 
         wall.set(Time::ZERO, vec![strobe(HOUR); MAX_STROBES + 1]);
         assert!(clock.set(wall).unwrap_err().to_string().contains("4 strobes"));
-        // The end of its input ends it.
+        // The program exits when its input is closed.
         drop(program.child.stdin.take());
         assert!(program.child.wait().unwrap().success());
     }

@@ -15,9 +15,9 @@ pub(crate) const PROGRAM_VARIABLE: &str = "RASHOMON_PROGRAM";
 pub(crate) struct CommandLine {
     /// The program and its arguments.
     pub(crate) words: Vec<String>,
-    /// The folder in which it runs.
+    /// The working directory.
     pub(crate) folder: PathBuf,
-    /// What comes before the folders of `PATH`.
+    /// Folders prepended to `PATH`.
     pub(crate) path: Vec<PathBuf>,
     pub(crate) env: Vec<(String, String)>,
     pub(crate) account: Option<Account>,

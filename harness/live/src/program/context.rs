@@ -19,7 +19,7 @@ use crate::address::NodeAddresses;
 const UNPACKED: &str = "program";
 
 impl Program {
-    /// The folder in which its commands run, in the run with this folder.
+    /// The working directory of the program's commands, given the run's folder.
     fn folder_in(&self, run: &Path) -> PathBuf {
         if let Folder::Embedded(_) = self.folder { run.join(UNPACKED) } else { self.folder.path() }
     }
@@ -66,7 +66,8 @@ pub(crate) struct NodeContext<'a> {
 }
 
 impl<'a> NodeContext<'a> {
-    /// The position of its role, and its own position in that. The last role has all nodes that are left.
+    /// The index of the node's role, and the node's index within the role. The last role has all remaining
+    /// nodes.
     pub(crate) fn position(self) -> (usize, u16) {
         let (roles, mut role, mut index) = (&self.program.roles, 0, self.node.0 - 1);
         while role + 1 < roles.len() && index >= roles[role].count {
@@ -96,7 +97,7 @@ impl<'a> NodeContext<'a> {
         self.run.join(format!("nodes/{}/data", self.node))
     }
 
-    /// How it is written in lists of nodes.
+    /// The node's entry in lists of nodes.
     pub(super) fn peer(self) -> String {
         self.role().peer.as_ref().map_or_else(|| self.value("ip"), |peer| self.expand(peer))
     }
@@ -149,7 +150,7 @@ impl<'a> NodeContext<'a> {
         self.program.command_in(self.run, words.iter().map(|word| self.expand(word)).collect())
     }
 
-    /// A command with those of the node.
+    /// A command with the user and the environment of the node.
     pub(crate) fn command(self, command: &CommandTemplate) -> CommandLine {
         let (role, line) = (self.role(), self.client_command(&command.words));
         let account = role.user().and_then(|user| user.for_folders(&self.dir(), &line.folder));

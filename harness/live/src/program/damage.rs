@@ -10,9 +10,9 @@ use rand::seq::SliceRandom;
 use rashomon_core::{FaultKind, Rng};
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 
-/// One of so many files that were written last is damaged. Most others are never read.
+/// Number of most recently written files that are candidates for damage. Most older files are never read.
 const RECENT: usize = 4;
-/// The most bytes at the end of a file among which bits are flipped, and the most that are cut off.
+/// Size in bytes of the file tail in which bits are flipped, and the maximum number of bytes truncated.
 const WINDOW: u64 = 1 << 20;
 const MAX_CUT: usize = 4096;
 const MAX_FLIPS: usize = 8;
@@ -91,7 +91,7 @@ impl Damage {
         Ok(None)
     }
 
-    /// Undoes it. Returns false if the program has changed that part of the file since.
+    /// Undoes the damage. Returns false if the program has changed that part of the file since.
     pub(crate) fn repair(&self, dir: &Path) -> io::Result<bool> {
         let file = open_below(&open_folder(dir)?, &self.path, OFlags::RDWR)?;
         let (mut now, length) = (vec![0; self.after.len()], file.metadata()?.len());
@@ -106,7 +106,8 @@ impl Damage {
     }
 }
 
-/// The regular files below a folder, the latest first. One with several names may have a name outside of the folder.
+/// The regular files below a folder, newest first. Skips hard-linked files, which may also have a name
+/// outside the folder.
 fn files_by_age(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let (mut files, mut folders) = (Vec::new(), vec![PathBuf::new()]);
     while let Some(folder) = folders.pop() {
@@ -124,7 +125,7 @@ fn files_by_age(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files.into_iter().rev().map(|(_, path)| path).collect())
 }
 
-/// The last bytes of a file before the zeros that programs allocate in advance, with their offset.
+/// The last bytes of a file before any preallocated zeros, with their offset.
 fn last_content(file: &File) -> io::Result<Option<(u64, Vec<u8>)>> {
     let mut end = file.metadata()?.len();
     while end > 0 {

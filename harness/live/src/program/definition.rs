@@ -27,7 +27,7 @@ pub struct WorkloadRequests<'a> {
     pub needs_settle: Option<&'a str>,
 }
 
-/// A field of `[defaults]`. Whether plans have such a field is checked with a plan.
+/// A field of `[defaults]`. The key is validated when a plan is built.
 #[derive(Clone, Debug)]
 pub struct PlanDefault {
     /// Its key.
@@ -43,19 +43,20 @@ pub struct PlanDefault {
 pub struct Program {
     /// The system's name.
     pub name: String,
-    /// What it is, in one line.
+    /// A one-line description of the system.
     pub summary: String,
-    /// How many nodes run when the plan does not say.
+    /// The default number of nodes.
     pub nodes: u16,
     /// The workloads that it can serve, the default first. Clients can send all their requests.
     pub workloads: Vec<String>,
     /// Whether its nodes keep their state on disk.
     pub durable: bool,
-    /// The isolation level of its transactions, as the file says. Whether there is such a level is checked with a plan.
+    /// The declared isolation level of transactions. The name is validated when a plan is built.
     pub isolation: Option<String>,
-    /// How long it needs to converge once all faults are healed.
+    /// How long the system needs to converge once all faults are healed.
     pub settle: Duration,
-    /// How long it may take to serve clients: at first, and once all faults are healed. `None` for the default.
+    /// How long the system may take to serve clients, at startup and once all faults are healed. `None` for
+    /// the default.
     pub recovery_timeout: Option<Duration>,
     /// How long the slowest node may take until it is ready.
     pub start_timeout: Duration,
@@ -63,7 +64,7 @@ pub struct Program {
     pub timeout: Duration,
     /// The workloads that the file defines.
     pub custom_workloads: Vec<CustomWorkload>,
-    /// What a plan has unless it says otherwise.
+    /// Default values for plan fields.
     pub defaults: Vec<PlanDefault>,
     /// The variant and the settings that were asked for.
     pub selection: Selection,
@@ -75,7 +76,7 @@ pub struct Program {
     pub(super) system_files: Vec<String>,
     pub(super) path: Vec<PathBuf>,
     pub(super) settings: Vec<templates::Setting>,
-    /// The placeholders of nodes that requests have.
+    /// The node placeholders that requests use.
     pub(crate) in_requests: Vec<String>,
     pub(crate) roles: Vec<Role>,
     pub(crate) faults: Vec<Arc<CustomFault>>,
@@ -91,7 +92,7 @@ impl Program {
         Program::read_selected(path, &Selection::default(), known, |_| None)
     }
 
-    /// The same for a variant of the file, or with other settings. `built_in` finds the built-in program that
+    /// Like [`Program::read`], with a variant or other settings. `built_in` finds the built-in program that
     /// `base` names.
     pub fn read_selected(
         path: &Path,
@@ -104,7 +105,7 @@ impl Program {
         Program::parse(&folder, &name, selection, known)
     }
 
-    /// The same for the file of this name in any folder.
+    /// Like [`Program::read_selected`], for a named file in a [`Folder`].
     pub fn parse(
         folder: &Folder,
         name: &str,

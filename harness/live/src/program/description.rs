@@ -6,7 +6,8 @@ use super::file::roles::Role;
 use super::{BackendCapabilities, Program};
 
 impl Program {
-    /// Its roles. Only a single one that the harness starts can have any number of nodes.
+    /// The program's roles. The node count can vary only if there is a single role and the harness starts its
+    /// nodes.
     pub fn role_infos(&self) -> Vec<rashomon_core::Role> {
         let info = |(position, role): (usize, &Role)| {
             let is_started = role.launch.capabilities().supervised;

@@ -1,11 +1,11 @@
 //! The disk of a node's machine: an ext4 file system of its own, whose power can fail and which can be full.
 //!
-//! Its image is a file without a name, behind a loop device that the kernel detaches after the last use. It is mounted in the
-//! namespaces of the node's machine and of the clients' machine. So nothing of it is left when the harness
-//! ends, however that happens.
+//! The disk image is an unnamed file, behind a loop device that the kernel detaches after the last use. It is
+//! mounted in the namespaces of the node's machine and of the clients' machine. So nothing of it is left when
+//! the harness ends, however that happens.
 //!
-//! When the power fails, the file system stops without writing anything back, and is mounted again. Then it has what the program
-//! had synced, by the rules of ext4, and what the kernel had already written back by itself.
+//! When the power fails, the file system stops without writing anything back, and is mounted again. It keeps
+//! the data that the program had synced, by the rules of ext4, or that the kernel had already written back.
 
 #![expect(
     unsafe_code,
@@ -31,9 +31,10 @@ use rustix::mount::{
 use crate::logging::OrLog;
 use crate::machine::Machine;
 
-/// How large a disk is. The image takes only as much as was written.
+/// Disk size in bytes. The image is sparse.
 const SIZE: u64 = 4 << 30;
-/// A block of the file system. A full disk has one left: if the program has used it up, it has met the end of its disk.
+/// Block size in bytes. A full disk keeps one block free; using that block shows that the program ran out of
+/// space.
 const BLOCK: u64 = 4096;
 
 const LOOP_CONTROL: &str = "/dev/loop-control";
@@ -55,7 +56,7 @@ pub(crate) struct Disk {
     _device: File,
     /// The path of the device.
     path: PathBuf,
-    /// What fills the disk while it is full.
+    /// The file that fills the disk while it is full.
     filler: Option<File>,
     /// The machine of the clients, if the disk is also mounted there.
     clients: Option<Arc<Machine>>,
@@ -87,7 +88,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Gives the calling thread mounts of its own, and mounts a new disk at this empty folder.
+    /// Gives the calling thread its own mount namespace, and mounts a new disk at this empty folder.
     pub(crate) fn create(folder: &Path) -> io::Result<Disk> {
         own_mounts()?;
         let image = unnamed_file(folder)?;
@@ -106,8 +107,8 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Also mounts it on the machine of the clients, where `setup` and client programs may use `{dir}`. That
-    /// machine must have called [`own_mounts`].
+    /// Also mounts the disk on the machine of the clients, where `setup` and client programs may use `{dir}`.
+    /// That machine must have called [`own_mounts`].
     pub(crate) fn share_with(&mut self, clients: Arc<Machine>) -> io::Result<()> {
         let (device, folder) = (self.path.clone(), self.folder.clone());
         clients.run(move || {
@@ -141,7 +142,8 @@ impl Disk {
         let until = Instant::now() + TIMEOUT;
         let folder = self.folder.clone();
         self.on_each_machine(move || unmount_when_unused(&folder, until))?;
-        // The processes may have had mounts of their own. Until the kernel has removed these, the old file system would come back.
+        // The processes may have had their own mounts. Until the kernel removes those mounts, mounting again
+        // would reuse the old file system.
         let name = self.path.file_name().expect("the path of a device has a name");
         while Path::new("/sys/fs/ext4").join(name).exists() {
             if Instant::now() > until {
@@ -167,7 +169,7 @@ impl Disk {
             if step > 0 {
                 match fallocate(&filler, FallocateFlags::empty(), length, step) {
                     Ok(()) => length += step,
-                    // The program has just used it.
+                    // The program has just used the space.
                     Err(Errno::NOSPC) => {}
                     Err(error) => return Err(error.into()),
                 }
@@ -186,8 +188,8 @@ impl Disk {
         Ok(self.filler.is_some() && self.free()? < BLOCK)
     }
 
-    /// Frees the space again. The file system gives it to others once the disk has a record of that. If this fails, closing the
-    /// file frees the space too, only later.
+    /// Frees the filler's space, which is reusable once the change is on disk. On failure, closing the file
+    /// frees the space later.
     pub(crate) fn empty(&mut self) {
         if let Some(filler) = self.filler.take() {
             filler.set_len(0).and_then(|()| filler.sync_all()).or_log("freeing a full disk");
@@ -201,7 +203,7 @@ impl Disk {
 }
 
 fn mount_device(device: &Path, folder: &Path) -> io::Result<()> {
-    // The kernel writes metadata back every five seconds by default, which saves what was not synced.
+    // The kernel writes metadata back every five seconds by default, which would preserve unsynced changes.
     Ok(mount(device, folder, "ext4", MountFlags::NOATIME, Some(c"commit=600,noinit_itable"))?)
 }
 
@@ -218,9 +220,9 @@ fn unmount_when_unused(folder: &Path, until: Instant) -> io::Result<()> {
     }
 }
 
-/// Gives the calling thread mounts of its own. Changes of them stay there.
+/// Gives the calling thread a private mount namespace.
 pub(crate) fn own_mounts() -> io::Result<()> {
-    // SAFETY: it changes which mounts the thread sees, and nothing in memory.
+    // SAFETY: the call changes which mounts the thread sees, and nothing in memory.
     succeeded(unsafe { libc::unshare(libc::CLONE_NEWNS) })?;
     Ok(mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?)
 }
@@ -235,7 +237,7 @@ fn succeeded(result: libc::c_int) -> io::Result<libc::c_int> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
 }
 
-/// A new file in this folder that ends with its descriptor.
+/// Creates an unnamed file in this folder. Closing the file deletes it.
 fn unnamed_file(folder: &Path) -> io::Result<File> {
     OpenOptions::new().read(true).write(true).custom_flags(libc::O_TMPFILE).open(folder)
 }
@@ -250,7 +252,8 @@ struct LoopConfig {
     reserved: [u64; 8],
 }
 
-/// `struct loop_info64`. Its names of 64 bytes are in halves, since only short arrays have a default.
+/// `struct loop_info64`. The 64-byte names are split in two, since only arrays of up to 32 elements implement
+/// `Default`.
 #[derive(Default)]
 #[repr(C)]
 struct LoopInfo {
@@ -330,7 +333,7 @@ mod tests {
 
     use super::*;
 
-    /// Runs a test in a thread, since the thread gets mounts of its own.
+    /// Runs a test in a thread, since the thread gets its own mount namespace.
     fn with_disk(test: impl FnOnce(Disk, &Path) + Send) {
         if let Err(reason) = Disk::check() {
             assert!(std::env::var_os("RASHOMON_NO_SKIPS").is_none(), "SKIPPED disks of nodes: {reason}");

@@ -1,4 +1,4 @@
-//! Runs a command beside a node of a run that another process holds.
+//! Runs a command in the environment of a node that `rashomon test --hold` keeps running.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -35,7 +35,7 @@ pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
     let read = |name: &str| {
         fs::read(format!("/proc/{pid}/{name}")).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     };
-    // The number may belong to another process by now.
+    // The PID may belong to another process by now.
     let config = node.join("config.json").canonicalize()?;
     if !read("cmdline")?
         .split('\0')

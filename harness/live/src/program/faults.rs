@@ -35,7 +35,7 @@ pub fn check_clocks() -> Result<(), Unsupported> {
 /// The disk and the clock of a program.
 #[derive(Debug)]
 pub(super) struct MachineFaults {
-    /// This process as `/proc` lists it.
+    /// The PID of this process in `/proc`.
     root: i32,
     run: Clock,
     wall: WallClock,
@@ -97,7 +97,7 @@ impl MachineFaults {
                 id
             }
         };
-        // The clock that shows elapsed time stays true.
+        // The monotonic clock stays correct.
         let clock = ClockState { ahead: self.wall.error(self.run.now()), rate: TRUE_RATE };
         Report::Done { id, counters: counters(&self.syncs, &self.clock), clock }
     }

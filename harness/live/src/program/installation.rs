@@ -8,10 +8,10 @@ use rashomon_adapters::fields::{Field, ProgramError};
 
 use super::command_line::CommandLine;
 
-/// The most bytes of a version that are kept.
+/// Maximum length of a version string in bytes.
 const MAX_VERSION: u64 = 200;
 
-/// What the file says about the installation, and the result of looking for it.
+/// The installation settings of a system file, and the cached result of the installation check.
 #[derive(Clone, Debug)]
 pub(super) struct Installation {
     /// Why the command of a node or of clients cannot be executed.

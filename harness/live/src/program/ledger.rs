@@ -1,7 +1,7 @@
 //! The faults that are active on machines which outlive the harness.
 //!
-//! Before such a fault starts, the command that heals it is written to the run's folder. That file is removed when the command has
-//! succeeded. So `rashomon heal` can finish what a killed harness has left.
+//! Before such a fault starts, the command that heals it is written to the run's folder. That file is removed
+//! when the command has succeeded. So `rashomon heal` can heal the faults that a killed harness left active.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -22,7 +22,7 @@ const VERSION: u32 = 1;
 struct Entry {
     version: u32,
     place: String,
-    /// It has placeholders for its secrets.
+    /// The heal command, with placeholders instead of secrets.
     heal: CommandLine,
     timeout: Duration,
 }
@@ -56,7 +56,7 @@ pub fn active(run: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Heals the fault of such a file. Returns the command that did it.
+/// Heals the fault recorded in this file. Returns the heal command.
 pub fn heal(path: &Path, executable: &Path) -> Result<String, TaskError> {
     let wrong = |reason: &dyn std::fmt::Display| TaskError::Input(format!("{}: {reason}", path.display()));
     let text = fs::read(path).map_err(|error| wrong(&error))?;

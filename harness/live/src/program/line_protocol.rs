@@ -14,7 +14,7 @@ const MAX_ANSWER: usize = 16 << 20;
 /// How often a silent command is checked.
 const POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
-/// A running command. Dropping this ends it.
+/// A running command, which is killed on drop.
 #[derive(Debug)]
 pub struct LineProtocol {
     process: TaskProcess,
@@ -47,7 +47,7 @@ impl LineProtocol {
             if !unsent.is_empty() {
                 match self.stdin.write(unsent) {
                     Ok(count) => unsent = &unsent[count..],
-                    // How the command has ended shows below.
+                    // The command's exit is detected and reported below.
                     Err(error) if error.kind() == ErrorKind::BrokenPipe => unsent = &[],
                     Err(_) => {}
                 }
@@ -56,7 +56,7 @@ impl LineProtocol {
                 [PollFd::new(&self.stdout, PollFlags::IN), PollFd::new(&self.stdin, PollFlags::OUT)];
             let _ = poll(&mut pipes[..if unsent.is_empty() { 1 } else { 2 }], Some(&POLL));
             let count = match self.stdout.read(&mut chunk) {
-                // The supervisor has the pipe too, so that has ended.
+                // The supervisor also holds the pipe, so end of file means that the supervisor has exited.
                 Ok(0) => {
                     return Err(self.process.child.wait().map_or_else(|error| error.to_string(), describe)
                         + " without an answer");
@@ -64,7 +64,8 @@ impl LineProtocol {
                 read => read.unwrap_or(0),
             };
             answer.extend(&chunk[..count]);
-            // Several lines are returned together, and are no valid answer. Otherwise one would answer the next question.
+            // Return several lines together, as an invalid answer. Otherwise an extra line would answer the
+            // next question.
             if chunk[..count].contains(&b'\n') {
                 return Ok(String::from_utf8_lossy(answer.trim_ascii_end()).into_owned());
             }

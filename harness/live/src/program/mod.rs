@@ -4,8 +4,8 @@
 //! `docs/reference/system-files.md` documents it for users. [`Program::read`] checks everything that can be checked before a run, so
 //! the rest of the harness never meets an unknown placeholder or a request that the client cannot express.
 
-/// Writes a line to standard error as `eprintln!` does, but does not panic once the harness has ended and nothing reads it: a
-/// supervisor must still end its program then.
+/// Like `eprintln!`, but does not panic if standard error is closed. A supervisor must still kill its program
+/// after the harness has ended.
 macro_rules! log {
     ($($text:tt)*) => {{
         use std::io::Write as _;
@@ -59,7 +59,7 @@ pub use task::{Task, TaskError};
 /// The JSON Schema of system files.
 pub const SCHEMA: &str = include_str!("file/schema.json");
 
-/// What the lines of a supervisor begin with, among those of its program.
+/// The prefix that distinguishes a supervisor's log lines from its program's output.
 pub(crate) const SUPERVISOR_PREFIX: &str = "[rashomon] ";
 
 #[cfg(test)]

@@ -14,12 +14,12 @@ use serde::{Deserialize, Serialize};
 const ATTEMPT: Duration = Duration::from_secs(1);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(10);
-/// The beginning of the lines that say what is missing.
+/// The prefix of log lines that say why the program is not ready.
 const WAITING: &str = "not ready yet: ";
-/// The most bytes of a reply or of new output that are kept.
+/// Maximum number of bytes kept from a reply or from new output.
 const MAX_KEPT: usize = 1024 * 1024;
 
-/// The sign by which a program shows that it is ready, without placeholders.
+/// A program's readiness condition, with placeholders expanded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Ready {
@@ -35,8 +35,8 @@ impl Ready {
     /// Waits until the program is ready, without a limit. `output` is the file to which the harness writes what the program
     /// prints; the part before the last line that equals `start` belongs to earlier processes.
     ///
-    /// What is missing is written to standard error whenever that changes, so that it is in the log of a program that never
-    /// becomes ready.
+    /// Writes the reason for waiting to standard error whenever the reason changes, so the log shows why a
+    /// program never became ready.
     pub(super) fn wait(&self, output: &Path, start: &str) {
         let mut reported = String::new();
         loop {
@@ -52,14 +52,15 @@ impl Ready {
         }
     }
 
-    /// What is missing, if anything is.
+    /// Checks readiness once. The error says why the program is not ready.
     fn check(&self, output: &Path, start: &str) -> Result<(), String> {
         match self {
             Ready::Http(url) | Ready::Tcp(url) => check_url(url, None),
             Ready::Log(pattern) => {
                 let regex = Regex::new(pattern).map_err(|error| error.to_string())?;
                 let text = end_of(output).map_err(|error| format!("{}: {error}", output.display()))?;
-                // That line has not arrived yet, unless very much has followed it.
+                // A missing `start` line has not arrived yet, unless later output has pushed it out of the
+                // kept text.
                 let (_, new) =
                     text.rsplit_once(start).unwrap_or(("", if text.len() < MAX_KEPT { "" } else { &text }));
                 // Lines of the supervisor itself do not count.
@@ -125,7 +126,8 @@ fn get(url: &str, tls: Option<&Tls>) -> io::Result<u16> {
 }
 
 fn status(mut stream: impl Read + Write, host: &str, path: &str) -> io::Result<u16> {
-    // In one piece: a program may answer the first part that it reads, and close the connection.
+    // Send the request in one write: a program may answer the first part that it reads, and close the
+    // connection.
     let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes())?;
     let mut line = Vec::new();

@@ -1,6 +1,7 @@
 //! Removes the secrets from the rendered files of nodes when a run ends, however it ends.
 //!
-//! The harness does that itself. In case it is killed, another process waits for the end of its standard input and then does the same.
+//! Normally the harness redacts the files. If the harness is killed, a separate process sees its standard
+//! input close and redacts them instead.
 
 use std::fs::{self, Permissions};
 use std::io::{self, Read};
@@ -20,7 +21,7 @@ use super::damage::{open_below, open_folder};
 use crate::logging::OrLog;
 use crate::node::{NodeError, doing};
 
-/// The name of that process in the place of a system: `PROGRAM node program-redactor --config -`.
+/// The system name that selects the redactor: `PROGRAM node program-redactor --config -`.
 pub const REDACTOR: &str = "program-redactor";
 /// How long a supervisor may take to end after the harness.
 const TIMEOUT: Timespec = Timespec { tv_sec: 5, tv_nsec: 0 };
@@ -39,7 +40,7 @@ impl Redactor {
     ) -> io::Result<Redactor> {
         let nodes: Vec<NodeFiles> = contexts.map(NodeFiles::of).collect();
         let mut command = Command::new(executable);
-        // A signal to the process group of the harness must not reach it.
+        // A signal to the process group of the harness must not reach the redactor.
         command.args(["node", REDACTOR, "--config", "-"]).process_group(0);
         let process = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
         let stdin = process.stdin.as_ref().expect("it has a pipe");
@@ -51,12 +52,12 @@ impl Redactor {
 impl Drop for Redactor {
     fn drop(&mut self) {
         self.nodes.iter().for_each(NodeFiles::redact);
-        // It would also end by itself.
+        // The redactor would also end by itself.
         self.process.kill().and_then(|()| self.process.wait()).or_log("ending the redactor");
     }
 }
 
-/// Everything that the process of a redactor does.
+/// The entry point of the redactor process.
 pub fn run() -> Result<(), NodeError> {
     let input = io::read_to_string(io::stdin()).map_err(doing("waiting for the harness"))?;
     let (placeholders, nodes): (String, Vec<NodeFiles>) =
@@ -109,7 +110,7 @@ impl NodeFiles {
         if redacted == text {
             return Ok(());
         }
-        // Its mode may forbid writing.
+        // The file's mode may forbid writing.
         file.set_permissions(Permissions::from_mode(file.metadata()?.permissions().mode() | 0o200))?;
         open_below(&dir, path, OFlags::WRONLY | OFlags::TRUNC)?.write_all_at(redacted.as_bytes(), 0)
     }

@@ -1,5 +1,5 @@
-//! Observes some system calls of a program, without privilege: a filter of the kernel (seccomp) holds each of them back until this
-//! process lets it continue. All other system calls pass as usual.
+//! Observes some system calls of a program, without privilege: a seccomp filter blocks each observed call
+//! until this process lets it continue. All other system calls pass as usual.
 //!
 //! A filter belongs to a thread and to everything that the thread starts later.
 
@@ -31,16 +31,16 @@ const SYNC_WAKE_UP: libc::c_ulong = 1;
 pub(super) struct Rule {
     /// The number of the system call.
     pub(super) call: libc::c_long,
-    /// A condition on the lower half of one of its arguments, which has a position from 0.
+    /// The 0-based index of an argument, and a condition on its low 32 bits.
     pub(super) argument: Option<(usize, Condition)>,
 }
 
 /// A condition on an argument.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Condition {
-    /// It has one of these bits.
+    /// The argument has any of these bits set.
     AnyBit(u32),
-    /// It is this number.
+    /// The argument equals this number.
     Equals(u32),
 }
 
@@ -48,7 +48,7 @@ pub(super) enum Condition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PendingCall {
     id: u64,
-    /// The thread that makes it, in the PID namespace of this process.
+    /// The calling thread, in the PID namespace of this process.
     pub(super) thread: u32,
     /// The number of the system call.
     pub(super) call: libc::c_long,
@@ -59,7 +59,7 @@ pub(super) struct PendingCall {
 pub(super) enum Observation {
     /// A system call waits.
     Call(PendingCall),
-    /// None did in time.
+    /// No system call arrived in time.
     Timeout,
     /// Every observed thread has ended.
     End,
@@ -85,13 +85,14 @@ impl Observer {
             };
             if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result as i32) }
         };
-        // Signals do not interrupt a call that waits. Linux before 5.19 cannot do that, and makes the call again.
+        // Keep signals from interrupting a waiting call. Linux before 5.19 lacks this flag and restarts the
+        // call.
         let install = || match install(flags | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV) {
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => install(flags),
             result => result,
         };
         let listener = match install() {
-            // Without privilege, a thread must first give up gaining any by executing a program.
+            // An unprivileged thread must set `no_new_privs` first.
             Err(error) if error.raw_os_error() == Some(libc::EACCES) => {
                 rustix::thread::set_no_new_privs(true)?;
                 install()?
@@ -142,7 +143,7 @@ impl Observer {
         })
     }
 
-    /// Lets a system call return an error, without making it.
+    /// Fails a system call with `errno`, without executing the call.
     pub(super) fn fail(&self, call: PendingCall, errno: i32) -> io::Result<()> {
         self.answer(seccomp_notif_resp { id: call.id, val: 0, error: -errno, flags: 0 })
     }
@@ -156,7 +157,7 @@ impl Observer {
     }
 }
 
-/// Translates rules to a program for the kernel's packet filter, which decides about each system call.
+/// Compiles rules to a BPF program that filters system calls.
 fn compile(rules: &[Rule]) -> Vec<sock_filter> {
     let statement = |code: u32, k: u32| sock_filter { code: code as u16, jt: 0, jf: 0, k };
     // Continues with the next instruction if the comparison holds, and skips some otherwise.
@@ -183,7 +184,7 @@ fn compile(rules: &[Rule]) -> Vec<sock_filter> {
                 };
                 program.extend([
                     unless(libc::BPF_JEQ, *call as u32, 4),
-                    // Both architectures have the lower half first.
+                    // Both architectures are little-endian, so the low 32 bits come first.
                     load(offset_of!(seccomp_data, args) + position * size_of::<u64>()),
                     unless(comparison, number, 1),
                     result(SECCOMP_RET_USER_NOTIF),

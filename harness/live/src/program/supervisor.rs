@@ -1,11 +1,12 @@
 //! The supervisor of a program: it stands between the harness and an external program.
 //!
-//! The harness starts it like a node of a reference system, with a configuration and the same control protocol. It starts the
-//! program, reports when that is ready, and carries out orders on it. It ends as the program does: with the same status or
-//! signal.
+//! The harness starts the supervisor like a node of a reference system, with a configuration and the same
+//! control protocol. The supervisor starts the program, reports its readiness and carries out orders. It
+//! exits with the program's status or signal.
 //!
-//! It is a child subreaper, so whatever the program forks stays below it. All of that is ended with the program. It is also
-//! ended with the harness, even if that is killed: then standard input ends.
+//! The supervisor is a child subreaper, so every process that the program forks stays its descendant. It
+//! kills all descendants when the program exits or standard input closes, which happens even if the harness
+//! is killed.
 
 use std::convert::Infallible;
 use std::io::{self, BufRead};
@@ -35,7 +36,7 @@ use crate::control::{Order, Report, report};
 use crate::node::{NodeConfig, NodeError, doing};
 use crate::sdk;
 
-/// What a supervisor runs. It is the first line of its standard input.
+/// The program that a supervisor runs, sent as the first line of the supervisor's standard input.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SupervisedProgram {
@@ -45,30 +46,30 @@ pub(crate) struct SupervisedProgram {
     pub(crate) command: CommandLine,
     /// The data folder.
     pub(crate) dir: PathBuf,
-    /// Whether the prepared folder is synced, since its power can fail.
+    /// Whether the prepared folder is synced, since the disk's power can fail.
     pub(crate) syncs: bool,
-    /// When it is ready, unless the harness checks that.
+    /// The readiness condition; `None` if the harness checks readiness.
     pub(crate) ready: Option<Ready>,
 }
 
-/// The name that a supervisor has in the place of a system: `PROGRAM node program-supervisor --config FILE`.
+/// The system name that selects the supervisor: `PROGRAM node program-supervisor --config FILE`.
 pub const SUPERVISOR: &str = "program-supervisor";
 /// The name of a supervisor that leaves standard input and output to the program: `PROGRAM node program-pipes --config FILE`.
 pub const PIPES: &str = "program-pipes";
 
-/// What a supervisor runs that leaves standard input and output to the program.
+/// A supervised program that inherits the supervisor's standard input and output.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PipedProgram {
     /// The process id of the harness; 0 in a PID namespace, from where it cannot be seen.
     pub(crate) parent: i32,
     pub(crate) command: CommandLine,
-    /// Whether the processes that it leaves in the background go on.
+    /// Whether the program's background processes keep running after it exits.
     pub(crate) detaches: bool,
 }
 
-/// Runs a program until it or the harness ends, and leaves standard input, output and error to it. The configuration `-` is in
-/// the environment.
+/// Runs a program with inherited standard streams until the program or the harness ends. If `config` is `-`,
+/// the configuration comes from the environment.
 pub fn run_piped(config: &Path) -> Result<Infallible, NodeError> {
     let text = if config == "-" {
         std::env::var(PROGRAM_VARIABLE).unwrap_or_default().into_bytes()
@@ -96,12 +97,12 @@ pub fn run_piped(config: &Path) -> Result<Infallible, NodeError> {
     end_like(watch(child))
 }
 
-/// Opens a descriptor that means the harness, which is the parent.
+/// Opens a pidfd for the parent process, the harness.
 fn open_parent(parent: i32) -> Result<OwnedFd, NodeError> {
     let orphan = || NodeError::Orphan(parent);
     let harness = Pid::from_raw(parent).ok_or_else(orphan)?;
     let harness = pidfd_open(harness, PidfdFlags::empty()).map_err(|_| orphan())?;
-    // The descriptor belongs to the harness if that is still the parent.
+    // The descriptor refers to the harness only if the harness is still the parent.
     if getppid().map(Pid::as_raw_pid) == Some(parent) { Ok(harness) } else { Err(orphan()) }
 }
 
@@ -115,7 +116,7 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
         serde_json::from_str(&first).map_err(|error| NodeError::Config(error.to_string()))?;
     set_child_subreaper(Some(getpid())).map_err(|error| doing("becoming a child subreaper")(error.into()))?;
     if getpid() == Pid::INIT {
-        // The first process of a PID namespace takes all others with it.
+        // Killing the first process of a PID namespace kills all its other processes.
         set_parent_process_death_signal(Some(Signal::KILL))
             .map_err(|error| doing("asking for a signal when the harness ends")(error.into()))?;
     }
@@ -159,7 +160,7 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
         if let Order::Signal { signal, .. } = order
             && let Some(signal) = Signal::from_named_raw(signal)
         {
-            // It may have ended by itself.
+            // The program may have ended by itself.
             let _ = kill_process(child, signal);
         }
         report(&machine.carry_out(order));
@@ -168,8 +169,8 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
 }
 
 impl SupervisedProgram {
-    /// Runs `init` and writes the files. Many programs initialise only an empty folder, so only the files that `init` names
-    /// are there before it.
+    /// Runs `init` and writes the files. Many programs initialise only an empty folder, so only the files
+    /// that `init` names are written before `init` runs.
     fn prepare(&self) -> Result<(), String> {
         let owner = self.command.account.as_ref();
         let of_dir = |error: io::Error| format!("{}: {error}", self.dir.display());
@@ -217,7 +218,7 @@ fn logged(line: &CommandLine) -> io::Result<Command> {
     Ok(command)
 }
 
-/// The program that was started. Ends this process with the reason if it was not.
+/// Returns the started program, or logs the error and exits.
 fn started<T>(result: io::Result<T>, command: &Command) -> T {
     result.unwrap_or_else(|error| {
         log!("`{}` cannot be run: {error}", command.get_program().display());
@@ -225,7 +226,7 @@ fn started<T>(result: io::Result<T>, command: &Command) -> T {
     })
 }
 
-/// Ends everything below this process, because the harness has ended. The watcher then ends this process.
+/// Kills all descendants of this process, because the harness has ended. The watcher then ends this process.
 fn end_tree() -> ! {
     loop {
         if let Err(error) = tree::kill(own_pid()) {
@@ -240,13 +241,13 @@ fn thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), NodeErr
     spawned.map(drop).map_err(doing("starting a thread"))
 }
 
-/// This process as `/proc` lists it, which may be another number than in its own PID namespace.
+/// The PID of this process in `/proc`, which may differ from the PID in its own namespace.
 fn own_pid() -> i32 {
     let link = std::fs::read_link("/proc/self").ok();
     link.and_then(|link| link.to_str()?.parse().ok()).unwrap_or_else(|| getpid().as_raw_nonzero().get())
 }
 
-/// Waits for the end of the program and ends what it has left behind. Processes that lose their parent are waited for as well.
+/// Waits for the program to exit and kills its remaining descendants. Also reaps orphans.
 fn watch(program: Pid) -> WaitStatus {
     let mut ended = None;
     loop {
@@ -269,12 +270,12 @@ fn watch(program: Pid) -> WaitStatus {
     }
 }
 
-/// Ends this process as the program has ended.
+/// Exits with the program's status or signal.
 fn end_like(status: WaitStatus) -> ! {
     if let Some(signal) = status.terminating_signal().and_then(Signal::from_named_raw) {
         // The standard library handles SIGSEGV and SIGBUS once, and then restores their usual effect.
         for _ in 0..10 {
-            // Only a signal that ends a process can have ended the program.
+            // The signal killed the program, so it is a fatal signal.
             let _ = kill_process(getpid(), signal);
             std::thread::park_timeout(Duration::from_millis(1));
         }
@@ -296,7 +297,7 @@ impl NodeContext<'_> {
         }
     }
 
-    /// What its supervisor runs. `is_empty` says whether its data folder is.
+    /// The program for the node's supervisor. `is_empty` says whether the data folder is empty.
     pub(crate) fn supervised(
         self,
         is_first_start: bool,

@@ -4,7 +4,7 @@
 //! continue. So the count of delayed syncs is exact, and other system calls cost nothing. Writes to files that were opened with
 //! `O_SYNC` or `O_DSYNC`, and syncs through `io_uring`, are not delayed.
 //!
-//! The same filter of system calls shows when the program executes another one, and when it reads a wrong clock.
+//! The same seccomp filter reports when the program calls `exec` or reads a wrong clock.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! What a system file runs or asks besides its nodes: commands, checks and custom faults.
+//! The commands, checks and custom faults of a system file.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub struct CommandTemplate {
     pub(crate) words: Vec<Template>,
     /// Its file, line and key.
     pub(crate) place: String,
-    /// Why it cannot be executed.
+    /// Why the command cannot be executed.
     pub(super) missing: Option<ProgramError>,
 }
 
@@ -119,7 +119,7 @@ impl CustomFault {
 
     pub(super) fn read(field: &Field, all: &[Role]) -> Result<CustomFault, ProgramError> {
         let name = super::plain_name(field, &field.name)?;
-        // Nodes that run already have no built-in faults, so their names are free.
+        // Externally started nodes have no built-in faults, so custom faults may reuse the built-in names.
         let is_taken =
             name.parse::<FaultKind>().is_ok() && all.iter().any(|role| role.launch.capabilities().supervised);
         if is_taken || ["none", "default", "packet", "all"].contains(&name.as_str()) {

@@ -140,7 +140,7 @@ pub(crate) enum Restart {
     Always,
 }
 
-/// What the top of the file says for every role that does not say it itself.
+/// Top-level settings that are the defaults for every role.
 pub(super) struct Common {
     pub(super) count: u16,
     pub(super) restart: Restart,
@@ -217,7 +217,7 @@ pub(super) fn restart(field: &Field) -> Result<Restart, ProgramError> {
     )
 }
 
-/// An element may be several hosts with commas, so that a setting can have them all.
+/// An element may be a comma-separated list, so that one setting can name all hosts.
 fn hosts(field: &Field) -> Result<Vec<String>, ProgramError> {
     let elements: Vec<String> = field.list()?.iter().map(Field::checked_text).collect::<Result<_, _>>()?;
     let hosts: Vec<String> = elements.join(",").split(',').map(|host| host.trim().to_owned()).collect();

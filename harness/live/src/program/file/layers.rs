@@ -1,4 +1,4 @@
-//! Makes one table of a file, its bases, a variant and `--set`.
+//! Merges a file, its bases, a variant and `--set` into one table.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,14 +9,14 @@ use std::rc::Rc;
 use rashomon_adapters::fields::{Field, ProgramError, Scope, Source, Table};
 use rashomon_core::unknown;
 
-/// The most bytes of a system file or a template.
+/// Maximum size of a system file or template in bytes.
 const MAX_FILE: u64 = 1024 * 1024;
 /// The longest chain of bases.
 const MAX_BASES: usize = 8;
 /// The placeholders that no setting can replace.
 const RESERVED: [&str; 6] = ["index", "node", "ip", "peers", "all", "dir"];
 
-/// Where a system file lies, with the files that it names.
+/// The location of a system file and of the files that it names.
 #[derive(Clone, Debug)]
 pub enum Folder {
     /// On disk, at the path that the user gave. If the base is a built-in program, the list has the files of
@@ -31,7 +31,7 @@ pub enum Folder {
 pub struct Selection {
     /// The name of a table in `[variants]`.
     pub variant: Option<String>,
-    /// Other values for `[settings]`.
+    /// Overrides for `[settings]`.
     pub settings: BTreeMap<String, String>,
 }
 
@@ -125,7 +125,7 @@ fn read_text(path: &Path) -> Result<String, String> {
     }
 }
 
-/// A table after its bases, the lowest first.
+/// A table's bases, deepest first, followed by the table itself.
 fn with_bases(
     table: Table,
     find: impl Fn(&Field) -> Result<Table, ProgramError>,
@@ -144,7 +144,7 @@ fn with_bases(
 pub(super) struct Selected {
     /// All fields but `base`, `variants`, `settings` and `path`, with their placeholders.
     pub(super) table: Table,
-    /// What follows `name`, for a variant without a name of its own.
+    /// The suffix appended to `name`, for a variant without a name of its own.
     pub(super) suffix: String,
     /// The settings that are numbers or flags.
     pub(super) scalars: Vec<String>,

@@ -1,4 +1,4 @@
-//! The tables in `[roles]`, and `[node]` as the short form of one.
+//! The tables in `[roles]`, and `[node]` as the shorthand for a single role.
 
 use std::time::Duration;
 
@@ -25,10 +25,10 @@ pub(crate) struct Role {
     pub(crate) count: u16,
     pub(crate) launch: Launch,
     pub(crate) clients: bool,
-    /// The types of the requests that it gets, unless it gets all.
+    /// The request types that the role serves; `None` for all.
     pub(crate) serves: Option<Vec<String>>,
     pub(crate) faults: bool,
-    /// The positions of the roles that must be ready before it starts.
+    /// The positions of the roles that must be ready before this role starts.
     pub(crate) after: Vec<usize>,
     pub(crate) env: Vec<(String, Template)>,
     pub(crate) peer: Option<Template>,
@@ -119,7 +119,7 @@ fn served(field: &Field, requests: &[String]) -> Result<Vec<String>, ProgramErro
     field.list()?.iter().map(request).collect()
 }
 
-/// Roles of which each waits for the next. The last is the first again.
+/// Finds a cycle of roles in which each waits for the next. The first role is repeated at the end.
 fn cycle(roles: &[Role]) -> Option<Vec<usize>> {
     let mut waiting: Vec<usize> = (0..roles.len()).collect();
     let awaited = |role: usize, waiting: &[usize]| {
@@ -191,7 +191,7 @@ impl Role {
         self.clients && self.serves.as_ref().is_none_or(|types| types.contains(request))
     }
 
-    /// The commands that start its nodes, unless it looks for them in a `PATH` of its own.
+    /// The commands that start the role's nodes; empty if the role sets its own `PATH`.
     pub(in crate::program) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
         let all = self.launch.process().into_iter().flat_map(ProcessSpec::commands);
         all.filter(|_| self.env.iter().all(|(name, _)| name != "PATH"))

@@ -16,9 +16,9 @@ use super::commands::CommandTemplate;
 pub struct CustomWorkload {
     /// Its name.
     pub name: String,
-    /// What clients request.
+    /// The operations that clients request.
     pub operations: Vec<CustomOperation>,
-    /// The names of the operations without an effect.
+    /// The names of the read-only operations.
     pub reads: Vec<String>,
     /// The share of requests that are sent again.
     pub retry: f64,
@@ -50,7 +50,7 @@ pub enum Domain {
     Range(RangeInclusive<i64>),
     /// A number that no request had before.
     Unique,
-    /// One of these. Without any, the generator must give the value.
+    /// One of these values. If the list is empty, the generator must supply the value.
     Choice(Vec<Value>),
 }
 
@@ -113,7 +113,7 @@ impl CustomWorkload {
         self.examples.iter().map(|(request, reply)| RequestExample { request, reply }).collect()
     }
 
-    /// Whether it has an operation with the name of this request.
+    /// Whether the workload has an operation with the name of this request.
     pub(super) fn redefines(&self, example: &RequestExample<'_>) -> bool {
         let request: Value = example.request.parse().unwrap_or_default();
         self.operations.iter().any(|operation| request["type"] == operation.name)
