@@ -507,7 +507,7 @@ impl MaelstromWorld {
         }
     }
 
-    /// Ends every process, closes the journal, and returns what happened over the whole run.
+    /// Ends every process, closes the journal, and returns the statistics of the whole run.
     pub fn shutdown(&mut self) -> Result<(Network, JournalSummary), WorldError> {
         self.end_processes();
         let counters = |node: &NodeId| (*node, NodeCounters::default());

@@ -36,20 +36,20 @@ const RULES: [Rule; 9] = [
     Rule { call: libc::SYS_clock_gettime, argument: Some((2, Condition::Equals(MARK))) },
 ];
 
-/// What a program has just done.
+/// An observed action of a program.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// It begins a sync.
+    /// The program begins a sync.
     Sync,
-    /// It has begun a sync that is delayed.
+    /// The program has begun a sync that is delayed.
     SlowSync,
-    /// One of its syncs is about to fail.
+    /// A sync is about to fail.
     FailedSync,
-    /// It has read a clock that is wrong.
+    /// The program has read a wrong clock.
     ClockRead,
-    /// It is about to execute a program.
+    /// The program is about to call `exec`.
     Execute,
-    /// Its system calls cannot be observed any more, so its syncs fail.
+    /// The program's system calls cannot be observed any more, so its syncs fail.
     Broken(io::Error),
 }
 
@@ -76,7 +76,7 @@ impl Syncs {
 
     /// Starts a program whose syncs can be delayed. `seed` determines the delays, and `notify` is called for each event.
     ///
-    /// If the kernel refuses to filter system calls, the program runs without that.
+    /// If the kernel refuses to filter system calls, the program runs without the filter.
     pub(super) fn spawn(
         &self,
         command: &mut Command,
@@ -93,7 +93,7 @@ impl Syncs {
         // The filter belongs to this thread, and the program inherits it.
         let start = move || {
             match Observer::install(&RULES) {
-                // The other thread waits for it. It lets the program begin, which is an observed call, too.
+                // The other thread needs the observer first: it must let the program's own `exec` continue.
                 Ok(observer) => drop(sender.send(observer)),
                 Err(error) => log!("the syncs of the program cannot be delayed: {error}"),
             }
@@ -112,7 +112,7 @@ impl Syncs {
         *self.0.delay.lock().unwrap_or_else(PoisonError::into_inner) = delay;
     }
 
-    /// Lets every later sync fail with `EIO` and write nothing, or ends that.
+    /// Sets whether later syncs fail with `EIO` without writing anything.
     pub(super) fn set_failing(&self, fail: bool) {
         self.0.fails.store(fail, Ordering::Relaxed);
     }
@@ -186,7 +186,7 @@ impl<N: FnMut(Event)> Delays<N> {
         // `sync` cannot report an error.
         if self.shared.fails.load(Ordering::Relaxed) && call.call != libc::SYS_sync {
             self.shared.failed_syncs.fetch_add(1, Ordering::Relaxed);
-            // This comes first, since the program may end at once.
+            // Notify first, since the program may exit as soon as the sync fails.
             (self.notify)(Event::FailedSync);
             return self.observer.fail(call, libc::EIO);
         }

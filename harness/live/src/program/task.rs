@@ -23,9 +23,9 @@ use crate::output::excerpt;
 use crate::process::describe;
 use crate::tun::namespace;
 
-/// The most bytes that a command may print.
+/// Maximum size of a command's output in bytes.
 const MAX_OUTPUT: u64 = 64 << 20;
-/// How many of its last lines an error shows.
+/// Number of trailing output lines shown in an error.
 const LAST_LINES: usize = 12;
 const POLL: Duration = Duration::from_millis(5);
 const RETRY: Duration = Duration::from_millis(300);
@@ -33,13 +33,13 @@ const RETRY: Duration = Duration::from_millis(300);
 /// Which processes a command sees.
 #[derive(Clone, Debug)]
 pub(crate) enum Processes {
-    /// Those of the harness's machine.
+    /// The processes of the harness's machine.
     Harness,
-    /// The same, and what it starts in the background stays: it operates a cluster that is not ours.
+    /// Like `Harness`, but background processes outlive the command, which operates an external cluster.
     External,
-    /// None but its own.
+    /// Only the command's own processes.
     Isolated,
-    /// Those of the node with this supervisor. What it starts in the background ends with that.
+    /// The processes of the node with this supervisor. Background processes end with the node.
     Node(Arc<OwnedFd>),
 }
 
@@ -57,7 +57,7 @@ pub enum TaskError {
 /// A command of a system file that is ready to run.
 #[derive(Clone, Debug)]
 pub struct Task {
-    /// Where it is defined. Errors begin with this.
+    /// Where the command is defined; the prefix of its error messages.
     pub place: String,
     pub(crate) line: CommandLine,
     pub(crate) processes: Processes,
@@ -75,13 +75,14 @@ impl Task {
         }
     }
 
-    /// The command that a flag gives.
+    /// Parses a command given as a command-line flag.
     pub fn of_flag(flag: &str, text: &str, executable: &Path) -> Result<Task, TaskError> {
         let words = split_command(text).map_err(|reason| TaskError::Input(format!("{flag}: {reason}")))?;
         Ok(Task::new(CommandLine::new(words, ".".into()), flag, executable))
     }
 
-    /// Runs it to its end, and returns what it has printed. An error has its place, its end and its last output.
+    /// Runs the command to completion and returns its output. An error has the command's place, how it ended
+    /// and its last output.
     pub fn run(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, TaskError> {
         // A thread can enter only one PID namespace.
         let result = std::thread::scope(|scope| {
@@ -91,7 +92,8 @@ impl Task {
         result.map_err(|error| TaskError::Failed(format!("{} {error}", self.place)))
     }
 
-    /// The same, with a file in memory in place of `path` in its arguments. So `text` may contain secrets.
+    /// Like [`Task::run`], but replaces `path` in the arguments with an in-memory file, so `text` may contain
+    /// secrets.
     pub fn run_with_file(&self, path: &Path, text: &str, timeout: Duration) -> Result<String, TaskError> {
         let failed =
             |error: io::Error| TaskError::Input(format!("{} cannot get its input: {error}", self.place));
@@ -105,7 +107,7 @@ impl Task {
         task.run(timeout, &AtomicBool::new(false))
     }
 
-    /// Runs it again and again until it succeeds.
+    /// Retries the command until it succeeds or `timeout` expires.
     pub(crate) fn repeat(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, TaskError> {
         let (start, mut earlier) = (Instant::now(), None);
         loop {
@@ -164,7 +166,7 @@ impl Task {
     }
 }
 
-/// The supervisor of a task. Dropping it ends everything below it.
+/// The supervisor of a task. Dropping it kills the supervisor and its descendants.
 #[derive(Debug)]
 pub(super) struct TaskProcess {
     pub(super) child: Child,
@@ -173,7 +175,7 @@ pub(super) struct TaskProcess {
 
 impl Drop for TaskProcess {
     fn drop(&mut self) {
-        // What cannot be killed ends with the harness.
+        // A process that cannot be killed ends with the harness.
         tree::kill_with_supervisor(&mut self.child).or_log("killing a command");
     }
 }
@@ -197,7 +199,7 @@ impl Capture {
         self.length() > MAX_OUTPUT
     }
 
-    /// Its last bytes, without secrets.
+    /// The last bytes of the output, with secrets redacted.
     fn end(&self, most: u64) -> String {
         let length = self.length();
         let mut bytes = vec![0; length.min(most) as usize];

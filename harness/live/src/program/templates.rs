@@ -21,7 +21,7 @@ use super::definition::Program;
 use super::file::Folder;
 use super::user::Account;
 
-/// The most steps of a template.
+/// Maximum number of steps for rendering a template.
 const FUEL: u64 = 1_000_000;
 
 /// An entry of `files`.
@@ -31,9 +31,9 @@ pub(crate) struct FileTemplate {
     /// The name of the template, unless the system file contains its text.
     pub(super) name: Option<String>,
     text: String,
-    /// The file of the text. It has a line if that is the system file.
+    /// The file that contains the template, with a line number if it is the system file.
     source: ProgramError,
-    /// Whether it is only written into an empty folder, since the program changes it.
+    /// Whether the file is written only into an empty data folder, because the program modifies the file.
     pub(super) once: bool,
     mode: u32,
 }
@@ -81,7 +81,7 @@ impl FileTemplate {
         jinja.set_auto_escape_callback(|_| AutoEscape::None);
         jinja.set_keep_trailing_newline(true);
         jinja.set_fuel(Some(FUEL));
-        // Flags are written as in the system file.
+        // Booleans are written as in the system file.
         jinja.set_formatter(|out, state, value| match bool::try_from(value.clone()) {
             Ok(flag) => Ok(write!(out, "{flag}")?),
             Err(_) => minijinja::escape_formatter(out, state, value),
@@ -121,7 +121,7 @@ pub(crate) struct RenderedFile {
 }
 
 impl RenderedFile {
-    /// Writes it with the folders above it, and never through a link.
+    /// Writes the file and creates its parent folders. Never follows links.
     pub(super) fn write(&self, dir: &Path, owner: Option<&Account>) -> io::Result<()> {
         let give = |file: &File| fchown(file, owner.map(|owner| owner.uid), owner.map(|owner| owner.gid));
         let root = open_folder(dir)?;
@@ -133,7 +133,7 @@ impl RenderedFile {
                 give(&folder)?;
             }
         }
-        // Its mode may forbid writing.
+        // Remove the old file, whose mode may forbid writing.
         let _ = rustix::fs::unlinkat(
             &folder,
             self.path.file_name().unwrap_or_default(),

@@ -1,7 +1,7 @@
-//! The processes below a process: what it has started, and what those have started in turn.
+//! Lists and signals the descendants of a process.
 //!
-//! The process at the top must be a child subreaper or the first process of its PID namespace. Then whatever loses its
-//! parent stays below it, also a daemon that has left its process group and session.
+//! The root must be a child subreaper or the first process of its PID namespace. Then orphans stay its
+//! descendants, even daemons that have left their process group and session.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -34,7 +34,7 @@ impl Entry {
         Some(Entry { parent, state, has_stopped_child: false })
     }
 
-    /// Whether it has ended and only its parent has not noticed.
+    /// Whether the process has exited and is only waiting to be reaped.
     fn has_ended(self) -> bool {
         matches!(self.state, 'Z' | 'X')
     }
@@ -66,7 +66,7 @@ pub(super) fn lineage(root: i32, mut pid: i32) -> io::Result<Vec<i32>> {
     Ok(lineage)
 }
 
-/// These processes and all that are below them.
+/// These processes and their descendants.
 pub(crate) fn with_descendants(roots: &[i32]) -> io::Result<Vec<i32>> {
     Ok(below(roots)?.into_iter().map(|(pid, _)| pid).chain(roots.iter().copied()).collect())
 }
@@ -95,7 +95,7 @@ fn below(roots: &[i32]) -> io::Result<Vec<(i32, Entry)>> {
     Ok(found)
 }
 
-/// Kills everything below `root`, and returns when all of it has ended.
+/// Kills all descendants of `root` and waits until they have exited.
 ///
 /// Parents die first, so none of them can react to the death of a child.
 pub(crate) fn kill(root: i32) -> io::Result<()> {
@@ -118,7 +118,7 @@ pub(crate) fn signal(root: i32, signal: Signal) -> io::Result<()> {
     below(&[root])?.into_iter().try_for_each(|(pid, entry)| send(pid, entry.parent, signal))
 }
 
-/// Stops everything below `root`, and returns when all of it has stopped.
+/// Stops all descendants of `root` and waits until they have stopped.
 pub(crate) fn stop(root: i32) -> io::Result<()> {
     until_all(root, Signal::STOP, Entry::is_stopped)
 }
@@ -128,7 +128,7 @@ pub(crate) fn resume(root: i32) -> io::Result<()> {
     until_all(root, Signal::CONT, |entry| !matches!(entry.state, 'T'))
 }
 
-/// Sends a signal to every process below `root` until all are in the state that it causes. Processes that are started in the
+/// Sends a signal to every process below `root` until all satisfy `done`. Processes that are started in the
 /// meantime are found as well.
 fn until_all(root: i32, signal: Signal, done: impl Fn(Entry) -> bool) -> io::Result<()> {
     let start = Instant::now();
@@ -157,12 +157,12 @@ fn until_all(root: i32, signal: Signal, done: impl Fn(Entry) -> bool) -> io::Res
     }
 }
 
-/// Sends a signal to a process, unless its number has come to belong to another one.
+/// Sends a signal to a process, unless its PID has been reused.
 fn send(pid: i32, parent: i32, signal: Signal) -> io::Result<()> {
     let Some(number) = Pid::from_raw(pid) else { return Ok(()) };
     let sent = pidfd_open(number, PidfdFlags::empty()).and_then(|process| {
-        // From here on, the descriptor means one process. It is the right one if its parent has not changed. A process whose
-        // parent has just ended is found again in the next round.
+        // The descriptor now identifies one process, which is the listed process if the parent still matches.
+        // A process whose parent has just ended is found again in the next round.
         match Entry::read(pid) {
             Some(entry) if entry.parent == parent => pidfd_send_signal(&process, signal),
             Some(_) | None => Ok(()),

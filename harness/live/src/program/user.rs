@@ -10,7 +10,8 @@ use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{self, CapabilitiesSecureBits, CapabilitySet};
 use serde::{Deserialize, Serialize};
 
-/// The key `user`. That it is unknown matters only once the program is installed, since its package adds the user.
+/// The key `user`. An unknown user is an error only once the program is installed, since its package adds the
+/// user.
 #[derive(Clone, Debug)]
 pub(crate) struct User(Result<Account, ProgramError>);
 
@@ -21,7 +22,8 @@ pub(crate) struct Account {
     pub(crate) uid: u32,
     pub(super) gid: u32,
     home: PathBuf,
-    /// Whether it keeps the right to read everything, since its folders lie below one such as `/root`.
+    /// Whether the account may still read all files, because its folders are below a private folder such as
+    /// `/root`.
     reads_all: bool,
 }
 

@@ -1,11 +1,11 @@
 //! Makes the wall clock of a running program wrong, by changing its vDSO.
 //!
-//! The kernel maps a small library into every process, the vDSO, which reads the time without a system call. The C library, Go
-//! and Java all use it. Its code is private to the process as soon as it is changed, so the clock of the host stays true.
-//! [`Vdso::set`] puts the functions of `vdso_clock.s` behind the code of the library, where only sections lie that no program
-//! uses, and begins each function that shows the wall clock with a jump there.
+//! The kernel maps a small library into every process, the vDSO, which reads the time without a system call.
+//! The C library, Go and Java all use it. Its code is private to the process as soon as it is changed, so the
+//! clock of the host stays true. [`Vdso::set`] puts the functions of `vdso_clock.s` after the library's code,
+//! over unused sections, and patches each wall clock function to jump there.
 //!
-//! A forked process inherits the change. An executed one has a new vDSO.
+//! A forked process inherits the change. After `exec`, a process has a new vDSO.
 
 #![expect(
     unsafe_code,
@@ -16,9 +16,9 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-/// How many bytes a jump has.
+/// Size of a jump instruction in bytes.
 const JUMP: usize = 5;
-/// How many bytes the mark has among the parameters.
+/// Size of the mark in the parameters, in bytes.
 const MARK_BYTES: usize = 8;
 /// How many strobes can be active at a time.
 pub(super) const MAX_STROBES: usize = 4;
@@ -83,18 +83,18 @@ mod code {
     }
 }
 
-/// What is wrong with a clock, as `vdso_clock.s` reads it. Times are in nanoseconds of the true wall clock.
+/// The clock error, as `vdso_clock.s` reads it. Times are in nanoseconds of the true wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Parameters {
     /// How far the clock is ahead without drift and strobes.
     pub(super) ahead: i64,
-    /// Since when it drifts.
+    /// When the drift began.
     pub(super) since: i64,
-    /// How much it gains in each nanosecond, times 2^32.
+    /// The gain per nanosecond, times 2^32.
     pub(super) drift: i64,
     /// When the phases of the strobes begin.
     pub(super) epoch: i64,
-    /// How long each phase is, and how far the clock is ahead in every other one.
+    /// Each strobe's phase length, and how far the clock is ahead in every second phase.
     pub(super) strobes: [Option<(i64, i64)>; MAX_STROBES],
 }
 
@@ -111,7 +111,7 @@ impl Parameters {
 pub(super) struct Vdso {
     image: Vec<u8>,
     functions: Vec<Function>,
-    /// Where the code is put.
+    /// The offset of the injected code.
     room: usize,
 }
 
@@ -119,12 +119,12 @@ pub(super) struct Vdso {
 #[derive(Debug)]
 struct Function {
     offset: usize,
-    /// Its first bytes after the change.
+    /// The jump that overwrites the function's first bytes.
     jump: [u8; JUMP],
 }
 
 impl Vdso {
-    /// Reads that of this process. The error says why clocks cannot be made wrong on this machine.
+    /// Reads the vDSO of this process. The error says why clocks cannot be made wrong on this machine.
     pub(super) fn read() -> Result<Vdso, String> {
         if code::bytes().is_empty() {
             return Err("the clocks of programs can be changed on x86-64 only".to_owned());
@@ -148,10 +148,11 @@ impl Vdso {
         Ok(Vdso { image, functions, room })
     }
 
-    /// Makes the clock of a process wrong like this, or true. Every thread of the process must be stopped.
+    /// Sets the clock error of a process; `None` restores the true clock. Every thread of the process must be
+    /// stopped.
     ///
-    /// Returns an error if a thread is just entering one of the functions. Then nothing was changed, and the caller can try
-    /// again. In a process whose clock was wrong, the code behind the functions stays, since a thread may be inside it.
+    /// Returns an error if a thread is just entering one of the functions. Then nothing was changed, and the
+    /// caller can try again. Injected code is never removed, since a thread may be executing it.
     pub(super) fn set(&self, pid: i32, wanted: Option<&Parameters>) -> io::Result<()> {
         let mapping = self.mapping(pid)?;
         let is_changed = self.is_changed(&mapping)?;
@@ -172,7 +173,7 @@ impl Vdso {
         Ok(())
     }
 
-    /// Whether the clock of a process is wrong like this, or true.
+    /// Whether a process has the `wanted` clock error, or the true clock for `None`.
     pub(super) fn shows(&self, pid: i32, wanted: Option<&Parameters>) -> io::Result<bool> {
         let mapping = self.mapping(pid)?;
         if !self.is_changed(&mapping)? {
@@ -181,7 +182,7 @@ impl Vdso {
         let Some(wanted) = wanted.map(Parameters::bytes) else { return Ok(false) };
         let mut current = vec![0; wanted.len()];
         mapping.memory.read_exact_at(&mut current, mapping.address(self.room + code::parameters()))?;
-        // The mark, which comes first, ends with the first read.
+        // Skip the leading mark, which is cleared after the first read.
         Ok(current[MARK_BYTES..] == wanted[MARK_BYTES..])
     }
 
@@ -191,7 +192,7 @@ impl Vdso {
         if self.is_changed(&mapping)? { mapping.write(self.room + code::parameters(), &[0]) } else { Ok(()) }
     }
 
-    /// Finds the vDSO of a process, and makes sure that it is this one.
+    /// Finds the vDSO of a process, and checks that it matches `self`.
     fn mapping(&self, pid: i32) -> io::Result<Mapping> {
         let mapping = Mapping::find(&pid.to_string())?;
         let image = mapping.read()?;
@@ -232,7 +233,7 @@ impl Vdso {
         for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
             let state = std::fs::read_to_string(thread?.path().join("syscall"))?;
             let counter = state.split_whitespace().last().and_then(|word| word.strip_prefix("0x"));
-            // It is `running` if the thread has not stopped yet.
+            // The file says `running` if the thread has not stopped yet.
             let Some(counter) = counter.and_then(|digits| u64::from_str_radix(digits, 16).ok()) else {
                 return Ok(true);
             };
@@ -284,7 +285,7 @@ impl Mapping {
     }
 }
 
-/// A 64-bit ELF library in memory, as far as it is needed here.
+/// A minimal parser for a 64-bit ELF library in memory.
 struct Elf<'a>(&'a [u8]);
 
 impl Elf<'_> {
@@ -302,7 +303,7 @@ impl Elf<'_> {
             .filter(move |header| self.number::<4>(*header) == Some(wanted))
     }
 
-    /// The end of what is loaded of it: code and data.
+    /// The end offset of the loaded code and data.
     fn end(&self) -> Option<usize> {
         const PT_LOAD: usize = 1;
         self.headers(PT_LOAD)

@@ -1,8 +1,8 @@
 //! The loopback fabric: a relay for every link, without privileges.
 //!
-//! For each ordered pair of nodes i and j there is a UDP socket R(i,j). Node i sends to it as if it were node j. What the
-//! switch lets through goes on to node j from R(j,i), as if it came from node i. The nodes do not notice. Clients connect to
-//! the nodes directly.
+//! For each ordered pair of nodes i and j there is a UDP socket R(i,j). Node i sends to it as if it were node
+//! j. A message that the switch lets through goes on to node j from R(j,i), as if it came from node i. The
+//! nodes do not notice. Clients connect to the nodes directly.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -48,7 +48,7 @@ impl Relay {
             ports.push(Port {
                 link,
                 socket,
-                // A node sends to another node from the socket on which it receives from it.
+                // A node uses one socket per peer, for both sending and receiving.
                 sender: addresses.receive_address(opposite(link)),
                 receiver: addresses.receive_address(link),
             });

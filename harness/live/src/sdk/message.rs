@@ -5,9 +5,9 @@ use rashomon_core::{Assertion, AssertionKind, AssertionStatus, Map, ProbeRecord,
 
 /// The field of an assertion.
 pub(super) const ASSERTION: &str = "antithesis_assert";
-/// The most fields of an event.
+/// Maximum number of fields in an event.
 const MAX_FIELDS: usize = 16;
-/// The most bytes of the details of an assertion, and their deepest nesting. Readers of JSON limit that too.
+/// Maximum size in bytes and nesting depth of an assertion's details. JSON parsers also limit the depth.
 const MAX_DETAILS: usize = 2_000;
 const MAX_DEPTH: usize = 16;
 

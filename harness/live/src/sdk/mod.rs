@@ -19,12 +19,12 @@ pub(crate) use tail::Tail;
 /// The variable that names the file.
 pub(crate) const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 
-/// The most assertions of a node. Violations have room of their own.
+/// Maximum number of assertions per node. Violations have a separate limit.
 const MAX_ASSERTIONS: usize = 2_000;
 const MAX_VIOLATIONS: usize = 20;
-/// The most names of events of a node.
+/// Maximum number of distinct event names per node.
 const MAX_NAMES: usize = 64;
-/// After so many events in one window of time, only the first of each name is passed on.
+/// Event limit per `WINDOW`. Beyond the limit, only the first event of each name is passed on.
 const MAX_EVENTS: u32 = 500;
 const WINDOW: Duration = Duration::from_millis(100);
 
@@ -36,11 +36,11 @@ pub(crate) fn file_name(incarnation: u32) -> String {
 /// The first violation of an assertion at a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FalseAssertion {
-    /// When the harness read it.
+    /// When the harness read the violation.
     pub at: Time,
     /// The assertion.
     pub assertion: Assertion,
-    /// What the program has passed as details; the beginning of their text if they are long.
+    /// The details that the program passed; truncated text if they are long.
     pub details: Value,
 }
 
@@ -49,11 +49,11 @@ pub struct FalseAssertion {
 pub struct SdkFindings {
     /// Its assertions, by name.
     pub assertions: BTreeMap<String, Assertion>,
-    /// The violated ones.
+    /// The violated assertions.
     pub violations: Vec<FalseAssertion>,
-    /// How many lines are no message of an SDK.
+    /// Number of lines that are not valid SDK messages.
     pub malformed: u64,
-    /// How many events and assertions were beyond a limit.
+    /// Number of events and assertions dropped because of a limit.
     pub dropped: u64,
     /// Whether output that could not be read may have had a violation.
     pub is_incomplete: bool,
@@ -64,7 +64,7 @@ pub struct SdkFindings {
 }
 
 impl SdkFindings {
-    /// Reads a line, and returns what the world needs to know at once.
+    /// Parses a line and returns the notices to send to the world.
     pub(crate) fn observe(&mut self, at: Time, node: NodeId, line: &str) -> Vec<Notice> {
         let mut notices = Vec::new();
         // The Rust SDK writes the end of a line separately, so a line may have the messages of several threads.

@@ -15,9 +15,10 @@ use crate::logging::OrLog;
 /// How often the file is polled, and how often while it is empty. Most programs have no SDK.
 const POLL: Duration = Duration::from_millis(1);
 const IDLE_POLL: Duration = Duration::from_millis(25);
-/// The most bytes that may wait. More are skipped, so that a program can neither fill the disk nor delay the end of the run.
+/// Maximum number of unread bytes. A larger backlog is skipped, so that a program can neither fill the disk
+/// nor delay the end of the run.
 const MAX_BACKLOG: u64 = 32 << 20;
-/// The space of what was read is freed in blocks of this size.
+/// The disk space of data already read is freed in blocks of this size.
 const BLOCK: u64 = 1 << 20;
 
 /// A file that reads like a pipe. Dropping it removes the file.
@@ -76,7 +77,7 @@ impl Read for Tail {
             self.position += count as u64;
             self.free_space();
             if count > 0 || self.has_ended {
-                // A process that writes on after the file was emptied leaves a hole.
+                // A process that keeps writing after the file was emptied leaves a hole.
                 buffer[..count].iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = b'\n');
                 return Ok(count);
             }
@@ -88,7 +89,7 @@ impl Read for Tail {
 
 impl Drop for Tail {
     fn drop(&mut self) {
-        // The program may have removed it, and written to another one.
+        // The program may have removed the file and written to a new file.
         if self.file.metadata().is_ok_and(|file| file.nlink() == 0) {
             self.watch.sdk(|findings| findings.is_incomplete = true);
         }

@@ -41,7 +41,7 @@ fn each_kind_of_assertion_has_its_meaning() {
         ("reachability", [false, false, false], NotReached, false),
         ("reachability", [false, true, false], Violated, false),
     ] {
-        // After a restart, it is declared again.
+        // After a restart, the assertion is declared again.
         let (findings, notices) =
             read([flags, flags, [flags[0], false, false]].map(|flags| assertion("a", kind, flags)));
         let found: Vec<_> = findings.assertions.values().map(|one| (one.status, one.never_held())).collect();

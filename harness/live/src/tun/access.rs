@@ -14,9 +14,9 @@ use crate::machine::{Isolation, Machine};
 /// Where the privileges for the fabric come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// The process has them.
+    /// The process already has the privileges.
     Privileged,
-    /// The process has entered a user namespace, in which it has them.
+    /// The process gained the privileges by entering a user namespace.
     UserNamespace,
 }
 

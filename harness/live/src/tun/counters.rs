@@ -1,11 +1,11 @@
-//! What the kernel counts in the network namespace of a machine.
+//! The kernel's counters for the network namespace of a machine.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
 
 use super::doing;
 
-/// Files with counters. They show the namespace in which they were opened, to every thread.
+/// Open counter files. Every thread that reads them sees the namespace in which they were opened.
 #[derive(Debug)]
 pub(crate) struct KernelCounters {
     dev: File,
@@ -64,7 +64,7 @@ fn parse(dev: &str, snmp: &str) -> MachineCounters {
         columns.iter().filter_map(|(protocol, name)| count(protocol, name)).sum()
     };
     let errors = sum(&[("Ip", "InHdrErrors"), ("Tcp", "InErrs"), ("Udp", "InErrors")]);
-    // The errors of UDP include whole packets that found no room.
+    // UDP errors include intact packets dropped for lack of buffer space.
     let overflows = sum(&[("Udp", "RcvbufErrors"), ("Udp", "MemErrors")]);
     MachineCounters { unsent: unsent.unwrap_or(0), damaged: errors.saturating_sub(overflows) }
 }

@@ -29,7 +29,7 @@ pub(crate) use counters::KernelCounters;
 pub use counters::MachineCounters;
 use packet::Packet;
 
-/// Adds to an error what was being done.
+/// Adds context to an I/O error.
 fn doing(context: &'static str) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{context}: {error}"))
 }
@@ -73,7 +73,7 @@ pub(crate) struct Tun {
 }
 
 impl Tun {
-    /// Connects the networks of these endpoints. Returns also what the kernel counts in each.
+    /// Connects the networks of these endpoints. Also returns each network's kernel counters.
     pub(crate) fn new(uplinks: Vec<(NodeId, Uplink)>) -> (Tun, BTreeMap<NodeId, KernelCounters>) {
         let mut tun = Tun { devices: Vec::new(), by_address: BTreeMap::new(), by_node: BTreeMap::new() };
         let mut counters = BTreeMap::new();
@@ -125,7 +125,7 @@ impl Ports for Tun {
     }
 
     fn needs_process(message: &[u8]) -> bool {
-        // A damaged packet may be none any more.
+        // A damaged packet may no longer parse.
         Packet::parse(message).is_some_and(|packet| packet.needs_process())
     }
 }

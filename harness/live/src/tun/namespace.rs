@@ -54,7 +54,8 @@ pub(crate) fn isolate_processes(command: &mut Command) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the process that this thread spawns from `command` see the same processes and mounts as another one.
+/// Makes the process that this thread spawns from `command` see the same processes and mounts as the process
+/// `other`.
 pub(crate) fn join_processes(other: &OwnedFd, command: &mut Command) -> io::Result<()> {
     let other = other.try_clone()?;
     move_into_thread_name_spaces(other.as_fd(), ThreadNameSpaceType::PROCESS_ID)?;
@@ -67,7 +68,7 @@ pub(crate) fn join_processes(other: &OwnedFd, command: &mut Command) -> io::Resu
     Ok(())
 }
 
-/// Gives the later children of this thread shared memory that ends with them.
+/// Gives this thread's later children their own IPC namespace, so their shared memory ends with them.
 pub(crate) fn isolate_shared_memory() -> io::Result<()> {
     unshare(UnshareFlags::NEWIPC)
 }

@@ -1,4 +1,4 @@
-//! What the harness reads in an IP packet.
+//! Parses the IP packet fields that the harness needs.
 
 use std::net::Ipv4Addr;
 
@@ -33,7 +33,7 @@ enum Content<'a> {
         to: u16,
         data: &'a [u8],
     },
-    /// Another protocol, or a later part of a packet that was too large.
+    /// Another protocol, or an IP fragment other than the first.
     Other(u8),
 }
 
@@ -57,7 +57,7 @@ impl<'a> Packet<'a> {
         Some(Packet { source: address(12), destination: address(16), content })
     }
 
-    /// Its name in the journal: the kind of the message that it contains, if it is one of a reference system.
+    /// The packet's name in the journal. For a message of a reference system, the name is the message's kind.
     pub(super) fn kind(&self) -> String {
         match self.content {
             Content::Udp { from, to, data } => match frame::kind(data) {
@@ -78,7 +78,8 @@ impl<'a> Packet<'a> {
         }
     }
 
-    /// Whether it contains data or opens a connection. The kernel answers the others, even if no process runs.
+    /// Whether the packet contains data or opens a connection. The kernel answers other packets even if no
+    /// process runs.
     pub(super) fn needs_process(&self) -> bool {
         match self.content {
             Content::Udp { .. } => true,

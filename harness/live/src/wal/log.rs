@@ -9,7 +9,7 @@ use thiserror::Error;
 use super::segment::{self, HEADER, Role};
 use super::synced::{SyncedEnd, SyncedFile};
 
-/// The size from which on the log continues in another segment.
+/// The segment size at which the log starts a new segment.
 const MAX_SEGMENT: u64 = 4 * 1024 * 1024;
 
 /// Why a log cannot be used. Each of these ends the node.
@@ -61,7 +61,7 @@ pub(crate) struct Log {
     /// The current segment.
     file: File,
     number: u64,
-    /// Its size, without `buffer`.
+    /// The size of the current segment, without `buffer`.
     length: u64,
     /// Records that were appended and not yet written.
     buffer: Vec<u8>,
@@ -81,7 +81,7 @@ impl Log {
         Log::open_with_limit(dir, MAX_SEGMENT)
     }
 
-    /// The same with segments of another size.
+    /// Like `open`, with a custom segment size limit.
     pub(super) fn open_with_limit(dir: &Path, limit: u64) -> Result<(Log, Restored), WalError> {
         std::fs::create_dir_all(dir).map_err(at(dir))?;
         let folder = File::open(dir).map_err(at(dir))?;
@@ -140,7 +140,7 @@ impl Log {
         Ok(())
     }
 
-    /// Makes all records durable and records that. `before` runs just before the sync.
+    /// Makes all records durable and updates the `synced` file. `before` runs just before the sync.
     pub(crate) fn sync(&mut self, before: &mut dyn FnMut()) -> Result<(), WalError> {
         self.write()?;
         before();
@@ -185,7 +185,7 @@ impl Log {
     }
 }
 
-/// Creates a segment that either exists as a whole or not at all.
+/// Creates a segment atomically.
 fn create(
     dir: &Path,
     folder: &File,

@@ -8,15 +8,15 @@ const VERSION: u8 = 1;
 
 /// The size of a segment's header: magic, version, number, role, checksum.
 pub(super) const HEADER: usize = 8 + 8 + 1 + 4;
-/// The size of what precedes a record's payload: its length, and the checksum of length and payload.
+/// The size of a record's header: the payload length, and the checksum of length and payload.
 const FRAME: usize = 4 + 4;
 
 /// The relation of a segment to those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
-    /// It continues the one before.
+    /// Continues the previous segment.
     Continues,
-    /// It replaces all of them.
+    /// Replaces all earlier segments.
     Replaces,
 }
 

@@ -15,7 +15,7 @@ const MAGIC: &[u8; 7] = b"RSHMNOT";
 const VERSION: u8 = 1;
 const SIZE: usize = 8 + 8 + 8 + 4;
 
-/// The end of the durable part of a log: all earlier segments, and this many bytes of this one.
+/// The end of the durable part of a log: all earlier segments, and `length` bytes of `segment`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SyncedEnd {
     /// The segment.
@@ -25,14 +25,14 @@ pub(super) struct SyncedEnd {
 }
 
 impl SyncedEnd {
-    /// Reads the file of a log. `None` if it was never written, an error text if it is damaged.
+    /// Reads the `synced` file of a log. `None` if it was never written, an error text if it is damaged.
     pub(super) fn read(dir: &Path) -> io::Result<Result<Option<SyncedEnd>, String>> {
         let bytes = match std::fs::read(dir.join(NAME)) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Ok(None)),
             Err(error) => return Err(error),
         };
-        // It is empty if the process was killed between creating and writing it.
+        // The file is empty if the process was killed between creating and writing it.
         Ok(if bytes.is_empty() { Ok(None) } else { SyncedEnd::decode(&bytes).map(Some) })
     }
 

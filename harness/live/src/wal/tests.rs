@@ -165,7 +165,7 @@ fn an_interrupted_checkpoint_leaves_the_old_log_or_the_new() {
     log.checkpoint(&[b"\"new\"".to_vec()], &mut || snapshot(copy.path())).unwrap();
     assert_eq!(open(copy.path()).1, [b"\"old\"".to_vec()]);
     assert!(super::segment::list(copy.path()).unwrap().1.is_empty());
-    // Killed after it has its name and before `synced` is written: the new log.
+    // Killed after the segment has its name and before `synced` is written: the new log.
     let segment = super::segment::path(copy.path(), 2);
     std::fs::copy(super::segment::path(dir.path(), 2), segment).unwrap();
     assert_eq!(open(copy.path()).1, [b"\"new\"".to_vec()]);

@@ -33,7 +33,7 @@ impl LiveWorld {
         }
     }
 
-    /// Starts a node. It reports later that it is ready.
+    /// Starts a node. The node reports readiness later.
     pub(super) fn launch(&mut self, node: NodeId) -> Result<(), WorldError> {
         tracing::info!("{node} starts, incarnation {}", self.states[&node].startup.incarnation() + 1);
         self.backend(node).start(self, node)

@@ -54,7 +54,8 @@ impl Commands {
         self.faults.iter().any(|command| command.is_ending)
     }
 
-    /// Lets the `heal` of a fault run as soon as its `start` has ended. Returns whether all of that is done.
+    /// Lets the `heal` of a fault run as soon as its `start` has ended. Returns whether both commands have
+    /// finished.
     pub(super) fn end(&mut self, id: FaultId) -> bool {
         self.faults.iter_mut().for_each(|command| command.is_ending |= command.id == id);
         self.faults.iter().all(|command| command.id != id)
@@ -110,7 +111,8 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// Ends a fault, and waits for its `start`. Its `heal` goes on, since it may need other faults to end.
+    /// Ends a fault, and waits for its `start`. Its `heal` runs in the background, since it may not succeed
+    /// until other faults end.
     pub(super) fn finish_start_commands(&mut self, id: FaultId) {
         self.commands.end(id);
         while self
@@ -123,7 +125,7 @@ impl LiveWorld {
         }
     }
 
-    /// Heals what is still active on other machines, after a failure of the harness.
+    /// Heals the faults that are still active on other machines, after a failure of the harness.
     pub(super) fn heal_external(&mut self) {
         self.commands.changes.clear();
         self.commands.faults.retain(|command| command.entry.is_some());

@@ -20,14 +20,14 @@ use crate::program::redactor::Redactor;
 use crate::program::supervisor::SupervisedProgram;
 use crate::program::{CommandTemplate, Task, damage, secrets};
 
-/// The pause between two checks of a node, and the longest time for one.
+/// The interval between checks of a node, and the timeout of each check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Check = Box<dyn Fn(&AtomicBool) -> Result<(), String> + Send>;
 
 impl LiveWorld {
-    /// A node of a program, as the variant that it runs describes it.
+    /// The context of a program's node, for the variant that the node runs.
     pub(super) fn context(&self, node: NodeId) -> Option<NodeContext<'_>> {
         Some(NodeContext {
             program: self.states[&node].program.as_deref()?,
@@ -44,7 +44,7 @@ impl LiveWorld {
         task
     }
 
-    /// Starts the nodes that have not run yet, and whose roles wait for no other.
+    /// Starts the nodes that have not run yet, and whose roles wait for no other role.
     pub(super) fn launch_unblocked(&mut self) -> Result<(), WorldError> {
         for node in self.nodes.clone() {
             let after = self.context(node).map_or(&[][..], |context| &context.role().after);
@@ -60,7 +60,7 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// What the next supervisor of a node runs, if it is one of a program.
+    /// The program for the node's next supervisor; `None` for a reference system.
     pub(super) fn supervised(&mut self, node: NodeId) -> Result<Option<SupervisedProgram>, WorldError> {
         let (Some(context), state) = (self.context(node), &self.states[&node]) else { return Ok(None) };
         if !state.storage.is_prepared() && context.process().is_some_and(|process| !process.init.is_empty()) {
@@ -97,7 +97,7 @@ impl LiveWorld {
         Some(Box::new(move |_| check_url(&url, tls.as_ref()).map_err(|reason| secrets::redact(&reason))))
     }
 
-    /// Checks a node until it is ready, unless its supervisor does that. Then checks again and again whether it leads.
+    /// Polls a node for readiness, unless its supervisor does so. Then keeps polling whether the node leads.
     pub(super) fn start_checks(&mut self, node: NodeId) {
         let (Some(context), state) = (self.context(node), &self.states[&node]) else { return };
         let ready = context
@@ -132,7 +132,7 @@ impl LiveWorld {
                     leads = !leads;
                     let _ = notices.blocking_send(Notice::Leads(node, incarnation, leads));
                 }
-                // An expensive command must leave the machine to the nodes.
+                // Run expensive checks less often, to leave CPU time for the nodes.
                 std::thread::park_timeout((start.elapsed() * 4).clamp(CHECK_INTERVAL, CHECK_INTERVAL * 8));
             }
             Ok(String::new())
@@ -140,7 +140,7 @@ impl LiveWorld {
         self.state_mut(node).checks = Some(job);
     }
 
-    /// Records a claim to lead. Of several nodes, the one that began last is the leader.
+    /// Records a leadership claim. If several nodes claim to lead, the latest claim wins.
     pub(super) fn set_leads(&mut self, node: NodeId, leads: bool) {
         // A log does not say when a node ceases to lead.
         if leads

@@ -36,7 +36,8 @@ impl FaultActions for LiveWorld {
         let (log, was_paused) = (state.dir.join("wal"), state.paused);
         let mut killed = Killed::default();
         if power_fails && self.config.program.is_some() {
-            // A machine without power does not close its connections. The end of a process does.
+            // A machine without power does not close its connections. Killing a process would close them, so
+            // cut the links first.
             let ends = || self.nodes.iter().copied().chain([NodeId::CLIENTS]).filter(|end| *end != node);
             let to = ends().map(|from| Link { from, to: node });
             let links: Vec<Link> = ends().map(|to| Link { from: node, to }).chain(to).collect();
@@ -45,7 +46,7 @@ impl FaultActions for LiveWorld {
         if state.is_alive() {
             self.presence[&node].set_absent(true);
             killed.process = self.kill(node)?;
-            // The last output of the process may have said that it was ready, which ended its absence.
+            // The process's last output may have reported readiness, which marked the node as available.
             self.presence[&node].set_absent(killed.process);
         }
         if self.states[&node].restart_at().is_some() {
@@ -185,14 +186,14 @@ impl FaultActions for LiveWorld {
 
     fn clock_uses(&self, node: NodeId) -> u64 {
         match self.config.program {
-            // It acknowledges nothing, but its reads are observed.
+            // A program acknowledges nothing, but its clock reads are observed.
             Some(_) => self.states[&node].syncs.counters().clock_reads,
             None => self.states[&node].orders.clock_uses(),
         }
     }
 }
 
-/// The rule that cuts all links of a node without power. No fault of a plan has such a number.
+/// The id of the rule that cuts all links of a node without power. No fault of a plan uses this id.
 fn without_power(node: NodeId) -> FaultId {
     FaultId(u32::MAX - u32::from(node.0))
 }
@@ -221,12 +222,12 @@ impl LiveWorld {
         if let Some(failure) = self.commands.failures.first() {
             return not_healed(failure.clone());
         }
-        // Each node gets ready, or is ended for being late.
+        // Wait until each node is ready or is killed for missing its deadline.
         let mut starting = self.nodes.clone();
         loop {
             starting
                 .retain(|node| self.states[node].is_starting() || self.states[node].restart_at().is_some());
-            // The other nodes may be waiting for one that the caller has yet to revive.
+            // The other nodes may be waiting for a node that the caller has yet to revive.
             if self.events.iter().any(|event| matches!(event, Event::Exit { exit, .. } if !exit.restarts)) {
                 return not_healed("a program has exited".to_owned());
             }

@@ -1,4 +1,4 @@
-//! Work that goes on beside the clients, in the network of a machine.
+//! Background jobs that run in the network of a machine, concurrently with the clients.
 
 use std::io;
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use std::thread::{Builder, JoinHandle};
 
 use crate::machine::Machine;
 
-/// What a job has printed, or why it has failed.
+/// A job's output, or the reason for its failure.
 pub(super) type JobResult = Result<String, String>;
 
-/// A thread of a machine. Dropping this cancels it.
+/// A job running in a thread of a machine. Cancelled on drop.
 #[derive(Debug)]
 pub(super) struct Job {
     thread: Option<io::Result<JoinHandle<JobResult>>>,
@@ -18,7 +18,7 @@ pub(super) struct Job {
 }
 
 impl Job {
-    /// `work` must end soon after its flag is set.
+    /// `work` must end soon after its cancellation flag is set.
     pub(super) fn start(
         machine: &Machine,
         work: impl FnOnce(&AtomicBool) -> JobResult + Send + 'static,
@@ -33,12 +33,12 @@ impl Job {
         }
     }
 
-    /// Its result, once, when it has ended.
+    /// Takes the result if the job has finished. Returns the result only once.
     pub(super) fn result(&mut self) -> Option<JobResult> {
         self.thread.as_ref()?.as_ref().map_or(true, JoinHandle::is_finished).then(|| self.finish())
     }
 
-    /// Cancels it and waits for its result.
+    /// Cancels the job and waits for its result.
     pub(super) fn finish(&mut self) -> JobResult {
         self.cancel();
         let thread = self

@@ -49,33 +49,35 @@ use crate::tun::MachineCounters;
 use node::{NodeState, ProcessState};
 pub use usage::cpu_time_below;
 
-/// How many reports may wait for the world.
+/// Capacity of the notice channel.
 const MAX_NOTICES: usize = 64 * 1024;
 
-/// The longest wait without a timer. Timers count in milliseconds, which is too coarse for tens of thousands of ops a second.
+/// Maximum duration of a busy wait. Timers count in milliseconds, which is too coarse for tens of thousands
+/// of ops a second.
 const BUSY_WAIT: Duration = Duration::from_micros(100);
 
-/// How often the world looks at what sends no notice, such as a command.
+/// The polling interval for work that sends no notice, such as a command.
 const POLL: Duration = Duration::from_millis(5);
 /// How long the nodes may take to report their last counters.
 const LAST_COUNTERS: Duration = Duration::from_millis(300);
 
 /// Real processes on this machine, and the network between them.
 ///
-/// [`poll`](World::poll) runs the clients in the caller's thread, and waits on one channel for their results and for the
-/// reports of other threads. Those forward messages, write the journal and read the output of the nodes.
+/// [`poll`](World::poll) runs the clients in the caller's thread, and waits on one channel for their results
+/// and for the reports of other threads. Those threads forward messages, write the journal and read the
+/// output of the nodes.
 #[derive(Debug)]
 pub struct LiveWorld {
     config: Config,
     nodes: Vec<NodeId>,
     clock: Clock,
-    /// Draws what power failures destroy.
+    /// Chooses the data that power failures destroy.
     power_failures: Rng,
     events: VecDeque<Event>,
     notices: Receiver<Notice>,
     /// For the threads that are started later.
     notices_sender: Notices,
-    /// Nodes of which a process has ended.
+    /// Nodes with a process that has exited.
     exited: Vec<NodeId>,
     /// Runs the clients.
     runtime: Runtime,
@@ -95,35 +97,35 @@ pub struct LiveWorld {
     commands: commands::Commands,
     /// The nodes of a program that claim to lead, the latest last.
     claims: Vec<NodeId>,
-    /// The last leader of a program, and how many there were.
+    /// The last leader of a program, and the number of leaders so far.
     leader: Option<NodeId>,
     term: u64,
-    /// Whether syncs and restarts are events.
+    /// Whether syncs and restarts are reported as events.
     reports_events: bool,
     /// How long a node may take to get ready again, once all faults are healed.
     restart_timeout: Duration,
 }
 
-/// What the network and the nodes did.
+/// Statistics of the network and the nodes.
 #[derive(Clone, Debug, Default)]
 pub struct Network {
     /// The messages of each link by fate. `kernel_dropped` counts those that the kernel dropped because a buffer was full,
     /// on the way to the switch or at the receiver. They do not count as delivered.
     pub links: BTreeMap<Link, LinkCounts>,
-    /// What the driver of each node counted, over all incarnations. A process that was killed may have counted a little more
-    /// than it had reported.
+    /// The driver counters of each node, over all incarnations. A process that was killed may have counted a
+    /// little more than it had reported.
     pub nodes: BTreeMap<NodeId, NodeCounters>,
     /// How often the process of each node was started.
     pub starts: BTreeMap<NodeId, u64>,
-    /// What the kernel dropped on each machine that has a network of its own.
+    /// The kernel's drop counters for each machine that has a network of its own.
     pub machines: BTreeMap<NodeId, MachineCounters>,
-    /// Messages that were dropped because they did not come from an endpoint of the run, or were not for another one.
+    /// Messages dropped because their sender or receiver is not an endpoint of the run.
     pub strays: u64,
     /// Requests to Maelstrom's services, and their replies, in a world that has them.
     pub service_messages: Option<u64>,
 }
 
-/// Adds to an error what the harness was doing.
+/// Adds context to an I/O error.
 pub(crate) fn doing(context: impl Into<String>) -> impl FnOnce(io::Error) -> WorldError {
     move |source| WorldError::Io { context: context.into(), source }
 }
@@ -137,7 +139,7 @@ impl LiveWorld {
         LiveWorld::start_unless(config, &AtomicBool::new(false))
     }
 
-    /// The same, but gives up when it is `interrupted`.
+    /// Like [`LiveWorld::start`], but gives up when `interrupted` is set.
     pub fn start_unless(config: Config, interrupted: &AtomicBool) -> Result<LiveWorld, WorldError> {
         if config.nodes == 0 || config.nodes > MAX_NODES {
             let limit = format!("{} nodes; a live run has 1 to {MAX_NODES}", config.nodes);
@@ -172,7 +174,7 @@ impl LiveWorld {
             Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
         let settings = fabric::Settings {
             presence: Arc::clone(&presence),
-            // They do not depend on the run's seed, because two runs with the same seed may overlap.
+            // The addresses do not depend on the run's seed, because two runs with the same seed may overlap.
             addresses: Seed(config.run.0).split("network").split_number(std::process::id().into()),
             decisions: config.seed.split("switch"),
             clock,
@@ -289,7 +291,7 @@ impl LiveWorld {
         self.nodes.iter().map(|node| (*node, self.fabric.addresses().client_address(*node))).collect()
     }
 
-    /// What the network and the nodes did so far.
+    /// The statistics of the network and the nodes so far.
     pub fn network(&mut self) -> Result<Network, WorldError> {
         let traffic = self.fabric.traffic().map_err(doing("reading the counters of the network"))?;
         let Traffic { links, machines, strays } = traffic;
@@ -307,7 +309,7 @@ impl LiveWorld {
         })
     }
 
-    /// Ends every process, closes the journal, and returns what happened over the whole run.
+    /// Ends every process, closes the journal, and returns the statistics of the whole run.
     pub fn shutdown(&mut self) -> Result<(Network, JournalSummary), WorldError> {
         // A node that does not answer keeps the counters that it reported before.
         self.ping(LAST_COUNTERS);
@@ -323,7 +325,7 @@ impl LiveWorld {
         self.states.values().map(|state| (state.node, state.watch.findings())).collect()
     }
 
-    /// Waits for reports no later than `until`, and handles all that there are.
+    /// Waits for reports at most until `until`, and handles all pending reports.
     fn pump(&mut self, until: Time) {
         let until = self
             .states
@@ -460,7 +462,7 @@ impl World for LiveWorld {
     }
 
     fn delivered(&mut self) -> Vec<(Link, u64)> {
-        // The end of the run reports an error of the counters.
+        // An error in reading the counters is reported at the end of the run.
         let links = self.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
         links.map(|(link, counts)| (link, counts.delivered)).collect()
     }

@@ -25,11 +25,11 @@ const ROLLING_PAUSE: Duration = Duration::from_millis(500);
 /// The operational faults that are active.
 #[derive(Debug, Default)]
 pub(super) struct OperationalFaults {
-    /// What each has done so far.
+    /// The impact of each fault so far.
     pub(super) impacts: BTreeMap<FaultId, Impact>,
     /// The nodes that wait for their rolling restart.
     waiting: VecDeque<(FaultId, NodeId)>,
-    /// The node whose turn it is, and when that ends at the latest.
+    /// The node that is being restarted, and the deadline of its turn.
     turn: Option<(FaultId, NodeId, Time)>,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Stopping {
 }
 
 impl LiveWorld {
-    /// Adds to what an active fault has done.
+    /// Updates the impact of an active fault.
     pub(super) fn count(&mut self, id: FaultId, add: impl FnOnce(&mut Impact)) {
         if let Some(impact) = self.operational.impacts.get_mut(&id) {
             add(impact);
@@ -103,7 +103,7 @@ impl LiveWorld {
         if self.faults.keeps_dead(node) { Ok(()) } else { self.start_process(node) }
     }
 
-    /// Whether something advances with time, and without a notice.
+    /// Whether any work in progress sends no notice and must be polled.
     pub(super) fn needs_polling(&self) -> bool {
         !self.operational.impacts.is_empty()
             || self.commands.is_busy()
@@ -134,7 +134,8 @@ impl LiveWorld {
         self.count(fault, |impact| impact.counts.add(Counter::Stops, 1));
     }
 
-    /// Kills a program that has not stopped in time. If it was disturbed, it gets the signal and the time again.
+    /// Kills a program that has not stopped in time. A disturbed program gets another signal and a new
+    /// deadline instead.
     fn await_stop(&mut self, node: NodeId, now: Time) {
         if self.states[&node].stopping.is_none() {
             return;
@@ -153,7 +154,7 @@ impl LiveWorld {
         let log = self.last_output(node);
         let report = format!("{node} did not stop within {timeout:?} (`stop-timeout`), and was killed{log}");
         self.events.push_back(Event::NotStopped { timeout, report });
-        // Verifying that all faults are healed reports a node that stays down.
+        // If the node stays down, `verify_healed` reports it.
         self.kill_process(node, false)
             .and_then(|_| self.start_unless_down(node))
             .or_log("restarting a node that did not stop");
@@ -230,7 +231,8 @@ impl LiveWorld {
         self.start_unless_down(node)
     }
 
-    /// Ends the failures. A node that had one restarts, and loses what it has not synced: Linux does not write that again.
+    /// Stops failing syncs. A node with a failed sync restarts and loses its unsynced data, since Linux does
+    /// not retry such writes.
     fn repair_syncs(&mut self, node: NodeId, impact: &mut Impact) -> Result<(), WorldError> {
         let state = self.state_mut(node);
         let Some(failed) = state.syncs.stop_failing() else { return Ok(()) };

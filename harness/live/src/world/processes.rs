@@ -28,7 +28,7 @@ impl LiveWorld {
         self.states.get_mut(&node).expect("every node has a state")
     }
 
-    /// Starts a node's process. It reports later that it is ready.
+    /// Starts a node's process. The node reports readiness later.
     pub(super) fn spawn(
         &mut self,
         node: NodeId,
@@ -47,7 +47,7 @@ impl LiveWorld {
         });
         let state = self.states.get_mut(&node).expect("every node has a state");
         state.startup.next_incarnation();
-        // The configuration contains the disk and the clock as all orders so far have set them.
+        // The configuration includes the disk and clock settings of all earlier orders.
         state.orders.configure(self.next_order - 1);
         let config = NodeConfig {
             version: VERSION,
@@ -129,14 +129,15 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// How long a node may take to get ready at first.
+    /// How long a node may take to get ready at its first start.
     fn start_timeout(&self, node: NodeId) -> Duration {
         self.context(node)
             .filter(|context| context.program.roles.len() > 1)
             .map_or(self.config.ready_timeout, |context| context.role().timeout)
     }
 
-    /// When the next starting node must be ready. There is no limit during a fault: the node may need a quorum for it.
+    /// The earliest startup deadline. None applies during a fault, since a node may need a quorum to become
+    /// ready.
     pub(super) fn next_ready_by(&self) -> Option<Time> {
         self.states
             .values()
@@ -177,7 +178,7 @@ impl LiveWorld {
         }
     }
 
-    /// Starts the programs that have exited again. That gives them no more time to get ready.
+    /// Restarts the programs that have exited, without extending their startup deadlines.
     pub(super) fn restart_exited(&mut self) {
         let now = self.clock.now();
         while let Some(state) =
@@ -190,7 +191,7 @@ impl LiveWorld {
                     .inspect_err(|error| tracing::warn!("restarting {node}: {error}"))
                     .is_err()
             {
-                // Verifying that all faults are healed reports this as a failure of the harness.
+                // `verify_healed` reports this as a failure of the harness.
                 self.state_mut(node).process = ProcessState::Killed;
             }
             self.state_mut(node).startup.set_deadline(ready_by);
@@ -259,7 +260,8 @@ impl LiveWorld {
             exit.restarts = true;
             (Some(ProcessState::Exited(now + RESTART_DELAY)), "")
         } else {
-            // Giving up a little early shows the log of a failed start, and not of one that the timeout cut short.
+            // Give up a little early, so that the log shows a failed start instead of a start cut short by
+            // the timeout.
             (None, " again and again, without getting ready")
         };
         let Some(process) = state.process() else { return };
@@ -272,7 +274,7 @@ impl LiveWorld {
         });
     }
 
-    /// Whether `restart` in the system file applies to this exit. It never does to a failed `init`.
+    /// Whether `restart` in the system file applies to this exit. It never applies to a failed `init`.
     fn restarts_after(&self, node: NodeId, status: ExitStatus) -> bool {
         let state = &self.states[&node];
         match self
@@ -289,7 +291,7 @@ impl LiveWorld {
 
     /// Cleans up after a process has ended.
     fn remove_process(&mut self, node: NodeId, next: ProcessState) {
-        // Its last output comes before the event of its end.
+        // Handle the process's last output before its exit event.
         self.handle_notices();
         self.fabric.process_ended(node);
         self.clients.process_ended(node);
@@ -321,7 +323,7 @@ impl LiveWorld {
         Ok(false)
     }
 
-    /// Handles the reports that wait.
+    /// Handles the pending reports.
     pub(super) fn handle_notices(&mut self) {
         while let Ok(notice) = self.notices.try_recv() {
             self.handle_notice(notice);
@@ -421,7 +423,8 @@ impl LiveWorld {
         }
     }
 
-    /// Waits until the processes of these nodes have carried out their orders. Returns those that did not in time.
+    /// Waits until the processes of these nodes have carried out their orders. Returns the nodes that timed
+    /// out.
     pub(super) fn await_orders(&mut self, nodes: &[NodeId], timeout: Duration) -> Vec<NodeId> {
         let until = self.clock.now() + timeout;
         loop {
@@ -434,7 +437,8 @@ impl LiveWorld {
         }
     }
 
-    /// Asks every node for an acknowledgement, which includes its counters. Returns those that did not answer in time.
+    /// Asks every node for an acknowledgement, which includes its counters. Returns the nodes that did not
+    /// answer in time.
     pub(super) fn ping(&mut self, timeout: Duration) -> Vec<NodeId> {
         let nodes = self.nodes.clone();
         for node in &nodes {
@@ -443,7 +447,7 @@ impl LiveWorld {
         self.await_orders(&nodes, timeout)
     }
 
-    /// Ends every process and every thread that reads from one.
+    /// Ends every process and the threads that read their output.
     pub(super) fn end_processes(&mut self) {
         // From now on, no thread waits for room in the channel.
         self.notices.close();
@@ -467,7 +471,7 @@ impl LiveWorld {
             std::thread::sleep(Duration::from_millis(1));
         }
         for thread in self.threads.drain(..).filter(JoinHandle::is_finished) {
-            // If it has panicked, only lines of a log are missing.
+            // If the thread has panicked, only lines of a log are missing.
             let _ = thread.join();
         }
     }

@@ -1,4 +1,4 @@
-//! What the nodes use of network, disk, CPU and memory.
+//! The nodes' network, disk, CPU and memory usage.
 
 use std::fs;
 use std::time::Duration;

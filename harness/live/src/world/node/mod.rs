@@ -28,15 +28,15 @@ use throttle::Throttle;
 /// The process of a node.
 #[derive(Debug)]
 pub(super) enum ProcessState {
-    /// It runs, unless it is paused.
+    /// The process runs, unless it is paused.
     Running(NodeProcess),
-    /// A fault killed it, or it was never started.
+    /// A fault killed the process, or it was never started.
     Killed,
-    /// It ended by itself for this reason, and stays down.
+    /// The process ended by itself for this reason, and stays down.
     Crashed(String),
-    /// It ended by itself as it is allowed to, and is started again at this time.
+    /// The process exited in an allowed way, and restarts at this time.
     Exited(Time),
-    /// It runs on a host of the system file, where the harness does not see it.
+    /// The process runs on a host listed in the system file, where the harness cannot observe it.
     External,
 }
 

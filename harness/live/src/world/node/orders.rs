@@ -18,7 +18,7 @@ pub(crate) struct Orders {
 }
 
 impl Orders {
-    /// Records that the configuration of a new process includes all orders up to this one.
+    /// Records that the configuration of a new process includes all orders up to `order`.
     pub(crate) fn configure(&mut self, order: u64) {
         self.configured = order;
         self.sent = order;
@@ -37,7 +37,7 @@ impl Orders {
         self.is_clock_wrong = clock != ClockState::CORRECT;
     }
 
-    /// Records that the process has carried out all orders up to this one.
+    /// Records that the process has carried out all orders up to `order`.
     fn acknowledge(&mut self, order: u64) {
         if self.acknowledged < self.clock_order && order >= self.clock_order {
             self.clock_uses += 1;

@@ -56,7 +56,7 @@ impl Storage {
 }
 
 impl NodeState {
-    /// Does something with the disk of its machine, on the machine.
+    /// Runs an action on the node's disk, in the thread of the node's machine.
     pub(crate) fn with_disk<T: Send + 'static>(
         &mut self,
         act: impl FnOnce(&mut Disk) -> io::Result<T> + Send + 'static,

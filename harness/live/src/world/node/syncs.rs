@@ -9,7 +9,7 @@ pub(crate) struct Syncs {
     disk_delay: Option<DurationRange>,
     /// The number of slow syncs when the delay was last set.
     slow_syncs_before: u64,
-    /// While syncs fail: the number that had failed before.
+    /// The number of failed syncs when the fault began; `None` if no such fault is active.
     failed_before: Option<u64>,
     /// The counters of earlier incarnations.
     past: NodeCounters,

@@ -22,7 +22,7 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// How many times as long the node's work takes.
+    /// The slowdown factor; 1 is normal speed.
     pub(crate) fn factor(&self) -> u8 {
         self.factor
     }
