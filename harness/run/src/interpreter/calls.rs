@@ -1,4 +1,4 @@
-//! The way of an operation: from its invocation to a request, and from the outcome to its completion.
+//! Turns an invocation into a request, and the outcome of the request into a completion.
 
 use rashomon_core::generator::{Generator, Invocation};
 use rashomon_core::{AnyProbe, Call, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Process, Value};
@@ -69,7 +69,8 @@ impl Interpreter<'_> {
     pub(super) fn complete(&mut self, process: u64, outcome: Outcome) -> Result<Completed, InterpreterError> {
         let open = self.pool.end(process, &outcome);
         let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
-        // The rules of a custom workload may forbid every further write, so at the end it is enough that one is refused.
+        // A custom workload may forbid all further writes, so a refused write counts as a success in the
+        // final check.
         let is_refused = is_mismatch && !self.is_recording && crate::custom::of(self.plan).is_some();
         let is_success = matches!(outcome, Outcome::Ok(..)) || is_refused;
         let answered =
@@ -135,7 +136,7 @@ impl Interpreter<'_> {
         })
     }
 
-    /// Turns the outcome of a call into a completion. Returns also why the reply is malformed, if it is.
+    /// Turns the outcome of a call into a completion. For a malformed reply, also returns the reason.
     fn completion_of(&self, process: u64, open: &Open, outcome: Outcome) -> (Op, Option<String>) {
         let (workload, asked) = (self.clients.inner(), &open.invocation);
         let ok = |value, node| self.op(Kind::Ok, process, asked, value, None, node);

@@ -1,4 +1,4 @@
-//! What follows the time limit of a run.
+//! The phases of a run after its time limit.
 //!
 //! Open operations have one more deadline to end; the rest becomes `info`. The interpreter heals every fault and verifies that.
 //! After the scenarios with clients and its settle time, the system must be *healthy*: every key can be read, the invariants about
@@ -16,7 +16,7 @@ use crate::progress::{Event, Phase};
 use crate::scenarios::{self, Stage};
 use crate::verdict::Deadline;
 
-/// How long invariants about recovery may be broken, requests unanswered, and the membership unchanged: several times the longest
+/// Timeout for recovery invariants, pending requests and membership changes: several times the longest
 /// timeout of a system.
 pub(crate) const RECOVERY: Duration = Duration::from_secs(10);
 
@@ -27,7 +27,7 @@ pub(crate) enum Clients {
     Continue,
 }
 
-/// What has happened, for a message.
+/// Describes the preceding faults, for an error message.
 pub(crate) fn after(killed: &[NodeId]) -> String {
     if killed.is_empty() {
         return "all faults were healed".to_owned();
@@ -40,7 +40,8 @@ pub(crate) fn names(nodes: &[NodeId]) -> String {
 }
 
 impl Interpreter<'_> {
-    /// Heals all faults, runs the scenarios, and checks that the system is healthy. Returns what has shown that.
+    /// Heals all faults, runs the scenarios, and checks that the system is healthy. Returns a summary of the
+    /// evidence.
     pub(super) fn end(&mut self) -> Step<String> {
         self.observer.event(&Event::Phase(Phase::Healing));
         self.heal()?;
@@ -53,7 +54,7 @@ impl Interpreter<'_> {
         let first = self.history.next_index();
         let reads =
             self.final_reads(&[]).inspect(|_| self.record.final_reads = first..self.history.next_index());
-        // An invariant is nearer to the cause of reads that fail.
+        // Check invariants first: a violation is closer to the root cause than a failed read.
         self.check_recovery(Duration::ZERO, &[])?;
         let reads = reads?;
         scenarios::run(self, Stage::AfterFinalReads)?;
@@ -92,7 +93,7 @@ impl Interpreter<'_> {
     pub(crate) fn drain(&mut self) -> Result<(), InterpreterError> {
         let end = self.world.now() + self.world.call_limit() + TICK;
         while !self.pool.is_idle() && self.world.now() < end {
-            // As before the time limit, so that the schedule of the run repeats it.
+            // Membership changes continue as before the time limit, so that the schedule reproduces the run.
             self.change_membership(end)?;
         }
         for process in self.pool.open_processes() {
@@ -101,7 +102,7 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Heals every fault and verifies that.
+    /// Heals every fault and verifies the healing.
     pub(crate) fn heal(&mut self) -> Step {
         let mut is_ending = false;
         for id in self.faults.active() {
@@ -137,7 +138,8 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// When the healed faults are over, because their last late message has arrived. Deadlines for recovery count from then.
+    /// When the last message delayed by a healed fault arrives, or now if later. Recovery deadlines start
+    /// then.
     pub(crate) fn calm_from(&self) -> Time {
         self.world.now().max(self.faults.last_arrival())
     }
@@ -149,7 +151,8 @@ impl Interpreter<'_> {
         self.wait(self.faults.change_due().map_or(until, |due| until.min(due)))
     }
 
-    /// Changes the membership until it is as the active faults want it. Without any, every node is a member.
+    /// Changes the membership until it matches the target of the active faults. Without faults, every node is
+    /// a member.
     pub(crate) fn await_membership(&mut self, goal: &str, clients: Clients) -> Step {
         let is_black_box = self.plan.system.kind.is_black_box();
         let timeout = if is_black_box { self.recovery.timeout() } else { RECOVERY };
@@ -197,8 +200,8 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Checks the invariants that must hold again after the faults. Each must hold at some moment from now on, for which the
-    /// system gets `settle` more than usual. After a crash nothing is checked, since the other nodes may miss that node.
+    /// Checks the recovery invariants. Each must hold at some moment before the timeout, which `settle`
+    /// extends. Nothing is checked after a crash, since the other nodes may depend on the crashed node.
     pub(crate) fn check_recovery(&mut self, settle: Duration, killed: &[NodeId]) -> Step {
         let end = self.calm_from() + settle + RECOVERY;
         let mut broken = self.invariants.about_recovery();

@@ -7,9 +7,9 @@ use rashomon_core::{AnyProbe, Cause, NodeId, ProbeKind, ProbeRecord, StateView, 
 use super::Interpreter;
 use crate::plan::ProbeMatch;
 
-/// The most names of fields that are kept for an event.
+/// Maximum number of field names kept per event.
 const MAX_FIELDS: usize = 256;
-/// The most characters of the fields of an event in the timeline.
+/// Maximum length of an event's fields in the timeline, in characters.
 const MAX_SHOWN: usize = 80;
 
 /// The names of the events that could have triggered a fault, each with the names of its fields.
@@ -22,7 +22,7 @@ impl SeenEvents {
         fields.extend(event.fields.keys().take(MAX_FIELDS - fields.len()).cloned());
     }
 
-    /// Describes the events that came instead of this one, for the end of a message.
+    /// Describes the events that occurred instead of `on`, for the end of a message.
     fn describe(&self, on: &ProbeMatch) -> String {
         let (what, names): (_, Vec<String>) = match self.0.get(&on.probe) {
             Some(fields) => (
@@ -68,7 +68,7 @@ impl Interpreter<'_> {
     pub(super) fn observe_event(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
         let Some(event) = probe.as_event() else { return };
         self.history.sink().probe(at, node, probe);
-        // A fault for an event of the warm-up would come at some unrelated moment. But a leader still leads then.
+        // A warm-up event would trigger its fault at an unrelated moment. Only leader events stay relevant.
         if self.faults.is_stopped() && event.probe != ProbeKind::LEADER.name {
             return;
         }

@@ -16,7 +16,7 @@ use crate::nemesis::{FaultCommand, FaultScheduler};
 use crate::progress::{Event, Observer};
 use crate::verdict::InjectedFault;
 
-/// How often the world is asked whether it has ended a fault.
+/// Polling interval while a fault is still ending.
 const ENDING_POLL: Duration = Duration::from_millis(20);
 
 /// The nemesis, the active faults, and the state of the cluster.
@@ -28,7 +28,7 @@ pub struct Faults {
     disturbed: Option<Time>,
     stopped: bool,
     nodes: Vec<NodeId>,
-    /// The same as a set, to describe partitions as groups.
+    /// All nodes as a set, to describe partitions as groups.
     all: BTreeSet<NodeId>,
     /// See [`SystemInfo::leads`](rashomon_core::SystemInfo::leads).
     leads: Option<fn(&AnyProbe) -> Option<u64>>,
@@ -38,12 +38,12 @@ pub struct Faults {
     /// Every term that had a leader.
     terms: BTreeSet<u64>,
     active: BTreeMap<FaultId, Disruption>,
-    /// The highest number of a fault so far.
+    /// The highest fault id so far.
     last_id: Option<FaultId>,
     membership: Membership,
-    /// When the last request can arrive that a fault held back.
+    /// The latest arrival time of a request that a fault delayed.
     late_until: Option<Time>,
-    /// The same for all messages.
+    /// The latest arrival time of any message that a fault delayed.
     last_arrival: Time,
     /// The faults that are due to be healed, but still in progress, and when to ask again.
     ending: (Vec<FaultId>, Time),
@@ -92,7 +92,7 @@ impl Faults {
         self.stopped = false;
     }
 
-    /// Since when the system has been left to recover. `None` before the first fault, and during a fault.
+    /// Start of the current fault-free period. `None` before the first fault, and during a fault.
     pub(super) fn calm_since(&self) -> Option<Time> {
         let is_calm = self.membership.is_settled() && self.active.values().all(is_instant);
         self.disturbed.filter(|_| is_calm)
@@ -134,7 +134,7 @@ impl Faults {
         self.stopped
     }
 
-    /// From now on, nothing is due.
+    /// Stops the nemesis.
     pub(crate) fn stop(&mut self) {
         self.stopped = true;
     }
@@ -145,7 +145,7 @@ impl Faults {
         !self.stopped
     }
 
-    /// Follows another nemesis from now on, and returns the present one.
+    /// Replaces the scheduler, and returns the previous scheduler.
     pub(crate) fn replace(&mut self, scheduler: FaultScheduler) -> FaultScheduler {
         std::mem::replace(&mut self.scheduler, scheduler)
     }
@@ -189,12 +189,12 @@ impl Faults {
         })
     }
 
-    /// The node that leads the latest term, among these.
+    /// The leader of the latest term among `nodes`.
     pub(crate) fn leader(&self, nodes: &[NodeId]) -> Option<NodeId> {
         nodes.iter().filter_map(|node| Some((self.leaders.get(node)?, *node))).max().map(|(_, node)| node)
     }
 
-    /// A number that no fault of the run had.
+    /// A fault id that the run has not used.
     pub(crate) fn unused_id(&self) -> FaultId {
         FaultId(self.last_id.map_or(0, |id| id.0.wrapping_add(1)))
     }
@@ -202,7 +202,8 @@ impl Faults {
     /// The nemesis's commands for now.
     pub(super) fn due(&mut self, now: Time, world: &mut dyn World) -> Vec<FaultCommand> {
         let running = world.running();
-        // A closed loop waits for the successor of a dead leader, and must not take its predecessor for that.
+        // A closed loop waits for the successor of a dead leader, and must not mistake an earlier leader for
+        // the successor.
         let leader = self.leader(if self.scheduler.closed_loop().is_some() { &self.nodes } else { &running });
         let is_settled = self.ending.0.is_empty() && self.membership.is_settled();
         self.scheduler.observe_ready(is_settled, || world.ready());
@@ -214,8 +215,8 @@ impl Faults {
         commands
     }
 
-    /// What becomes of a command of the nemesis while operational faults take their time. A fault in progress is healed later,
-    /// and a node does not get the same one twice at a time.
+    /// Filters a nemesis command while operational faults are in progress. Their healing is deferred, and a
+    /// node never gets the same fault twice at once.
     pub(super) fn admit(&mut self, command: FaultCommand, world: &mut dyn World) -> Option<FaultCommand> {
         match command {
             FaultCommand::Heal { id } if !world.prepare_heal(id) => {
@@ -238,7 +239,7 @@ impl Faults {
         }
     }
 
-    /// Why the last change of the membership had no answer, if it had none.
+    /// The error of the last membership change, if it got no answer.
     pub(super) fn membership_error(&self) -> Option<&str> {
         self.membership.error.as_deref()
     }
@@ -262,22 +263,23 @@ impl Faults {
         is_change
     }
 
-    /// Whether the membership is as the active faults want it.
+    /// Whether the membership matches the target of the active faults.
     pub(super) fn membership_is_settled(&self) -> bool {
         self.membership.is_settled()
     }
 
-    /// If a request to leave may have been late: when the last one has arrived. Those nodes are then to be added again.
+    /// If requests to leave may have been delayed, marks their nodes to be added again and returns the latest
+    /// arrival time.
     pub(super) fn expect_late_changes(&mut self) -> Option<Time> {
         self.late_until.take().filter(|_| self.membership.forget_answers())
     }
 
-    /// When every message has arrived that a healed fault held back. Until then, that fault is not over.
+    /// When the last message delayed by a healed fault arrives. The fault has an effect until then.
     pub(super) fn last_arrival(&self) -> Time {
         self.last_arrival
     }
 
-    /// The longest time for which the active faults hold a message back, on these links.
+    /// The longest message delay of the active faults, on the links that `counts` selects.
     fn longest_delay(&self, counts: fn(&Link) -> bool) -> Duration {
         let delay = |disruption: &Disruption| match disruption {
             Disruption::Links { links, rule, .. } if links.iter().any(counts) => rule.longest_delay(),

@@ -10,13 +10,13 @@ use super::{Completed, Failure, Halt, Interpreter, Step, after};
 
 /// The pause before a read that failed is repeated.
 const RETRY: Duration = Duration::from_millis(100);
-/// Reads that succeed go on for up to so many recovery timeouts for each key. A queue may never get empty.
+/// Time limit for successful reads, in recovery timeouts per key. A queue may never become empty.
 const MAX_TIMEOUTS: u32 = 10;
 
 /// The final reads through one node.
 struct Reader {
     left: VecDeque<Invocation>,
-    /// The node that it asks first.
+    /// The node to ask first.
     node: NodeId,
     fallback: Fallback,
     /// When its next request is due; `None` while one is open, and at the end.

@@ -22,7 +22,7 @@ pub(crate) enum Halt {
     Ended(Ended),
     /// The system has not done what was expected.
     Failed(Box<Failure>),
-    /// The record has the reason already, such as a crash.
+    /// The reason, such as a crash, is already recorded.
     Reported,
     /// The harness has failed.
     Error(InterpreterError),
@@ -57,7 +57,7 @@ impl Failure {
         Failure { class, anomaly, missed: None }
     }
 
-    /// Something has not happened in the time up to now.
+    /// A liveness failure: the expected event did not occur within `waited`.
     pub(crate) fn liveness(name: &str, waited: Duration, text: &str) -> Failure {
         Failure::late(name, Deadline::Timeout(waited), waited, text)
     }
@@ -67,7 +67,7 @@ impl Failure {
         Failure { missed: Some((deadline, period)), ..Failure::new(Class::Liveness, name, text) }
     }
 
-    /// The same, with the operation that shows it.
+    /// Attaches the operation that shows the failure.
     pub(super) fn shown_by(mut self, op: &Op) -> Failure {
         self.anomaly.key.clone_from(&op.key);
         self.anomaly.events.push(op.index);
@@ -76,7 +76,7 @@ impl Failure {
 }
 
 impl Interpreter<'_> {
-    /// Records how a check has ended. A success has its summary.
+    /// Records the result of a check. `Ok` holds its summary.
     pub(crate) fn conclude(&mut self, check: &str, result: Step<String>) -> Result<(), InterpreterError> {
         match result {
             Ok(summary) if self.crashed.is_empty() => {
@@ -185,7 +185,8 @@ impl Interpreter<'_> {
         self.crashed.insert(node);
     }
 
-    /// As after a crash, the system need not recover without this node. But it is no violation.
+    /// As after a crash, the system need not recover without this node. Losing control of a node is not a
+    /// violation, though.
     pub(super) fn report_lost_control(&mut self, node: NodeId) {
         self.crashed.insert(node);
         let text =

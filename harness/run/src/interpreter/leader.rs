@@ -1,20 +1,20 @@
 //! Infers the leader of a system that does not report one.
 //!
-//! If one node acknowledges all writes, whichever node clients ask first, that is the leader. Otherwise it is the centre of the
-//! traffic between nodes, if there clearly is one.
+//! If one node acknowledges all writes, whichever node clients ask first, that node is the leader. Otherwise
+//! the leader is the centre of the traffic between nodes, if there clearly is one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{Link, NodeId, Time};
 
-/// So many writes in a row at one node are evidence.
+/// Number of consecutive writes that a node must acknowledge to be considered the leader.
 const STREAK: u32 = 5;
-/// The time between two looks at the traffic, and the fewest messages of a centre.
+/// The interval between traffic samples, and the minimum message count of a traffic centre.
 const INTERVAL: Duration = Duration::from_millis(250);
 const MESSAGES: u64 = 20;
 
-/// What shows the leader.
+/// How the leader was inferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
     Writes,
@@ -25,19 +25,19 @@ pub(super) enum Evidence {
 pub(super) struct Inference {
     pub(super) evidence: Option<Evidence>,
     leader: Option<NodeId>,
-    /// The nodes that have acknowledged writes since a leader last did so alone.
+    /// The nodes that have acknowledged writes since a leader was last the only writer.
     writers: BTreeSet<NodeId>,
     /// The node of the last writes, their number, and whether another node was asked first.
     streak: Option<(NodeId, u32, bool)>,
-    /// The messages to and from each node at the last look, and the centre then.
+    /// The message count of each node, and the traffic centre, at the last sample.
     messages: BTreeMap<NodeId, u64>,
     centre: Option<NodeId>,
     next_look: Time,
 }
 
 impl Inference {
-    /// Handles a write that `node` has acknowledged, and returns the leader if that is a new one. Only before the first fault
-    /// does a redirection show how the system works.
+    /// Handles a write that `node` has acknowledged, and returns the leader if it changed. Redirects reveal
+    /// the system's design only before the first fault.
     pub(super) fn observe_write(
         &mut self,
         first: NodeId,
@@ -66,7 +66,7 @@ impl Inference {
         }
     }
 
-    /// Looks at the messages that each link has delivered, if that is due. Returns the leader if that is a new one.
+    /// Samples the message counts of the links, if a sample is due. Returns the leader if it changed.
     pub(super) fn observe_traffic(
         &mut self,
         now: Time,
@@ -88,7 +88,7 @@ impl Inference {
         recent.sort_unstable();
         let [.., (second, _), (most @ MESSAGES.., node)] = recent[..] else { return None };
         self.messages = messages;
-        // The centre of a star has at least twice as many as the others.
+        // The centre must have at least 1.5 times as many messages as any other node.
         let centre = (most * 2 >= second * 3).then_some(node);
         if std::mem::replace(&mut self.centre, centre) != Some(node) || centre.is_none() {
             return None;

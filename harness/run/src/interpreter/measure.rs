@@ -17,7 +17,7 @@ use crate::nemesis::FaultCommand;
 const MAX_WARM_UP: Duration = Duration::from_secs(10);
 /// For how long a system must serve clients, with all nodes ready, before the measurement ends.
 const CALM: Duration = Duration::from_secs(1);
-/// How much longer it lasts after a fault of links. A node may disturb the others only when its connections work again.
+/// Extra measurement time after a link fault. A node may disturb the others only once it has reconnected.
 const RECONNECT: Duration = Duration::from_secs(2);
 /// The time between the steady state and the first fault of a trial, in which the costs are read.
 pub const STEADY_MARGIN: Duration = Duration::from_millis(250);
@@ -36,7 +36,7 @@ pub(super) struct Meter {
     served: (Time, Time),
     /// Whether the last write that ended has not succeeded. Mismatches are ignored.
     writes_fail: bool,
-    /// The same for the last read.
+    /// Whether the last completed read did not succeed.
     reads_fail: bool,
 }
 
@@ -70,7 +70,7 @@ impl Meter {
         }
     }
 
-    /// Records a command of the nemesis, which has these events before and after it.
+    /// Records a nemesis command. `ops` are the history events before and after the command.
     pub(super) fn fault(&mut self, command: &FaultCommand, ops: &[Op]) {
         let [before, after] = ops else { return };
         match command {
@@ -120,7 +120,8 @@ impl Interpreter<'_> {
         let warm = self
             .run_clients_until(self.recovery.timeout(), &|run| run.record.totals.ok > 0)
             .and_then(|()| self.run_clients(MAX_WARM_UP.min(measure.steady.unwrap_or_default() / 2)));
-        // The limits must say that nothing was left to measure.
+        // If the workload completed during warm-up, continue, so that the limits report the missing
+        // measurement.
         if !matches!(warm, Err(Halt::Ended(Ended::Complete))) {
             warm?;
         }

@@ -63,7 +63,7 @@ use writes::Writes;
 
 /// The interval at which the interpreter flushes the history and checks for an interruption.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
-/// The most violations that are kept of each check.
+/// Maximum number of violations kept per check.
 const MAX_KEPT: usize = 20;
 
 /// Why a run could not go on.
@@ -140,7 +140,7 @@ impl<'a> Interpreter<'a> {
         workload.set_nodes(&|request| roles.serving(request));
         let timeouts = Timeouts {
             run: plan.time_limit,
-            // A long time to start says little about the time to notice a failure.
+            // A slow start says little about how long failure detection takes.
             recovery: if plan.system.recovery.is_adaptive {
                 rashomon_core::Recovery::PROGRAM.timeout
             } else {
@@ -259,7 +259,8 @@ impl<'a> Interpreter<'a> {
         self.run_clients_until(duration, &|_| false)
     }
 
-    /// The same, but only until `is_done`. That is checked after each invocation, and after events.
+    /// Runs the workload and the nemesis for `duration` or until `is_done`, which is checked after
+    /// invocations and events.
     pub(crate) fn run_clients_until(&mut self, duration: Duration, is_done: &dyn Fn(&Self) -> bool) -> Step {
         let end = self.world.now() + duration;
         loop {
@@ -316,7 +317,8 @@ impl<'a> Interpreter<'a> {
         Ok(())
     }
 
-    /// Handles the next event before `until`, if there is one. Returns the operation that it has ended.
+    /// Handles the next event before `until`, if there is one. Returns the operation that the event
+    /// completed.
     fn next_completion(&mut self, until: Time) -> Step<Option<Completed>> {
         self.check_interruption()?;
         self.tick()?;

@@ -1,8 +1,8 @@
-//! What the interpreter learns about a system from outside, and the clients that help with that.
+//! Black-box observation of a system, and the clients that support it.
 //!
 //! Clients that follow a leader all end up on one side of a partition, or blocked at a paused node. So with
-//! [`both_sides`](crate::Plan::both_sides), half of them stay on the side of their own node. And each node has a *reader*, which
-//! asks it for what another node has just acknowledged.
+//! [`both_sides`](crate::Plan::both_sides), half of them stay on the side of their own node. And each node
+//! has a *reader*, which reads back from that node the writes that another node has just acknowledged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use super::{Interpreter, InterpreterError, Open};
 use crate::nemesis::Reached;
 use crate::plan::Plan;
 
-/// The least time between two reads of a reader around a fault, and at other times.
+/// Minimum interval between a reader's reads: around a fault, and at other times.
 const BUSY: Duration = Duration::from_millis(40);
 const QUIET: Duration = Duration::from_millis(400);
-/// After so long without a write, the workload may have none left, or its keys may be full or locked.
+/// After this long without a write, the workload may be out of writes, or its keys may be full or locked.
 const STALL: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
@@ -45,7 +45,7 @@ impl ExternalView {
 }
 
 impl Interpreter<'_> {
-    /// Removes the nodes on other sides from those that a client tries, if it stays on its side.
+    /// If the client stays on its side of a partition, removes the nodes on other sides from `nodes`.
     pub(super) fn keep_side(&self, thread: usize, nodes: &mut Vec<NodeId>) {
         if self.plan.both_sides
             && ((thread / self.nodes.len()).is_multiple_of(2) || self.observation.is_reader(thread))
@@ -126,7 +126,7 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Looks for the centre of the traffic. A fault makes one where there is no leader.
+    /// Looks for the centre of the traffic. A fault can create a centre even in a leaderless system.
     pub(super) fn observe_traffic(&mut self, now: Time) {
         let Some(inference) = &mut self.observation.inference else { return };
         if inference.evidence.is_some() || self.faults.changed == Time::ZERO {

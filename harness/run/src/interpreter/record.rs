@@ -1,4 +1,4 @@
-//! What is recorded about a run.
+//! The record of a run, and the sinks for its events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ pub trait Sink {
     fn op(&mut self, op: &Op) -> Result<(), StoreError>;
     /// Writes an entry of the schedule. It must be on disk when this returns.
     fn schedule(&mut self, entry: &ScheduleEntry) -> Result<(), StoreError>;
-    /// Takes note of a probe, if something is made of probes.
+    /// Records a probe. The default ignores it.
     fn probe(&mut self, _at: Time, _node: NodeId, _probe: &AnyProbe) {}
     /// Writes everything that is still buffered.
     fn flush(&mut self) -> Result<(), StoreError>;
@@ -70,7 +70,7 @@ pub struct Files {
     pub history: HistoryWriter,
     /// `schedule.jsonl`.
     pub schedule: ScheduleWriter,
-    /// The probes, of which `state.json` is made in the end.
+    /// The probes from which `state.json` is built at the end.
     pub state: StateRecorder,
 }
 
@@ -110,15 +110,15 @@ pub struct Record {
     pub(crate) messages: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
     pub(crate) final_reads: std::ops::Range<u64>,
-    /// Its statistics.
+    /// The statistics of the run.
     pub totals: Totals,
-    /// What was measured, if the plan asks for that.
+    /// The measurement, if the plan requests one.
     pub measurement: Option<Box<Measurement>>,
     /// What each requested kind of fault did.
     pub coverage: BTreeMap<FaultKind, Coverage>,
     /// The violated invariants, each with the time of the probe that violated it.
     pub violations: Vec<(Time, Violation)>,
-    /// Whether one of them must always hold, and not only after recovery.
+    /// Whether a violated invariant is a safety invariant, as opposed to a recovery invariant.
     pub is_unsafe: bool,
     /// Allowed behaviour that looks like a bug and was observed.
     pub controls: Vec<SeenControl>,
@@ -130,11 +130,11 @@ pub struct Record {
     pub problems: Vec<Problem>,
     /// The verdicts of the interpreter itself: on replies, crashes, scenarios and recovery.
     pub checks: Vec<Verdict>,
-    /// What a reader of the verdict should know.
+    /// Notes to show with the verdict.
     pub notes: Vec<Note>,
     /// The errors of operations.
     pub errors: ErrorTally,
-    /// Why it ended.
+    /// Why the run ended.
     pub ended: Ended,
     /// The kind of fault of each note with details.
     pub(crate) detailed: Vec<FaultKind>,
@@ -204,7 +204,7 @@ impl Record {
         false
     }
 
-    /// Makes notes of the first things that operational faults of a kind did. The schedule has them all.
+    /// Adds notes for the first few details of a kind of operational fault. The schedule has all details.
     pub(super) fn add_details(&mut self, kind: FaultKind, details: &[String]) {
         const MAX_DETAILS: usize = 3;
         for detail in details {

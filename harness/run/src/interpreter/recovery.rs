@@ -1,7 +1,7 @@
 //! Enforces the recovery timeout of a program after every fault, and not only at the end of the run.
 //!
-//! The timeout starts when no fault is active any more. Reads and writes must each succeed again before it ends. Only
-//! failed operations are evidence against that, so a system is not late merely because no client has asked it.
+//! The timeout starts when no fault is active any more. Reads and writes must each succeed again before it
+//! expires. Only failed operations count as evidence, so an idle system is never late.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub(super) struct RecoveryWatch {
 struct Progress {
     /// When the last successful operation was invoked.
     succeeded: Option<Time>,
-    /// When the first operation of this recovery was invoked that failed.
+    /// Invocation time of the first failed operation of this recovery.
     failing_since: Option<Time>,
 }
 

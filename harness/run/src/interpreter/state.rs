@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use rashomon_core::{AnyProbe, NodeId, RecordedView, StateView, Time};
 
-/// How long a probe waits for earlier ones of other nodes. Real processes write their probes to pipes of their own.
+/// How long a probe is buffered for reordering. Real processes write their probes to separate pipes.
 const WAIT: Duration = Duration::from_millis(500);
 
 /// Passes the probes of a run to the views of the system, in the order of their times.
 #[derive(Debug, Default)]
 pub struct StateRecorder {
     views: Vec<StateView<AnyProbe>>,
-    /// By time, and by their number among all probes.
+    /// Buffered probes, keyed by time and sequence number.
     waiting: BTreeMap<(Time, u64), (NodeId, AnyProbe)>,
     received: u64,
 }
@@ -32,7 +32,7 @@ impl StateRecorder {
         self.pass_on(at - WAIT);
     }
 
-    /// Passes on the probes from before a time.
+    /// Passes the probes from before `end` to the views.
     fn pass_on(&mut self, end: Time) {
         while let Some(first) = self.waiting.first_entry().filter(|first| first.key().0 < end) {
             let ((at, _), (node, probe)) = first.remove_entry();

@@ -29,7 +29,7 @@ struct FakeWorld {
     calls: Vec<(Time, Call)>,
     log: Vec<String>,
     healable: bool,
-    /// Until when n2 has not answered a request.
+    /// n2 has an unanswered request until this time.
     answered_at: Time,
 }
 
@@ -134,7 +134,7 @@ fn plan(text: &str) -> Plan {
 
 const CALM: &str = r#"{"version":1,"system":"raft","time-limit":"2s","rate":200,"nemesis":{"kinds":[]}}"#;
 
-/// What a correct register would say, roughly: enough for the workload to go on.
+/// Approximates the reply of a correct register, well enough for the workload to continue.
 fn reply(call: &Call) -> Outcome {
     let kind = call.body["type"].as_str().unwrap();
     let mut body = Body::new();
@@ -312,7 +312,7 @@ fn faults_are_healed_and_verified_before_the_final_reads() {
     let healed = memory.ops.iter().rposition(|op| op.f == "stop-partition").unwrap();
     let last_read = memory.ops.iter().rposition(|op| op.kind == Kind::Ok).unwrap();
     assert!(last_read > healed, "final reads come after the healing");
-    // Intent is recorded before acting, and what it did after.
+    // The intent is recorded before the action, and the effect after.
     let events: Vec<ScheduleEvent> = memory.schedule.iter().map(|entry| entry.event).collect();
     assert_eq!(events, [Intent, Injected, Intent, Injected, Healed, Healed]);
     let partition = &record.coverage[&rashomon_core::FaultKind::Partition];

@@ -1,4 +1,4 @@
-//! What precedes the first fault, for a system that is known only by what it does.
+//! The warm-up of a black-box system, before the first fault.
 //!
 //! A node that accepts connections may still be electing a leader, and a wrong system file makes every request fail. So the run
 //! waits until requests succeed. Then it learns which nodes serve clients: a node that does so now must do so at the end.
@@ -14,9 +14,10 @@ use crate::progress::{Event, Phase};
 
 /// The longest pause after a request that failed.
 const MAX_PAUSE: Duration = Duration::from_millis(640);
-/// A workload that has not tried to write after so many successes only reads.
+/// Number of successes without a write attempt after which a workload is considered read-only.
 const READS: u64 = 30;
-/// How often a node is asked before it counts as one that does not serve reads itself, and the pause in between.
+/// Number of attempts before concluding that a node does not serve reads itself, and the pause between
+/// attempts.
 const TRIES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(250);
 
@@ -77,7 +78,7 @@ impl Interpreter<'_> {
             others = self.unserved(read, &others, Fallback::Never)?;
         }
         let mut exempt = self.unserved(read, &others, Fallback::Redirect)?;
-        // Leaders change. So what one node does as a follower, any node may do later.
+        // Leaders change, so any node may later behave as the current followers do.
         let usual = if others.len() > exempt.len() { Fallback::Redirect } else { Fallback::Never };
         if !exempt.is_empty() {
             let text = format!(
@@ -102,8 +103,8 @@ impl Interpreter<'_> {
 
     /// Sends a read to each of these nodes, and returns those for which it fails.
     fn unserved(&mut self, read: &Invocation, nodes: &[NodeId], fallback: Fallback) -> Step<Vec<NodeId>> {
-        // A checker would take it for a final read. But one with an effect, such as a dequeue, must be in the history, as
-        // an ordinary one.
+        // A checker would mistake this read for a final read. But a read with an effect, such as a dequeue,
+        // must be recorded, as an ordinary operation.
         self.is_recording = !self.clients.inner().request(read).read_only;
         let value = if self.is_recording && read.value == "final" { Value::Null } else { read.value.clone() };
         for node in nodes {

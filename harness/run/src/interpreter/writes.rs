@@ -10,25 +10,26 @@ use rashomon_results::Ended;
 use super::health::node_of;
 use super::{Failure, Interpreter, Open, Step, names};
 
-/// So many writes in a row must succeed at the node that was asked first, to show that every node accepts writes.
+/// Number of consecutive writes that must succeed at the first node asked, to show that every node accepts
+/// writes.
 const STREAK: u32 = 30;
 /// The mean time between two operations for each node that must accept a write at the end.
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What has become of the writes of a run.
+/// The outcomes of the writes of a run.
 #[derive(Default)]
 pub(super) struct Writes {
-    /// Whether one was tried.
+    /// Whether any write was attempted.
     is_tried: bool,
-    /// The keys of those that succeeded.
+    /// The keys of successful writes.
     keys: BTreeSet<Option<String>>,
-    /// The nodes that have acknowledged one.
+    /// The nodes that have acknowledged a write.
     nodes: BTreeSet<NodeId>,
-    /// How many in a row succeeded at the node that was asked first, and at which nodes.
+    /// The number of consecutive writes that succeeded at the first node asked, and those nodes.
     streak: (u32, BTreeSet<NodeId>),
-    /// Whether a streak has shown that every node accepts them.
+    /// Whether a streak has shown that every node accepts writes.
     is_symmetric: bool,
-    /// The last one that did not succeed.
+    /// The last write that did not succeed.
     last_failed: Option<(Invocation, Op)>,
 }
 
@@ -64,9 +65,10 @@ impl Interpreter<'_> {
         serving.flat_map(|(_, nodes)| nodes).copied().collect()
     }
 
-    /// Counts an operation if it is a write. One that found another value than it expected is `ok`, but no success.
+    /// Counts an operation if it is a write. A compare-and-set mismatch is `ok`, but not a success.
     pub(super) fn observe_write(&mut self, open: &Open, op: &Op, is_success: bool) {
-        // Only of a black box is there more to learn than that one write succeeds.
+        // Reference systems need only one successful write. For black boxes, also track which nodes accept
+        // writes.
         let is_known = !self.plan.system.kind.is_black_box() && !self.writes.nodes.is_empty();
         if is_known || op.kind == Kind::Ok && !is_success || !self.clients.inner().is_write(&open.invocation)
         {
@@ -102,8 +104,8 @@ impl Interpreter<'_> {
         let needed = if self.writes.is_symmetric { self.servers().len() } else { 1 };
         (self.writes, self.is_recording) = (Writes::default(), false);
         let timeout = self.recovery.timeout();
-        // A system may be healthy, and too slow for its clients. So in the second half they send less and wait longer.
-        // At last each client sends often, since its session may expire between two requests.
+        // A healthy system may be too slow for its clients, so in the second half they send less and wait
+        // longer. Finally each client sends often, since its session may expire between requests.
         let (usual, often) =
             (WRITE_INTERVAL / needed as u32, WRITE_INTERVAL / self.pool.concurrency() as u32);
         for (interval, factor, duration) in

@@ -8,7 +8,7 @@ use rashomon_core::Rng;
 pub(super) struct Bag<T> {
     all: Vec<T>,
     left: Vec<T>,
-    /// How often it was filled.
+    /// Number of times the bag was filled.
     rounds: u64,
 }
 
@@ -25,7 +25,7 @@ impl<T: Clone> Bag<T> {
         self.all.contains(item)
     }
 
-    /// Draws one of its items again, as soon as each has been drawn once.
+    /// Returns `item` to the bag, to be drawn as soon as every item has been drawn once.
     pub(super) fn put_back(&mut self, item: T) {
         self.left.insert(if self.rounds > 1 { self.left.len() } else { 0 }, item);
     }

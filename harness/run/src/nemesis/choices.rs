@@ -27,7 +27,7 @@ impl ClockError {
         [ClockError::Ahead, ClockError::Behind, ClockError::Strobe, ClockError::Fast, ClockError::Slow];
 
     fn draw(self, doublings: u32, rng: &mut Rng) -> Skew {
-        // Each power of two as often as the others.
+        // Each power of two is equally likely.
         let by = Duration::from_millis(50) * (1 << rng.random_range(0..=doublings));
         let percent = rng.random_range(1..=20);
         match self {
@@ -44,7 +44,7 @@ impl ClockError {
 
 #[derive(Debug)]
 pub(super) struct Choices {
-    /// Whose messages a fault changes: those between nodes, or those of clients. Empty if it is always the former.
+    /// Whether a message fault targets node or client traffic. Empty if it always targets node traffic.
     messages: Bag<Target>,
     shapes: Bag<Shape>,
     directions: Bag<Direction>,
@@ -54,9 +54,9 @@ pub(super) struct Choices {
     changes: Bag<Reconfiguration>,
     /// How late a message may arrive.
     late: Option<Duration>,
-    /// Clocks jump by up to 50 ms, doubled so many times.
+    /// The largest clock jump is 50 ms times 2 to this power.
     doublings: u32,
-    /// Nodes that a third of the faults target again.
+    /// The previous targets, which a third of the faults reuse.
     pub(super) last: Vec<NodeId>,
 }
 
@@ -79,7 +79,8 @@ impl Choices {
                 Target::Majority,
                 Target::All,
             ]),
-            // The other nodes still have what a minority loses. Only a majority reveals unsynced records.
+            // The other nodes still have the data that a minority loses. Only a majority reveals unsynced
+            // records.
             power_targets: Bag::new(vec![Target::All, Target::Majority, Target::All, Target::Leader]),
             clock_errors: Bag::new(ClockError::ALL.to_vec()),
             changes: Bag::new(vec![Reconfiguration::Shrink, Reconfiguration::Grow, Reconfiguration::Replace]),
@@ -134,7 +135,7 @@ impl Choices {
             FaultKind::Corrupt => Fault::Corrupt { target: all, percent: rng.random_range(10..=40) },
             FaultKind::Bandwidth => Fault::Bandwidth {
                 target: all,
-                // From 4 to 64 kB/s, each power of two as often as the others.
+                // From 4 to 64 kB/s, each power of two equally likely.
                 bytes_per_second: 4_000 << rng.random_range(0..=4_u32),
                 queue: Duration::from_millis(rng.random_range(50..=1000)),
             },

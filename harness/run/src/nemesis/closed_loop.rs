@@ -12,22 +12,22 @@ use super::FaultCommand;
 use super::cycles::{CycleStep, Cycles};
 use crate::plan::Random;
 
-/// How often it looks at the system while it waits.
+/// Polling interval while waiting for the system.
 const POLL: Duration = Duration::from_millis(20);
 /// For how long a system works undisturbed after it has recovered, and before the first fault.
 const CALM: Duration = Duration::from_millis(500);
 /// The longest wait for an event.
 const EVENT_LIMIT: Duration = Duration::from_secs(2);
-/// The most kinds of event that trigger faults.
+/// Maximum number of event kinds that trigger faults.
 const MAX_EVENTS: usize = 100;
-/// The time that is kept for each kind that has not had its cycle, if the run is long enough.
+/// The time reserved for each fault kind that has not had its cycle, if the run is long enough.
 const RESERVE: Duration = Duration::from_secs(4);
-/// The fewest mixed cycles of a run.
+/// Minimum number of mixed cycles per run.
 const MIXED_CYCLES: u32 = 3;
 /// How often a kind that has not taken effect gets another cycle.
 const RETRIES: usize = 2;
 
-/// The times that a closed loop starts from.
+/// The initial timeouts of a closed loop.
 #[derive(Clone, Copy, Debug)]
 pub struct Timeouts {
     /// The time limit of the run.
@@ -38,12 +38,12 @@ pub struct Timeouts {
     pub request: Duration,
 }
 
-/// What the faults have made the system do.
+/// The system's reactions to the faults.
 #[derive(Debug, Default)]
 pub struct Reached {
     /// How often a leader was replaced after a fault had hit it.
     pub failovers: u64,
-    /// How often a node got ready again after a fault had ended it.
+    /// Number of times a node became ready again after a fault had stopped it.
     pub restarts: u64,
     /// How many faults followed an event.
     pub triggered: u64,
@@ -58,7 +58,7 @@ struct Active {
     id: FaultId,
     kind: FaultKind,
     is_background: bool,
-    /// The nodes that it takes away from the others.
+    /// The nodes that the fault stops or isolates.
     hit: Vec<NodeId>,
 }
 
@@ -70,7 +70,7 @@ pub struct ClosedLoop {
     pub(super) recovery_timeout: Duration,
     /// Whether all healed faults have ended. Rolling restarts and commands take a while.
     pub(super) is_settled: bool,
-    /// When one was last seen in progress.
+    /// When a healed fault was last seen in progress.
     last_unsettled: Time,
     at_least: Option<Duration>,
     reserve: Duration,
@@ -85,7 +85,7 @@ pub struct ClosedLoop {
     since: Time,
     /// Whether commands were just carried out, which may have taken a while.
     has_acted: bool,
-    /// `None` when it is done.
+    /// The next wake-up time; `None` when the loop is done.
     wake: Option<Time>,
     active: Vec<Active>,
     next_id: u32,
@@ -93,7 +93,7 @@ pub struct ClosedLoop {
     reaction_timeout: Duration,
     reaction: Option<Duration>,
     reacted: BTreeSet<FaultKind>,
-    /// When the latest write was invoked that each node has acknowledged.
+    /// For each node, the invocation time of the latest write that it acknowledged.
     progress: BTreeMap<NodeId, Time>,
     /// The nodes that have finished starting, and that no fault is still working on.
     pub(crate) ready: Vec<NodeId>,
@@ -188,7 +188,7 @@ impl ClosedLoop {
         (self.since, self.awaited) = (now, None);
     }
 
-    /// Does one step at most, so that the next one sees what that has changed.
+    /// Runs at most one step, so that the next step sees its effects.
     pub(super) fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
         if self.wake.is_none_or(|wake| wake > now) {
             return Vec::new();
@@ -266,7 +266,7 @@ impl ClosedLoop {
         Time::ZERO + self.timeouts.run.saturating_sub(self.reserve / 2)
     }
 
-    /// The time in which things happen in this system.
+    /// The system's time scale: the longer of its reaction time and half the request timeout, clamped.
     fn pace(&self) -> Duration {
         self.reaction.unwrap_or_default().max(self.timeouts.request / 2).clamp(CALM * 2, CALM * 6)
     }
@@ -310,12 +310,12 @@ impl ClosedLoop {
         FaultCommand::Heal { id }
     }
 
-    /// Whether a write has succeeded at another node than these, which was invoked during this step.
+    /// Whether a write invoked during this step has succeeded at a node outside `except`.
     fn has_progress(&self, except: &BTreeSet<NodeId>) -> bool {
         self.progress.iter().any(|(node, invoked)| *invoked > self.since + POLL && !except.contains(node))
     }
 
-    /// Each wait returns when it ends at the latest, which is `now` if it is over.
+    /// Like the other waits, returns its deadline, or `now` if the wait is over.
     fn await_reaction(&mut self, now: Time, may_repeat: bool, cluster: &Cluster<'_>) -> Time {
         let hit: BTreeSet<NodeId> =
             self.active.iter().flat_map(|active| active.hit.iter().copied()).collect();
@@ -352,7 +352,8 @@ impl ClosedLoop {
         if now >= end && may_repeat && !self.reacted.contains(&kind) {
             let longest = self.reached.no_reaction.entry(kind).or_default();
             *longest = waited.max(*longest);
-            // A crash is noticed sooner than silence, but not by any factor.
+            // Detecting a silent node takes longer than detecting a crash, but assume at most 8 times the
+            // known reaction time.
             let most = self
                 .reaction
                 .map_or(Duration::MAX, |reaction| (reaction * 8).max(first * 2))
@@ -393,14 +394,14 @@ impl ClosedLoop {
         let end = self.deadline(limit);
         if now >= self.since + limit {
             self.reached.gave_up = true;
-            // Another restart could repair it, and so hide that from the check at the end.
+            // Another restart could repair the system, and hide the failure from the final check.
             self.wake = None;
         }
         end
     }
 }
 
-/// The nodes that a disruption takes away from the others. Of a partition, those that no longer reach a majority.
+/// The nodes that a disruption stops or isolates. For a partition, the nodes that cannot reach a majority.
 fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
     let links = match disruption {
         _ if !disruption.kind().is_outage() => return Vec::new(),

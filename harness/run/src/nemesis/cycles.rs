@@ -27,7 +27,7 @@ pub(super) enum CycleStep {
     Linger(u32),
     /// Waits until the system has reacted to the active faults.
     React {
-        /// Whether the cycle is repeated with a longer timeout if it does not react.
+        /// Whether the cycle is repeated with a longer timeout if the system does not react.
         may_repeat: bool,
     },
     /// Waits for an event of the kind that has triggered the fewest faults.
@@ -50,7 +50,7 @@ enum Pattern {
     DuringRecovery,
     /// A node that is cut off or paused fails for good before it is back.
     Escalation,
-    /// Each new leader fails while the one before comes back.
+    /// Each new leader fails while its predecessor recovers.
     Chase,
 }
 
@@ -58,9 +58,9 @@ enum Pattern {
 pub(super) struct Cycles {
     choices: Choices,
     patterns: Bag<Pattern>,
-    /// The kinds that take nodes away from the others.
+    /// The fault kinds that make nodes unavailable.
     outages: Bag<FaultKind>,
-    /// Those of them that end processes, and the rest.
+    /// The outage kinds that end processes, and the remaining outage kinds.
     crashes: Bag<FaultKind>,
     cuts: Bag<FaultKind>,
     /// The kinds under which nodes go on working.
@@ -91,11 +91,11 @@ impl Cycles {
     /// The plain cycle of a kind.
     pub(super) fn plain(&mut self, kind: FaultKind, rng: &mut Rng) -> Vec<CycleStep> {
         let mut steps = match kind {
-            // Only then is there no node that still has what the others lose.
+            // Power off all nodes, so that no survivor keeps the unsynced data that the others lose.
             FaultKind::PowerOff => {
                 vec![CycleStep::Inject(Fault::PowerOff { target: Target::All }), linger(rng)]
             }
-            // Nothing shows whether an error was large enough, so there are many.
+            // There is no feedback on whether a clock error was large enough, so try many.
             FaultKind::Clock => {
                 (0..10).flat_map(|_| [self.any(kind, rng), pause(500, rng), CycleStep::Heal]).collect()
             }
@@ -130,7 +130,7 @@ impl Cycles {
         if (outage.is_none() || rng.random_ratio(2, 3))
             && let Some(other) = self.others.draw(rng)
         {
-            // These take nodes down themselves, for as long as they need.
+            // These faults take nodes down themselves, for as long as they need.
             if outage.is_none() || other.is_operational() || other.is_disk_error() {
                 return self.plain(other, rng);
             }
@@ -205,7 +205,7 @@ impl Cycles {
     }
 }
 
-/// A sleep of up to so many milliseconds.
+/// A sleep of up to `millis` milliseconds.
 fn pause(millis: u64, rng: &mut Rng) -> CycleStep {
     CycleStep::Sleep(Duration::from_millis(rng.random_range(millis / 5..=millis)))
 }

@@ -28,7 +28,7 @@ use script::ScriptedFaults;
 pub enum FaultCommand {
     /// Inject a fault.
     Inject {
-        /// Its number in the run.
+        /// The id of the fault.
         id: FaultId,
         /// The fault as the plan has it.
         fault: Fault,
@@ -37,14 +37,14 @@ pub enum FaultCommand {
     },
     /// Record that the fault found no target.
     Skip {
-        /// Its number in the run.
+        /// The id of the fault.
         id: FaultId,
         /// The fault as the plan has it.
         fault: Fault,
     },
     /// Heal a fault.
     Heal {
-        /// Its number in the run.
+        /// The id of the fault.
         id: FaultId,
     },
 }
@@ -77,7 +77,7 @@ impl FaultScheduler {
         FaultScheduler { rng, kind, start: Time::ZERO }
     }
 
-    /// The same for a plan that may have a closed loop.
+    /// Like [`Self::new`], but also supports a plan with a closed loop.
     pub fn observing(nemesis: &Nemesis, timeouts: Timeouts, mut rng: Rng) -> FaultScheduler {
         let Some(random) = nemesis.closed_loop() else {
             return FaultScheduler::new(nemesis, timeouts.run, rng);
@@ -86,7 +86,7 @@ impl FaultScheduler {
         FaultScheduler { rng, kind, start: Time::ZERO }
     }
 
-    /// Its state, if it is a closed loop.
+    /// The state of the closed loop, if the nemesis has one.
     pub fn closed_loop(&self) -> Option<&ClosedLoop> {
         if let Kind::ClosedLoop(closed) = &self.kind { Some(closed) } else { None }
     }
@@ -145,7 +145,7 @@ impl FaultScheduler {
         }
     }
 
-    /// How much of the run is over.
+    /// The time since the start of the run.
     fn elapsed(&self, now: Time) -> Time {
         Time::ZERO + now.since(self.start)
     }

@@ -34,19 +34,19 @@ pub(super) struct RandomFaults {
     retries: Vec<FaultKind>,
     /// The faults that begin with the first one, and last until the time limit.
     constant: Vec<Fault>,
-    /// Whether every clock has its own rate for as long.
+    /// Whether every clock has its own rate until the time limit.
     drifts: bool,
-    /// Whether they have begun.
+    /// Whether the constant faults have begun.
     has_begun: bool,
     choices: Choices,
     next_start: Option<Time>,
     next_id: u32,
     heals: BTreeMap<FaultId, Time>,
-    /// Power failures, whose disks are slow until then, and faults that wait for a probe.
+    /// Pending faults: power failures, which slow the disks first, and faults that wait for a probe.
     planned: BTreeMap<FaultId, Planned>,
     max_active: usize,
     triggered: bool,
-    /// One probe of each name that was emitted so far, and how often that was.
+    /// One sample of each probe name emitted so far, with its count.
     probes: Vec<(AnyProbe, u32)>,
     /// How often each kind of record was synced so far.
     records: BTreeMap<SyncKind, u32>,
@@ -58,18 +58,18 @@ type SyncKind = (u64, bool);
 /// A fault that begins later.
 #[derive(Debug)]
 struct Planned {
-    /// When it begins, or when it stops waiting for the probe.
+    /// When the fault begins, or stops waiting for its trigger.
     at: Time,
     fault: Fault,
-    /// The nodes that it targets, if they are known already, and the fault that slows their disks until then.
+    /// The targets of a power failure, if already known, and the fault that slows their disks beforehand.
     power_off: Option<(Disruption, FaultId)>,
-    /// What it waits for.
+    /// The event that the fault waits for.
     trigger: Option<Trigger>,
-    /// The node that did what it waited for.
+    /// The node that fired the trigger.
     source: Option<NodeId>,
 }
 
-/// What a fault waits for.
+/// An event that starts a fault.
 #[derive(Clone, Debug)]
 enum Trigger {
     /// A node emits such a probe.
@@ -114,7 +114,7 @@ impl RandomFaults {
         }
     }
 
-    /// Begins again at `now`, after all faults were healed. Their numbers begin at `unused` or later.
+    /// Begins again at `now`, after all faults were healed. New fault ids begin at `unused` or later.
     pub(super) fn resume(&mut self, now: Time, unused: FaultId) {
         self.heals.clear();
         self.planned.clear();
@@ -164,7 +164,8 @@ impl RandomFaults {
         }
     }
 
-    /// Whether a rare event may cause a fault. It often follows from the active faults, so it may add one to the most.
+    /// Whether a rare event may cause a fault. Active faults often cause such events, so the limit may be
+    /// exceeded by one.
     fn has_room(&self) -> bool {
         self.heals.len() + self.planned.len() <= self.max_active
     }
@@ -180,7 +181,8 @@ impl RandomFaults {
         self.triggered && self.kinds.contains(&FaultKind::PowerOff)
     }
 
-    /// Handles the beginning of a sync. A power failure that waits for it begins before its end.
+    /// Handles the beginning of a sync. A power failure that waits for this sync starts before the sync
+    /// completes.
     pub(super) fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins, rng: &mut Rng) {
         let SyncBegins { records, has_sent, takes } = sync;
         let bits = || (0..=records.checked_ilog2().unwrap_or(0)).map(|kind| 1 << kind);
@@ -195,7 +197,7 @@ impl RandomFaults {
         for kind in kinds() {
             let count = self.records.entry(kind).or_default();
             *count = count.saturating_add(1);
-            // If the node has sent something, others may know what it is about to forget.
+            // If the node has sent a message, other nodes may have seen the state that it is about to lose.
             if is_hit(*count, if has_sent { 1 } else { 2 }, rng) && self.has_room() {
                 self.strike(FaultKind::PowerOff, node, now + up_to(takes, rng), rng);
             }
@@ -207,7 +209,8 @@ impl RandomFaults {
         while let Some((id, planned)) = take_due(&mut self.planned, |planned| planned.at <= now) {
             let Planned { mut fault, power_off, source, .. } = planned;
             if let Some((mut disruption, slow_disk)) = power_off {
-                // Some mistakes show if the other nodes remember more than this one, and some if all have lost the same.
+                // Some bugs appear only if this node alone loses data, others only if all nodes lose the same
+                // data.
                 let alone = source.filter(|node| disruption.nodes().contains(node) && rng.random_bool(0.5));
                 if let Some(node) = alone {
                     disruption = Disruption::PowerOff { nodes: vec![node] };

@@ -14,7 +14,7 @@ use rashomon_core::{Call, FaultId, MembershipChange, NodeId, Outcome, Time, Worl
 const FIRST_PROCESS: u64 = 1 << 48;
 /// The pause before a change is requested again.
 const RETRY: Duration = Duration::from_millis(50);
-/// The most changes that are requested at the same time.
+/// Maximum number of concurrent change requests.
 const AT_ONCE: usize = 2;
 
 /// The wanted and the known members of the cluster.
@@ -32,17 +32,17 @@ pub(super) struct Membership {
     open: Vec<Open>,
     next_try: Time,
     calls: u64,
-    /// Why the outcome of the last change is unknown, if it is.
+    /// The error of the last change, if its outcome is unknown.
     pub(super) error: Option<String>,
 }
 
-/// The memberships that one fault wants, one after the other.
+/// The sequence of target memberships of one fault.
 #[derive(Debug)]
 struct WantedSteps {
     steps: Vec<BTreeSet<NodeId>>,
-    /// The index of the present one.
+    /// The index of the current step.
     at: usize,
-    /// The number of changes that the system acknowledged for it.
+    /// The number of changes that the system acknowledged for this fault.
     changes: u64,
 }
 

@@ -2,7 +2,7 @@ use rashomon_core::{Disruption, Event, FaultKind, Impact, Map, MembershipChange,
 
 use super::*;
 
-/// A world that remembers what it was asked.
+/// A world that records its calls.
 #[derive(Default)]
 struct Office {
     nodes: Vec<NodeId>,
@@ -55,7 +55,7 @@ impl Desk {
         Desk { membership: Membership::new(nodes), world }
     }
 
-    /// What is asked next, which ends like this.
+    /// Returns the next requested change, and completes it with `outcome`.
     fn asked(&mut self, outcome: &Outcome) -> Option<MembershipChange> {
         let before = self.world.calls.len();
         self.world.now = self.membership.next_due()?.max(self.world.now);
@@ -120,7 +120,7 @@ fn a_refused_or_unanswered_change_is_requested_again() {
     assert_eq!(desk.asked(&Outcome::Fail("not the leader".into())), leave);
     assert!(desk.membership.next_due() > Some(desk.world.now), "after a pause");
     assert_eq!(desk.asked(&Outcome::Info("no answer".into())), leave);
-    // It may have left: that is unknown until the system says that it is back.
+    // The node may have left. Its membership is unknown until the system confirms that it has rejoined.
     assert_eq!(desk.membership.heal(FAULT), 0);
     assert!(!desk.membership.is_settled());
     assert_eq!(desk.done(), Some(Add(NodeId(4))));
