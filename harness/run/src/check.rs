@@ -28,7 +28,7 @@ pub struct Limits {
     pub time: Duration,
     /// Memory for each checker, in bytes.
     pub bytes: usize,
-    /// The longest history that is read into memory, in bytes of its file. A longer one is checked while it is read.
+    /// Maximum file size in bytes of a history that is checked in memory. Longer histories are streamed.
     pub in_memory: u64,
 }
 
@@ -38,7 +38,7 @@ impl Default for Limits {
     }
 }
 
-/// Runs each of the named checkers. The verdict of one that panics is `unknown`.
+/// Runs each of the named checkers. The verdict of a checker that panics is `unknown`.
 ///
 /// Transactions are checked by the `isolation` level, or else by the strongest.
 pub fn ask(names: &[&str], isolation: Option<Level>, history: &History, limits: Limits) -> Vec<Verdict> {
@@ -80,13 +80,13 @@ pub(crate) fn ask_run(
     limits: Limits,
 ) -> Vec<Verdict> {
     let mut verdicts = ask(names, plan.isolation, history, limits);
-    // Its time is linear in the length of the history, so it also runs if a search has used up the limit.
+    // The durability check takes linear time, so it also runs if a search has used up the limit.
     let budget = Budget::new(limits.bytes, &|| false);
     verdicts.extend(durability(names, plan, record).map(|checker| ask_one(&checker, history, &budget)));
     verdicts
 }
 
-/// Whether a checker checks each key as an object of its own.
+/// Whether a checker treats each key as an independent object.
 pub(crate) fn is_by_key(checker: &str) -> bool {
     find(checker).is_some_and(|entry| entry.is_by_key)
 }
@@ -99,10 +99,10 @@ pub(crate) struct Streamed {
     pub(crate) excerpt: History,
 }
 
-/// How many bytes of a history each second of additional time is for.
+/// The time limit grows by one second per this many bytes of history.
 const BYTES_PER_SECOND: u64 = 10 << 20;
 
-/// The same as [`ask_run`] for a history in a file, which is read several times and never in memory as a whole.
+/// Like [`ask_run`], but streams the history from a file in several passes.
 pub(crate) fn ask_file(
     names: &[&str],
     isolation: Option<Level>,

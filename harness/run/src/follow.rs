@@ -12,11 +12,11 @@ use rashomon_core::{History, Op, Process, Validity};
 use crate::check::{self, Limits};
 use crate::progress::{Event, Observer};
 
-/// The shortest pause between two looks at the history.
+/// Minimum pause between two checks of the history.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The most events in memory.
+/// Maximum number of events in memory.
 const MAX_EVENTS: usize = 40_000;
-/// The most forgotten keys whose names are kept.
+/// Maximum number of forgotten keys whose names are kept.
 const MAX_FORGOTTEN: usize = 1_000;
 /// A history that takes longer to check is checked at the end of the run only.
 const LONGEST: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ pub(crate) struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    /// Passes every event on to `observer`, and checks the history by those of the checkers that can do so early.
+    /// Forwards every event to `observer`, and runs the checkers that support incomplete histories.
     pub(crate) fn new(
         observer: &'a mut dyn Observer,
         checkers: &[&'static str],
@@ -43,7 +43,7 @@ impl<'a> Follower<'a> {
             .copied()
             .filter(|name| find(name).is_some_and(|entry| entry.is_conclusive))
             .collect();
-        // It ends soon after the run, when no more events can come.
+        // The thread ends soon after the run, when no more events can come.
         thread::spawn(move || {
             if let Some(violation) = first_violation(&received, &checkers, isolation) {
                 let _ = report.send(violation);
@@ -56,7 +56,7 @@ impl<'a> Follower<'a> {
 impl Observer for Follower<'_> {
     fn event(&mut self, event: &Event<'_>) {
         match event {
-            // This fails once the history has become too long to follow, which changes nothing.
+            // Sending fails once the history is too long to follow, which is harmless.
             Event::Op(op) => drop(self.history.send((*op).clone())),
             Event::Violation(_) => self.has_violation = true,
             Event::Tick(_) => {
@@ -100,12 +100,13 @@ fn first_violation(received: &Receiver<Op>, checkers: &[&str], isolation: Option
         if taken >= LONGEST {
             return None;
         }
-        // The nodes need the processor more.
+        // Leave most of the CPU time to the nodes.
         thread::sleep(PAUSE.max(taken * 9));
     }
 }
 
-/// The latest events of a history. All events of a key are in it, or none: a key that was forgotten stays forgotten.
+/// The latest events of a history. The window holds all events of a key or none: a key that was forgotten
+/// stays forgotten.
 #[derive(Default)]
 struct Window {
     ops: Vec<Op>,
@@ -205,7 +206,7 @@ mod tests {
         window.extend([event(0, 3), event(0, 1500)].into_iter());
         assert!(!keys(&window).contains("1500"));
         assert!(!keys(&window).contains("3"), "a key that returns is not taken for a new one");
-        // One key that is always in use is too long at some time.
+        // A key that is always in use eventually exceeds the window.
         let mut window = Window::default();
         window.extend((0..=MAX_EVENTS as u64).map(|index| event(index, 1)));
         window.forget_keys();

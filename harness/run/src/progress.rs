@@ -30,7 +30,7 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// Its name for people.
+    /// The display name of the phase.
     pub fn title(self) -> &'static str {
         match self {
             Phase::Starting => "starting nodes",

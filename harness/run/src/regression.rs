@@ -1,9 +1,9 @@
-//! What failures in some runs say about a bug: whether it is fixed, and which version introduced it.
+//! Statistics for intermittent bugs: whether a bug is fixed, and which version introduced it.
 //!
-//! A bug that shows in a tenth of all runs is not gone after ten valid ones. How often it shows is unknown too, so
-//! [`FailureRate`] keeps a distribution over all possible rates, and [`Bisection`] one over all versions.
+//! Ten valid runs do not rule out a bug that appears in a tenth of all runs. The rate is unknown too, so
+//! [`FailureRate`] keeps a distribution over rates, and [`Bisection`] a distribution over versions.
 
-/// What is known about how often a bug shows: a beta distribution over the share of runs.
+/// The estimated fraction of runs in which a bug appears, as a beta distribution.
 #[derive(Clone, Copy, Debug)]
 pub struct FailureRate {
     failed: f64,
@@ -11,10 +11,10 @@ pub struct FailureRate {
 }
 
 impl FailureRate {
-    /// Nothing is known, except that bugs which need a bisection tend to be rare.
+    /// The prior: bugs that need a bisection tend to be rare.
     const UNKNOWN: FailureRate = FailureRate { failed: 1.0, passed: 4.0 };
 
-    /// The rate of a bug that showed in some of so many runs.
+    /// The estimate after `failed` failures in `runs` runs.
     pub fn observed(failed: u64, runs: u64) -> FailureRate {
         let FailureRate { failed: more, passed } = FailureRate::UNKNOWN;
         FailureRate { failed: more + failed as f64, passed: passed + runs.saturating_sub(failed) as f64 }
@@ -25,13 +25,13 @@ impl FailureRate {
         self.failed / (self.failed + self.passed)
     }
 
-    /// Learns from one more run.
+    /// Updates the estimate with one more run.
     fn learn(&mut self, is_failure: bool) {
         *(if is_failure { &mut self.failed } else { &mut self.passed }) += 1.0;
     }
 
-    /// How sure it is that a bug of this rate is gone after so many runs without a failure: one minus the probability that
-    /// it did not show by chance.
+    /// The confidence that the bug is fixed after `valid_runs` runs without a failure: one minus the
+    /// probability that they all passed by chance.
     pub fn sureness(mut self, valid_runs: u64) -> f64 {
         let mut by_chance = 1.0;
         for _ in 0..valid_runs {
@@ -41,7 +41,7 @@ impl FailureRate {
         1.0 - by_chance
     }
 
-    /// How many runs without a failure it takes to be this sure. `None` if a million are not enough.
+    /// The number of valid runs needed to reach this confidence. `None` if a million are not enough.
     pub fn runs_until(mut self, sureness: f64) -> Option<u64> {
         let mut by_chance = 1.0;
         (0..=1_000_000).find(|_| {
@@ -55,14 +55,15 @@ impl FailureRate {
 
 /// A search for the first version that has a bug, where a run of such a version fails only sometimes.
 ///
-/// Versions are numbered in order: version 0 does not have the bug, and the last one has it. A version without the bug
-/// never fails. Each run is of the version that says most, as in `git bayesect`: a failure rules out all later versions as
-/// the first bad one, and a valid run makes the earlier ones a little less likely.
+/// Versions are numbered in order: version 0 does not have the bug, and the last one has it. A version
+/// without the bug never fails. Each run tests the most informative version, as in `git bayesect`: a failure
+/// rules out all later versions as the first bad one, and a valid run makes the earlier ones a little less
+/// likely.
 #[derive(Clone, Debug)]
 pub struct Bisection {
-    /// For each version, how likely it is the first bad one. The sum is 1.
+    /// For each version, the probability that it is the first bad version. The sum is 1.
     likelihood: Vec<f64>,
-    /// For each version, what the rate of failures is if it is the first bad one.
+    /// For each version, the failure rate assuming that it is the first bad version.
     rates: Vec<FailureRate>,
     /// Versions that cannot be built or do not start.
     untestable: Vec<bool>,
@@ -72,12 +73,13 @@ pub struct Bisection {
 }
 
 impl Bisection {
-    /// The last version fails this often before others are tried: without that, a rare bug seems to be absent everywhere.
+    /// Number of failures of the last version before others are tried. Otherwise a rare bug seems absent
+    /// everywhere.
     const FAILURES_FIRST: u32 = 3;
-    /// Another version costs a build, so it must say this much more than the current one.
+    /// Switching versions costs a build, so the information gain must be higher by this factor.
     const WORTH_A_BUILD: f64 = 1.4;
 
-    /// A search in so many versions, at least two.
+    /// A search in the given number of versions, at least two.
     pub fn new(versions: usize) -> Bisection {
         assert!(versions >= 2, "a good and a bad version are needed");
         let mut likelihood = vec![1.0 / (versions - 1) as f64; versions];
@@ -91,7 +93,7 @@ impl Bisection {
         }
     }
 
-    /// Learns whether a run of a version failed.
+    /// Records whether a run of a version failed.
     pub fn observe(&mut self, version: usize, is_failure: bool) {
         self.current = version;
         self.failures += u32::from(is_failure);
@@ -108,12 +110,12 @@ impl Bisection {
         self.likelihood.iter_mut().for_each(|likelihood| *likelihood /= sum);
     }
 
-    /// Learns that a version cannot be tested.
+    /// Records that a version cannot be tested.
     pub fn skip(&mut self, version: usize) {
         self.untestable[version] = true;
     }
 
-    /// The version to run next. `None` if no version can say more.
+    /// The version to run next. `None` if no version would add information.
     pub fn next(&self) -> Option<usize> {
         let last = self.likelihood.len() - 1;
         if self.failures < Bisection::FAILURES_FIRST && !self.untestable[last] {
@@ -127,7 +129,7 @@ impl Bisection {
         Some(if gains[self.current] * Bisection::WORTH_A_BUILD >= gains[best] { self.current } else { best })
     }
 
-    /// How much the entropy of `likelihood` is expected to fall by a run of each version.
+    /// For each version, the expected reduction in the entropy of `likelihood` from one run.
     fn gains(&self) -> Vec<f64> {
         let entropy =
             |probability: f64| if probability > 0.0 { -probability * probability.ln() } else { 0.0 };
@@ -144,7 +146,8 @@ impl Bisection {
             add(&mut failure, likelihood * rate, 1.0);
             add(&mut valid, likelihood * (1.0 - rate), 1.0);
             add(&mut after, likelihood, -1.0);
-            // The entropy of a distribution that is not yet divided by its sum, times that sum.
+            // For each outcome, the entropy of the normalized distribution times the probability of the
+            // outcome.
             let expected =
                 failure[1] - entropy(failure[0]) + valid[1] + after[1] - entropy(valid[0] + after[0]);
             if self.untestable[version] { 0.0 } else { before - expected }
@@ -157,7 +160,7 @@ impl Bisection {
         let mut best = (0..=0, -1.0);
         let mut start = 1;
         for version in 1..self.likelihood.len() {
-            // The next version is the first bad one just as well if this one cannot be tested.
+            // An untestable version cannot be distinguished from its successor.
             if !self.untestable[version] || version + 1 == self.likelihood.len() {
                 let probability = self.likelihood[start..=version].iter().sum();
                 if probability > best.1 {

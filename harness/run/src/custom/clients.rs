@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::redactions::Redactions;
 
-/// The most final reads of one operation, and the most values of one field that are remembered for them.
+/// Maximum number of final reads per operation, and of values remembered per field for those reads.
 const MAX_READS: usize = 1_000;
 /// The pause after a generator had no request.
 const PAUSE: Duration = Duration::from_millis(10);

@@ -35,7 +35,7 @@ pub(crate) struct CustomTest {
     check: Option<Task>,
     model: Option<Task>,
     generator: Option<Task>,
-    /// What the generator did wrong.
+    /// The generator's error, if it failed.
     failure: Arc<OnceLock<String>>,
     redactions: Redactions,
     history_file: PathBuf,
@@ -81,7 +81,7 @@ impl CustomTest {
         task.run_with_file(&self.history_file, &lines.map(|line| line + "\n").collect::<String>(), timeout)
     }
 
-    /// The verdicts on the history of the run. That of a program which fails is `unknown`.
+    /// The verdicts on the history of the run. If a checking program fails, its verdict is `unknown`.
     pub(crate) fn verdicts(&self, history: &History, limits: Limits) -> Vec<Verdict> {
         let generator = self.failure.get().map(|reason| failed("generator", reason));
         let check = self.check.as_ref().map(|task| {
@@ -116,7 +116,7 @@ pub fn check_model(
     check_redacted(task, timeout, reads, history, budget, Redactions::default())
 }
 
-/// The same for a history with redacted values. The model gets their originals.
+/// Like [`check_model`], for a history with redacted values. The model receives the original values.
 fn check_redacted(
     task: &Task,
     timeout: Duration,

@@ -334,8 +334,8 @@ impl RandomFaults {
         slow_disk.map(inject).into_iter().collect()
     }
 
-    /// What a fault of this kind waits for, if it is triggered. Half of the power failures wait for a sync. Rare records are
-    /// chosen as often as others.
+    /// Draws the trigger for a fault of this kind, if any. Half of the power failures wait for a sync. Rare
+    /// records are chosen as often as others.
     fn trigger(&self, kind: FaultKind, rng: &mut Rng) -> Option<Trigger> {
         if kind == FaultKind::PowerOff && !self.records.is_empty() && rng.random_bool(0.5) {
             return self.records.keys().choose(rng).copied().map(Trigger::Sync);
@@ -355,12 +355,12 @@ fn is_hit(count: u32, rarity: u32, rng: &mut Rng) -> bool {
     rng.random_ratio(1, count.saturating_add(1).saturating_mul(rarity))
 }
 
-/// A random duration up to this.
+/// A random duration up to `longest`.
 pub(crate) fn up_to(longest: Duration, rng: &mut Rng) -> Duration {
     Duration::from_nanos(rng.random_range(0..=longest.as_nanos() as u64))
 }
 
-/// The same fault at the node whose probe triggered it, if it is a fault of nodes.
+/// Retargets a node fault at the node whose probe triggered it.
 fn at_source(fault: Fault) -> Fault {
     let target = Target::Source;
     match fault {

@@ -9,7 +9,7 @@ use super::FaultCommand;
 use super::names::Names;
 use crate::plan::{ProbeMatch, Script, ScriptStep};
 
-/// How often a step that targets the leader looks for one.
+/// Polling interval of a step that waits for a leader.
 const LEADER_POLL: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
@@ -28,13 +28,13 @@ pub(super) struct ScriptedFaults {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// It waits for earlier steps, or for its trigger.
+    /// The step waits for earlier steps, or for its trigger.
     Waiting,
-    /// It has been triggered and is injected at this time.
+    /// The step has been triggered and is injected at this time.
     Armed { at: Time, source: Option<NodeId> },
     /// Active, until healed at this time.
     Active { id: FaultId, until: Option<Time> },
-    /// It is done.
+    /// The step is done.
     Done,
 }
 
@@ -54,7 +54,8 @@ impl ScriptedFaults {
         faults
     }
 
-    /// Describes each step that was never carried out. `seen` describes the events that could have triggered one.
+    /// Describes each step that was never carried out. `seen` describes the events that could have triggered
+    /// a step.
     pub(super) fn unfired(&self, seen: impl Fn(&ProbeMatch) -> String) -> Vec<String> {
         let describe = |(position, (step, state)): (usize, &(ScriptStep, State))| {
             let earlier = step.once_after.iter().find(|name| !self.injected.contains(*name));
@@ -200,7 +201,7 @@ impl ScriptedFaults {
             State::Active { id, until: step.lasts.map(|lasts| now + lasts) }
         } else {
             commands.push(FaultCommand::Skip { id, fault });
-            // A probe may be read after another step has killed its node. The next one may find a target.
+            // A probe may be read after another step has killed its node. The next probe may find a target.
             if step.on.is_some() { State::Waiting } else { State::Done }
         }
     }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use rashomon_core::{Disruption, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
 use rashomon_live::{FabricKind, program};
 
-/// Why a world cannot inject some faults, and what can.
+/// Why a world cannot inject some faults, and which setup can.
 type Unsupported = Cow<'static, str>;
 
 /// Where a run happens.
@@ -18,14 +18,14 @@ pub enum Environment {
     Processes,
 }
 
-/// What a world can break. Each field has the reason if it cannot.
+/// The faults that a world supports. An `Err` explains why a capability is missing.
 #[derive(Clone, Debug)]
 pub(crate) struct Capabilities {
     /// Messages between nodes pass the harness, which can drop and change them.
     node_links: Result<(), Unsupported>,
-    /// So do the requests of clients and the replies.
+    /// Client requests and replies pass through the harness.
     client_links: Result<(), Unsupported>,
-    /// Nodes can lose what they have not synced.
+    /// Nodes can lose unsynced data.
     power: Result<(), Unsupported>,
     /// Disks can be full.
     space: Result<(), Unsupported>,
@@ -48,7 +48,8 @@ impl Capabilities {
         clocks: Ok(()),
     };
 
-    /// What can be broken there. `program` says whether the nodes run a program that a system file describes.
+    /// The capabilities of this environment and fabric. `program` says whether the nodes run a program that a
+    /// system file describes.
     pub(crate) fn of(environment: Environment, fabric: FabricKind, program: bool) -> Capabilities {
         let mut world = Capabilities::SIMULATION;
         if environment == Environment::Simulation {

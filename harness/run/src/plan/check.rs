@@ -11,7 +11,7 @@ use super::capabilities::{Capabilities, affects_clients, names_clients};
 use super::{Nemesis, ProbeMatch, RecordedFault, programs};
 use crate::{System, SystemKind, registry};
 
-/// A message that is late by less is only slow.
+/// Minimum delay at which a message counts as late rather than slow.
 pub(crate) const LEAST_LATE: Duration = Duration::from_millis(100);
 
 /// Checks how long clients run.
@@ -125,7 +125,7 @@ pub(super) fn nemesis(
     }
 }
 
-/// The target of a step that can never mean a node, and why.
+/// Returns the fault's target and the reason, if the target can never resolve to a node.
 fn unresolvable(fault: &Fault, system: &System, has_probe: bool) -> Option<(&'static str, String)> {
     match fault.target()? {
         Target::Leader if system.leads.is_none() && !system.kind.is_black_box() => Some((

@@ -143,7 +143,7 @@ pub struct PlanFile {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Simulation {
-    /// How long things take.
+    /// The latencies of the simulation.
     pub timing: Timing,
     /// Whether messages and records are converted to JSON and back, as on a real network and disk. This makes a
     /// simulation several times slower.
@@ -169,7 +169,7 @@ pub enum Nemesis {
 }
 
 impl Nemesis {
-    /// Its options, if it is a closed loop.
+    /// The options of the closed loop, if this nemesis is one.
     pub fn closed_loop(&self) -> Option<&Random> {
         match self {
             Nemesis::Random(random) if random.closed_loop => Some(random),
@@ -182,7 +182,8 @@ impl Nemesis {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RecordedFault {
-    /// Its number in that run, which seeds its random decisions. The default is its index in the list.
+    /// The fault's id in the original run, which seeds its random decisions. The default is its index in the
+    /// list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u32>,
     /// When it starts.
@@ -217,7 +218,8 @@ pub struct Random {
     /// Whether `duplicate` and `reorder` make a few messages late all the time, instead of many for a while. With
     /// `clock`, each node then has its own clock rate all the time.
     pub delayed_messages: bool,
-    /// Whether a kind of fault that has not taken effect gets extra turns. A sweep has other seeds for that.
+    /// Whether a kind of fault that has not taken effect gets extra turns. A sweep relies on other seeds
+    /// instead.
     pub retries: bool,
     /// Whether faults wait for the system to react and to recover, instead of following an interval.
     pub closed_loop: bool,
@@ -321,19 +323,20 @@ pub struct ScriptStep {
     /// The name by which other steps refer to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Injects it at this time after the start.
+    /// Injects the fault at this time after the start.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     pub at: Option<Duration>,
-    /// Injects it when a node emits this probe.
+    /// Injects the fault when a node emits this probe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<ProbeMatch>,
-    /// Delays it by this much after its trigger.
+    /// The delay between the trigger and the injection.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "is_zero")]
     pub after: Duration,
-    /// Makes it wait until all these steps have been injected.
+    /// The steps that must all be injected before this step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub once_after: Vec<String>,
-    /// Waits for a leader, and gives it this name in the faults of this step and of later ones. It swaps names with that node.
+    /// Waits for a leader, and gives it this name in the faults of this step and of later ones. The node that
+    /// had this name gets the leader's old name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_as: Option<NodeId>,
     /// The fault to inject.
@@ -342,10 +345,10 @@ pub struct ScriptStep {
     /// The earlier steps to heal instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub heal: Vec<String>,
-    /// How long it stays active; by default to the end of the run.
+    /// How long the fault stays active; by default to the end of the run.
     #[serde(default, rename = "for", with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     pub lasts: Option<Duration>,
-    /// Whether it waits for its trigger again after it is healed.
+    /// Whether the step waits for its trigger again after it is healed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub repeat: bool,
 }
@@ -358,7 +361,7 @@ fn is_zero(duration: &Duration) -> bool {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProbeMatch {
-    /// Its name.
+    /// The name of the probe.
     pub probe: String,
     /// The node that must emit it; by default any node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -405,7 +408,7 @@ pub fn parse(origin: &str, text: &str) -> Result<PlanFile, PlanError> {
     Ok(file)
 }
 
-/// Reads a plan file, or one that Rashomon has for an external program, such as `etcd/kill-all.json`.
+/// Reads a plan file, or a bundled plan for an external program, such as `etcd/kill-all.json`.
 pub fn read(path: &Path) -> Result<(PlanFile, String), PlanError> {
     let origin = path.display().to_string();
     let shipped = crate::registry::files().find(|(name, _)| *name == origin && !path.exists());

@@ -9,7 +9,7 @@ use crate::registry;
 
 /// The workload of a plan that has an input and names none.
 pub(super) const DEFAULT_WORKLOAD: &str = rashomon_workloads::Batch::WORD_COUNT.name;
-/// More than any workload takes.
+/// Maximum input size in bytes, above the limit of every workload.
 const MAX_BYTES: u64 = 16 << 20;
 
 /// A text that the workload accepts.
@@ -22,7 +22,7 @@ pub struct Input {
 impl Input {
     pub(super) fn read(file: &str, workload: &str) -> Result<Input, String> {
         let wrong = |reason: &dyn std::fmt::Display| format!("the input {file}: {reason}");
-        // It is read again for each seed and each replay, which a pipe does not allow.
+        // The file is read again for each seed and each replay, which a pipe does not allow.
         let metadata = Path::new(file).metadata().map_err(|error| wrong(&error))?;
         if !metadata.is_file() {
             return Err(wrong(&"it is not a regular file"));

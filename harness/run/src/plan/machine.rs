@@ -1,4 +1,4 @@
-//! What this machine and this user allow: the best fabric, and the faults that a plan must leave out.
+//! Chooses the best fabric for this machine and user, and finds the faults that a plan must leave out.
 
 use rashomon_core::FaultKind;
 use rashomon_live::FabricKind;
@@ -17,7 +17,7 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    /// `asked` has nothing drawn yet. `is_drawn` says whether a seed draws what it leaves open.
+    /// `asked` is the plan before any random draws. `is_drawn` says whether a seed fills in its unset fields.
     pub(super) fn new(asked: &PlanFile, system: &System, faults: &Faults, is_drawn: bool) -> Choice {
         let is_real = faults.environment == Environment::Processes;
         let prefers_tun = system.kind.is_black_box() && is_real || system.kind.is_program();
@@ -58,7 +58,7 @@ impl Choice {
 }
 
 impl Plan {
-    /// Whether all its runs use the same cluster, so that only one can run at a time.
+    /// Whether all runs of the plan use the same cluster, so that only one can run at a time.
     pub fn is_exclusive(&self) -> bool {
         self.system.kind.program().is_some_and(|program| program.capabilities().exclusive)
     }

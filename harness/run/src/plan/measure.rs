@@ -28,7 +28,7 @@ pub struct Measure {
 }
 
 impl Measure {
-    /// The limits that are set, each with its name and what it limits.
+    /// The limits that are set, each with its name and its metric.
     pub fn limits(self) -> impl Iterator<Item = (&'static str, Metric, Duration)> {
         let all = [
             ("max-outage", Metric::Outage, self.max_outage),

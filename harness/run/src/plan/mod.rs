@@ -51,7 +51,7 @@ const DEFAULT_RATE: u32 = 500;
 const MAX_NODES: u16 = 32;
 const MAX_CONCURRENCY: usize = 1000;
 
-/// The flags that concern the nemesis, and what decides which faults are possible.
+/// The nemesis flags, and the environment that determines which faults are possible.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
     /// The kinds of fault to draw from, instead of those in the file.
@@ -150,11 +150,12 @@ pub struct Plan {
     pub system: Arc<System>,
     /// How many nodes.
     pub nodes: u16,
-    /// What clients ask.
+    /// The name of the workload.
     pub workload: String,
     /// The user's text for the workload.
     pub input: Option<Input>,
-    /// The isolation level that the system promises. `None` is the strongest, or that the workload has no transactions.
+    /// The isolation level that the system promises. `None` means the strongest level, or a workload without
+    /// transactions.
     pub isolation: Option<Level>,
     /// How long clients run.
     pub time_limit: Duration,
@@ -172,9 +173,9 @@ pub struct Plan {
     pub seed: Seed,
     /// How real processes are connected.
     pub fabric: FabricKind,
-    /// The faults that it leaves out, because this machine, user or fabric cannot inject them.
+    /// The faults that the plan leaves out, because this machine, user or fabric cannot inject them.
     pub impossible_faults: Vec<UntestedFault>,
-    /// The seeded bugs to make.
+    /// The seeded bugs to enable.
     pub bugs: Vec<String>,
     /// The control (allowed behaviour that looks like a bug) whose plan this is.
     pub control: Option<String>,
@@ -186,7 +187,7 @@ pub struct Plan {
     pub nemesis: Nemesis,
     /// The scenarios that follow the faults, in the order in which they run.
     pub scenarios: Vec<Scenario>,
-    /// The merged options that this plan was made from. Use it for those that have no field above.
+    /// The merged options that this plan was made from. Use it for options that have no field above.
     pub given: Box<PlanFile>,
 }
 
@@ -214,10 +215,10 @@ fn overlay(mut base: PlanFile, mut over: PlanFile) -> PlanFile {
     PlanFile { version: 1, keys, simulation, nemesis, liveness, failover, command: None, ..merged }
 }
 
-/// Fills in what a plan leaves open from what a seed has drawn.
+/// Fills in the unset fields of a plan with the values drawn from a seed.
 fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Faults) -> PlanFile {
     if drawn.nemesis.as_ref().and_then(Nemesis::closed_loop).is_some() {
-        // These were drawn for the plan that is asked for.
+        // Closed-loop values were already drawn to fit the requested plan.
         return overlay(drawn, asked);
     }
     let has_script = matches!(asked.nemesis, Some(Nemesis::Script(_) | Nemesis::Recorded(_)));
@@ -225,7 +226,7 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Fa
     if !asked.options.is_empty() || has_script {
         drawn.options.clear();
     }
-    // A bug or a control is described with the workload that shows it, and an isolation level belongs to one.
+    // Keep the workload: bugs, controls and isolation levels are each tied to a specific workload.
     if has_script || !asked.bugs.is_empty() || asked.control.is_some() || asked.isolation.is_some() {
         (drawn.workload, drawn.failover) = (None, None);
     }
@@ -245,7 +246,7 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Fa
         && !has_load
         && drawn.seed.is_some_and(|seed| Profile::of(seed).has(Feature::Liveness));
     if !asked.scenarios.is_empty() {
-        // Only these run, with the system's default workload and size.
+        // Only the requested scenarios run, with the system's default workload and size.
         drawn = PlanFile {
             liveness: None,
             failover: None,
@@ -286,8 +287,8 @@ fn small_cluster(drawn: &PlanFile, system: &System) -> Option<u16> {
         .then_some(nodes)
 }
 
-/// Fills in what a plan leaves open from the plans of its bugs, its control and the system's known flaw. `mixed` says whether a
-/// profile follows.
+/// Fills in the unset fields of a plan from the plans of its bugs, its control and the system's known flaw.
+/// `mixed` says whether a profile follows.
 fn onto_own_plans(
     mut asked: PlanFile,
     system: &System,
@@ -301,8 +302,8 @@ fn onto_own_plans(
         })?;
         if let Some(own) = bug.plan.filter(|_| !system.kind.is_black_box()) {
             let own = parse(&format!("the plan of bug {name}"), own)?;
-            // A drawn plan replaces the plan of a bug, unless the bug can be found only in simulation, by exact timing. The
-            // workload stays: others may not use what is broken.
+            // A drawn plan replaces the plan of a bug, unless the bug can be found only in simulation, by
+            // exact timing. The workload stays: other workloads may not reach the bug.
             let is_replaced = mixed && bug.found_in != FoundIn::Sim;
             let workload = PlanFile { version: 1, workload: own.workload.clone(), ..PlanFile::default() };
             asked = overlay(if is_replaced { workload } else { own }, asked);
@@ -484,7 +485,7 @@ impl Plan {
             keys: self.keys,
             measure: self.measure,
             seed: Some(self.seed.0),
-            // What a run of a program does by default depends on the machine.
+            // For programs, always store the fabric, since the default depends on the machine.
             fabric: Some(self.fabric)
                 .filter(|fabric| self.system.kind.is_black_box() || *fabric != FabricKind::default()),
             bugs: self.bugs.clone(),
@@ -517,7 +518,7 @@ fn has_keys(workload: &str) -> bool {
     registry::workload(workload).is_some_and(|info| (info.make)().keys().is_some())
 }
 
-/// The isolation level to check a workload by: that of the plan, or else that of the system.
+/// The isolation level to check: the plan's, or else the system's.
 fn isolation(asked: Option<&str>, system: &System, workload: &str) -> Result<Option<Level>, String> {
     let checkers = registry::workload(workload).map_or(&[][..], |info| info.checkers);
     let has_levels =

@@ -28,7 +28,7 @@ pub(super) fn find_system(
     Ok(Arc::new(if asked.black_box { System::black_box(&system) } else { system.into() }))
 }
 
-/// Fills in what a plan leaves open from the system file, if there is one.
+/// Fills in the unset fields of a plan from the system file, if there is one.
 pub(super) fn complete(
     mut asked: PlanFile,
     system: &System,
@@ -107,7 +107,8 @@ fn error(default: &PlanDefault, reason: &str) -> PlanError {
     PlanError { reason: format!("`{}`: {reason}", default.name), ..default.place.clone().into() }
 }
 
-/// Moves an error that has no line to the default that contains the wrong token, unless `asked` has that field itself.
+/// Attributes an error without a line number to the default that contains `token`, unless `asked` sets that
+/// field.
 pub(super) fn locate(cause: PlanError, token: &str, system: &System, asked: &PlanFile) -> PlanError {
     let (token, asked) = (token.trim_matches('"'), json!(asked));
     let has_token = |default: &&PlanDefault| {
@@ -153,7 +154,7 @@ fn only_custom(kind: FaultKind) -> String {
     format!("{kind} cannot be injected: the only faults of `hosts` are those in [faults]")
 }
 
-/// Checks that the nodes of a program which a fault names can have that fault.
+/// Checks that the program nodes that a fault targets support the fault.
 pub(super) fn supports_at(
     kind: FaultKind,
     target: Option<Target>,

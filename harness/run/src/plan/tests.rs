@@ -156,7 +156,7 @@ fn a_fault_that_the_world_cannot_inject_is_refused_with_the_reason() {
     );
     let kinds = on_loopback(r#"{"kinds":["loss","partition","bandwidth"]}"#).unwrap();
     assert_eq!(kinds.len(), 3);
-    // `all` means those that the world supports.
+    // `all` means the faults that the world supports.
     let flags = PlanFile { system: Some("raft".into()), ..PlanFile::default() };
     let all = |environment| {
         let faults =

@@ -1,32 +1,32 @@
-//! When faults at random happen, and how many kinds of them fit into a run.
+//! The timing of random faults, and how many fault kinds fit into a run.
 
 use std::time::Duration;
 
 use rashomon_core::FaultKind;
 
-/// The longest interval between faults unless a plan says otherwise, and the shortest.
+/// Upper and lower bounds of the default interval between faults.
 const LONGEST: Duration = Duration::from_millis(1500);
 const SHORTEST: Duration = Duration::from_millis(300);
 /// The longest time before the first fault, and the shortest.
 const LONGEST_START: Duration = Duration::from_secs(1);
 const SHORTEST_START: Duration = Duration::from_millis(200);
-/// A power failure finds unsynced records only where syncing takes long: the disks are slow for so long before it.
+/// How long disks are slowed before a power failure, so that there are unsynced records to lose.
 pub(crate) const SLOW_BEFORE_POWER_OFF: Duration = Duration::from_millis(400);
-/// A fault that begins later than this before the end may never meet an operation.
+/// Minimum time between the start of a fault and the end of the run. A later fault may affect no operation.
 const TIME_TO_TAKE_EFFECT: Duration = Duration::from_millis(300);
 
-/// The pace of faults at random in a run of some length.
+/// The timing of random faults for a given time limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Timetable {
     time_limit: Duration,
-    /// Before the first fault, so that a leader can be elected and operations succeed.
+    /// The delay before the first fault, so that a leader can be elected and operations succeed.
     pub(crate) quiet_start: Duration,
     /// The mean time from the beginning of one fault to that of the next.
     pub(crate) interval: Duration,
 }
 
 impl Timetable {
-    /// The timetable of a run; without an `interval` it has one that suits the time limit.
+    /// The timetable of a run. The default `interval` depends on the time limit.
     pub(crate) fn new(time_limit: Duration, interval: Option<Duration>) -> Timetable {
         Timetable {
             time_limit,
@@ -35,7 +35,7 @@ impl Timetable {
         }
     }
 
-    /// The first of these kinds: as many as all happen before the time limit, whatever is drawn.
+    /// The longest prefix of `kinds` that is certain to fit within the time limit.
     pub(crate) fn fitting(&self, mut kinds: Vec<FaultKind>) -> Vec<FaultKind> {
         while !kinds.is_empty() && self.latest(&kinds) + TIME_TO_TAKE_EFFECT > self.time_limit {
             kinds.pop();
@@ -46,7 +46,7 @@ impl Timetable {
     /// The latest time at which the last of these kinds begins for the first time.
     fn latest(&self, kinds: &[FaultKind]) -> Duration {
         let slow = if kinds.contains(&FaultKind::PowerOff) { SLOW_BEFORE_POWER_OFF } else { Duration::ZERO };
-        // Gaps are at most half as long again as the interval.
+        // Gaps are at most 1.5 times the interval.
         self.quiet_start + self.interval * (kinds.len() as u32 - 1) * 3 / 2 + slow
     }
 }

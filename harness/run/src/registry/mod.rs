@@ -118,7 +118,7 @@ pub fn workload(name: &str) -> Option<WorkloadInfo> {
     workloads().into_iter().find(|info| info.name == name)
 }
 
-/// The checker of that name. Without a promised isolation level, it is the strongest.
+/// The checker of that name. The isolation level defaults to the strongest.
 pub fn checker(name: &str, isolation: Option<Level>) -> Option<Box<dyn Checker>> {
     rashomon_checkers::registry::find(name).map(|entry| entry.checker(isolation))
 }

@@ -1,4 +1,4 @@
-//! Systems that a file describes: external programs. Rashomon has the files of some.
+//! External programs, described by system files. Some of these files are bundled with Rashomon.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,12 +10,12 @@ use rashomon_live::program::{Folder, Program, ProgramError, Selection, WorkloadR
 use super::{files, systems, workloads};
 use crate::{System, SystemKind};
 
-/// The names of the programs whose files Rashomon has.
+/// The names of the programs with bundled system files.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     files().filter_map(|(path, _)| path.rsplit('/').next()?.strip_suffix(".toml"))
 }
 
-/// The files beside the system file of such a program.
+/// The files in the folder of a bundled system file.
 fn folder_of(name: &str) -> Folder {
     let split = || files().map(|(path, text)| (path.rsplit_once('/').unwrap_or(("", path)), text));
     let own = split()
@@ -25,7 +25,7 @@ fn folder_of(name: &str) -> Folder {
     Folder::Embedded(beside.map(|((_, file), text)| (file.to_owned(), text.to_owned())).collect())
 }
 
-/// The names of the variants of a program that Rashomon has.
+/// The variant names of a bundled system file.
 pub fn variants(name: &str) -> Vec<String> {
     folder_of(name).variants(&format!("{name}.toml")).unwrap_or_default()
 }
@@ -40,13 +40,13 @@ pub fn split_variant(name: &str) -> (&str, Option<&str>) {
     split.map_or((name, None), |(file, variant)| (file, Some(variant)))
 }
 
-/// Whether this names an external program: by the path of a system file, or by the name of one that Rashomon has.
+/// Whether `name` refers to an external program: the path of a system file, or the name of a bundled file.
 pub fn is_program(name: &str) -> bool {
     let (file, _) = split_variant(name);
     is_path(file) || names().any(|known| known == file)
 }
 
-/// The programs whose files Rashomon has, installed or not.
+/// The programs with bundled system files, installed or not.
 pub fn programs() -> Vec<System> {
     names().map(|name| read(name, &BTreeMap::new()).expect("a test reads all files")).collect()
 }
@@ -89,7 +89,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         leads: program.has_leader().then_some(leads),
         membership: roles.iter().any(|role| role.operations.contains(&FaultKind::Membership)),
         roles,
-        // Nodes that run already have no other faults.
+        // Nodes that the harness does not start support only custom faults.
         extra_faults: if program.capabilities().supervised { Vec::new() } else { program.custom_faults() },
         durable: program.durable,
         isolation: program.isolation.clone(),

@@ -9,7 +9,7 @@ use rashomon_results::{Note, NoteKind, counted};
 
 use crate::interpreter::Record;
 
-/// Records the violated assertions, those that never held, and what could not be read.
+/// Records the violated assertions, those that never held, and unreadable input.
 pub(super) fn check(logs: &BTreeMap<NodeId, LogFindings>, record: &mut Record) {
     let mut violations = Vec::new();
     for (node, LogFindings { sdk, .. }) in logs {

@@ -1,4 +1,4 @@
-//! The second run that settles an inconclusive one.
+//! Repeats an inconclusive run to reach a verdict.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

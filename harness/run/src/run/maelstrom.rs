@@ -13,15 +13,15 @@ use crate::progress::{Logged, Observer};
 
 /// A test of a program that speaks Maelstrom's protocol.
 pub struct MaelstromTest {
-    /// What happens. Its system and its workload need not be in the registry.
+    /// The plan of the run. Its system and its workload need not be in the registry.
     pub plan: Plan,
-    /// What clients ask.
+    /// The workload.
     pub clients: Box<dyn Workload>,
     /// The names of the checkers.
     pub checkers: &'static [&'static str],
     /// The fraction of operations that must succeed, if there is one.
     pub availability: Option<f64>,
-    /// The program and its network. The seed is that of the plan, and the folder that of the run.
+    /// The program and its network. The plan supplies the seed, and the run supplies the folder.
     pub config: MaelstromConfig,
 }
 

@@ -54,19 +54,19 @@ pub struct Settings {
     pub full_length: bool,
     /// Limits on the checkers' time and memory.
     pub limits: Limits,
-    /// What becomes of real nodes after the verdict.
+    /// How real nodes are cleaned up after the verdict.
     pub afterwards: Afterwards,
 }
 
-/// What becomes of real nodes after the verdict.
+/// How real nodes are cleaned up after the verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Afterwards {
-    /// They have ended, and the data of a valid run is deleted.
+    /// The nodes are stopped, and the data of a valid run is deleted.
     #[default]
     CleanUp,
-    /// They have ended, and their data stays.
+    /// The nodes are stopped, and their data is kept.
     KeepData,
-    /// They go on until [`FinishedRun::held`] is dropped, and their data stays.
+    /// The nodes run until [`FinishedRun::held`] is dropped, and their data stays.
     Hold,
 }
 
@@ -79,7 +79,8 @@ pub struct FinishedRun {
     pub plan: Value,
     /// The verdict.
     pub verdict: RunVerdict,
-    /// The history, read back from the folder. Of a very long one, the operations around its anomalies.
+    /// The history, read back from the folder. For a very long history, only the operations around its
+    /// anomalies.
     pub history: History,
     /// The error that stopped the harness before the end of the run, if any.
     pub failure: Option<InterpreterError>,
@@ -163,11 +164,11 @@ impl Source<'_> {
     }
 }
 
-/// What clients ask in a run, and how the answers are checked.
+/// The workload of a run and its checks.
 pub(crate) struct Subject {
     /// The invariants of the system.
     invariants: Vec<Invariant<AnyProbe>>,
-    /// What clients ask.
+    /// The workload.
     clients: Box<dyn Workload>,
     /// The names of the checkers.
     checkers: &'static [&'static str],
@@ -192,8 +193,8 @@ impl Subject {
         }
     }
 
-    /// What the plan names. Only a simulation can check invariants about recovery, and those about time if there are no faults
-    /// of time.
+    /// The plan's workload and checks. Recovery and timing invariants need a simulation; timing invariants
+    /// also need a plan without timing faults.
     fn of(plan: &Plan, is_simulated: bool) -> Subject {
         let kinds = plan.kinds();
         let timely = is_simulated && !kinds.contains(&FaultKind::Pause) && !kinds.contains(&FaultKind::Clock);

@@ -1,4 +1,4 @@
-//! What the counters and the logs of a run add to its verdict.
+//! Adds findings from the counters and logs of a run to its verdict.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use rashomon_results::{Ended, Note, NoteKind};
 use crate::interpreter::{Failure, Record};
 use crate::plan::{Nemesis, Plan};
 
-/// Says so if the system served clients for less than half of the run, and what helps.
+/// Adds a note with advice if the system served clients for less than half of the run.
 pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
     let (served, tested) = (record.totals.served.since(Time::ZERO), record.totals.tested.since(Time::ZERO));
     if !matches!(record.ended, Ended::TimeLimit | Ended::FaultsDone)
@@ -40,7 +40,7 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
 
 /// Reports the fatal lines of the logs, and points out the suspicious ones.
 pub(super) fn logs(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
-    // An excerpt appears once, although a crash has the end of the same log, and other nodes may print the same.
+    // Show each excerpt once, even if a crash report or another node's log has the same lines.
     let unseen = |matches: LogMatches, record: &Record| {
         let failures = record.observations.iter().filter(|_| record.has_failed).map(|seen| &seen.anomaly);
         let anomalies = record.checks.iter().flat_map(|check| &check.anomalies).chain(failures);

@@ -42,7 +42,7 @@ fn the_correct_system_is_valid_under_faults() {
     for seed in 0..20 {
         let verdict =
             run(&plan("raft", seed, &[Partition, Kill, Pause, PowerOff, SlowDisk], "700ms"), None).verdict;
-        // This includes that every kind of fault took effect.
+        // A valid verdict implies that every kind of fault took effect.
         assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {}", verdict.summary);
         assert!(verdict.totals.ok > 100, "seed {seed}");
         lost_bytes += verdict.coverage.iter().map(|fault| fault.counts.get(Counter::LostBytes)).sum::<u64>();

@@ -14,7 +14,7 @@ use crate::progress::{Event, Observer};
 
 /// How long a simulation may need from one tick to the next. It usually needs less than a millisecond.
 const TIMEOUT: Duration = Duration::from_mins(1);
-/// The timeout is counted in so many parts, so that a suspended process loses only one of them.
+/// Number of slices of the timeout. Suspending the process uses up only one slice.
 const PARTS: u32 = 20;
 
 /// Passes events on, and notes the time of the simulation.
@@ -36,7 +36,7 @@ impl Observer for Watched<'_> {
     }
 }
 
-/// Calls `run`. If its time stands still, the process ends with the exit code of an invalid run.
+/// Calls `run`. If virtual time stops advancing, the process ends with the exit code of an invalid run.
 pub(super) fn watch<T>(
     plan: &Plan,
     observer: &mut dyn Observer,

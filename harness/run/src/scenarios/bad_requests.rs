@@ -16,7 +16,7 @@ use crate::interpreter::{Failure, Halt, Interpreter, Invariants, Step};
 const REQUESTS: usize = 40;
 /// More bytes or elements than fit into a message.
 const TOO_MANY: usize = 10_000;
-/// A request that is just allowed can be much work, as a write of a thousand chunks is.
+/// Timeout for a request near the size limits, such as a write of a thousand chunks.
 const LONGEST_WORK: Duration = Duration::from_mins(1);
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
@@ -24,7 +24,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     let mut requests: Vec<Body> = run.scenario.last_requests.values().flat_map(variants).collect();
     requests.shuffle(rng);
     for body in requests.into_iter().take(REQUESTS) {
-        // Some go to nodes of any role.
+        // Some requests go to nodes of any role.
         let mut nodes = if rng.random_ratio(1, 5) { run.nodes.clone() } else { run.router.serving(&body) };
         nodes.shuffle(rng);
         run.request(nodes, body.clone())?;
@@ -58,9 +58,9 @@ fn extremes(value: &Value) -> Vec<Value> {
         Value::Number(number) => {
             let small = [0, -1, i64::MIN].map(Value::from);
             let large = [u64::from(u32::MAX), i64::MAX.cast_unsigned(), u64::MAX].map(Value::from);
-            // These are often just allowed.
+            // These values are often just within the limits.
             let moderate = [100, 1000, 4000].map(Value::from);
-            // One of these is often the first that is not allowed.
+            // One of these values is often just past a limit.
             let next = [1, 2, 3].map(|more| number.as_i64().unwrap_or(0).saturating_add(more).into());
             [small, next, moderate, large].concat()
         }

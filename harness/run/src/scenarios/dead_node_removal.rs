@@ -1,6 +1,6 @@
 //! `dead-node-removal`: a node is killed, and removed while clients continue.
 //!
-//! Then it returns without knowing this, and must not disturb the others.
+//! The node then restarts, unaware of its removal, and must not disturb the others.
 
 use rand::RngExt;
 use rashomon_core::Rng;

@@ -1,7 +1,7 @@
 //! `failover-under-load`: nodes are killed while clients continue, and stay down. The others must serve the clients, and recover.
 //!
-//! A node that returns often repairs what the others could not. So only this shows a system that waits for a dead node forever. It is
-//! repeated with other nodes and at other moments.
+//! A restarted node often repairs problems that the others could not. So only this scenario reveals a system
+//! that waits forever for a dead node. Each round uses other nodes and other moments.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::plan::{Nemesis, Random};
 
 /// The number of failovers under load in one run.
 const ROUNDS: u64 = 4;
-/// How long clients run before the first kill. The probes of this time are the usual ones.
+/// How long clients run before the first kill. Probes seen during this time are the baseline.
 const WARM_UP: Duration = Duration::from_secs(1);
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
