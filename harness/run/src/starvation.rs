@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 /// The length of one sleep.
 const INTERVAL: Duration = Duration::from_millis(10);
-/// An idle machine also wakes a thread this late.
+/// Wake-up latency that is normal even on an idle machine.
 const SLACK: Duration = Duration::from_millis(1);
 /// Reading the CPU time of the nodes is expensive, so it happens once for this much delay.
 const DELAY_PER_READING: Duration = Duration::from_millis(100);

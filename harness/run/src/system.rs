@@ -170,8 +170,9 @@ impl System {
         self.times(options).map(|(value, _)| value).max().map(Duration::from_millis)
     }
 
-    /// What is left of a tolerated `delay` with these options. A shorter timeout leaves less time for messages, and so may a
-    /// longer interval. So the delay shrinks by the factor by which each time differs from its default.
+    /// Scales a tolerated `delay` down for these options. A shorter timeout leaves less time for messages,
+    /// and so may a longer interval. So the delay shrinks by the factor by which each time differs from its
+    /// default.
     ///
     /// A count above its range can make a request pass more nodes, as more copies do in a pipeline. The delay shrinks by that
     /// factor too, but no request passes more than all `nodes`.

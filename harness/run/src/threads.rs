@@ -1,4 +1,4 @@
-//! Work on several threads: that of checkers, and runs side by side.
+//! Threads for checker jobs and for parallel runs.
 
 use std::ops::ControlFlow;
 use std::sync::Mutex;
@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_checkers::{Job, SingleThread, Workers};
 
-/// As many threads as the machine runs at the same time, for the jobs of checkers.
+/// A thread pool for checker jobs, sized to the machine's parallelism.
 ///
-/// They start with the first jobs, and then wait for more. A thread that waits for its own jobs does others meanwhile.
+/// The threads start with the first jobs and are reused. A thread that waits for its own jobs runs other jobs
+/// meanwhile.
 #[derive(Clone, Copy, Debug)]
 pub struct Threads;
 

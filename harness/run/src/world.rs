@@ -1,4 +1,4 @@
-//! What a run needs of its world beyond the operations of [`World`].
+//! The operations that a run needs in addition to those of [`World`].
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use rashomon_live::{JournalSummary, LiveWorld, LogFindings};
 use rashomon_results::{Network, NodeReport};
 use rashomon_sim::SimWorld;
 
-/// What is known of a world when its nodes have stopped.
+/// The statistics of a world after its nodes have stopped.
 pub struct Finished {
     pub(crate) network: Network,
     /// The messages to and from Maelstrom's services, in a world that has them.
@@ -27,7 +27,7 @@ pub trait RunWorld: World {
         true
     }
 
-    /// What is known so far, if the nodes can be left running.
+    /// The statistics so far, if the nodes can be left running.
     fn snapshot(&mut self) -> Option<Result<Finished, WorldError>> {
         None
     }
@@ -95,7 +95,7 @@ impl RunWorld for MaelstromWorld {
     }
 }
 
-/// The counters of real processes as they are stored.
+/// Converts the counters of real processes to their stored form.
 fn report((counts, journal): (rashomon_live::Network, JournalSummary)) -> Finished {
     let (starts, machines) = (counts.starts, counts.machines);
     let nodes = counts

@@ -22,15 +22,16 @@ const APART: u64 = 1_000_000;
 /// How hard to search.
 #[derive(Clone, Debug)]
 pub struct Effort {
-    /// The most seeds of one search in virtual time.
+    /// Maximum number of seeds per simulated search.
     pub seeds: u64,
-    /// The seeds of a correct system, and of allowed behaviour.
+    /// Number of seeds for each correct system and each control.
     pub correct_seeds: u64,
-    /// Searches for each bug, each from another first seed.
+    /// Number of searches per bug, each from a different first seed.
     pub searches: u64,
-    /// Seeds at a time.
+    /// Number of seeds that run in parallel.
     pub jobs: usize,
-    /// The most runs of one search against real processes; the first find ends it. 0: no such searches.
+    /// Maximum number of runs per search against real processes; the first violation ends the search. 0
+    /// disables these searches.
     pub live: u64,
 }
 
@@ -39,28 +40,28 @@ pub struct Effort {
 pub struct Subject {
     /// The system.
     pub system: SystemInfo,
-    /// What is different about it.
+    /// The variant under test.
     pub variant: Variant,
-    /// Whether it is tested like a foreign program.
+    /// Whether the system is tested like an external program.
     pub black_box: bool,
 }
 
-/// What is different about a system.
+/// A variant of a system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Variant {
-    /// Nothing: it is correct.
+    /// The unmodified system, which is correct.
     Correct,
-    /// Nothing: it is known to fail as its authors describe it.
+    /// The unmodified system, whose published design has a known flaw.
     Flawed,
-    /// It has a seeded bug.
+    /// The system with a seeded bug.
     Bug {
         /// The name of the bug.
         bug: &'static str,
-        /// Where it can be found.
+        /// Where the bug can be found.
         found_in: FoundIn,
     },
-    /// It runs under a plan that provokes allowed behaviour which looks like a bug.
+    /// The system under a plan that provokes allowed behaviour which looks like a bug.
     Control {
         /// The name of the control.
         control: &'static str,
@@ -83,7 +84,7 @@ impl Variant {
     }
 }
 
-/// What searches came to.
+/// The combined result of a subject's searches.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct SearchResult {
     /// How many searches there were.
@@ -94,9 +95,9 @@ pub struct SearchResult {
     pub runs: u64,
     /// How many runs showed the allowed behaviour.
     pub seen: u64,
-    /// The median of the seeds, or runs, until a find.
+    /// The median number of seeds, or runs, until a violation was found.
     pub median_seeds: Option<u64>,
-    /// The median of the real time until a find, in milliseconds.
+    /// The median real time until a violation was found, in milliseconds.
     pub median_ms: Option<u64>,
     /// The first seed with a violation.
     pub seed: Option<u64>,
@@ -108,11 +109,11 @@ pub struct SearchResult {
     pub is_interrupted: bool,
 }
 
-/// How a subject did, from good to bad.
+/// The outcome for a subject, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ZooOutcome {
-    /// As it should: a bug was found by every search, anything else showed no violation.
+    /// Every search found the bug, or a subject without a bug showed no violation.
     Expected,
     /// Ctrl-C came before the search began.
     NotRun,
@@ -120,7 +121,7 @@ pub enum ZooOutcome {
     Interrupted,
     /// A run failed, but not with a violation.
     Failed,
-    /// The allowed behaviour never occurred, so it was not shown that it is not reported.
+    /// The allowed behaviour never occurred, so the test for false positives proved nothing.
     NotSeen,
     /// A search did not find the bug.
     Missed,
@@ -141,24 +142,24 @@ impl ZooOutcome {
     }
 }
 
-/// How a subject did in the zoo.
+/// The results of one subject.
 #[derive(Clone, Debug, Serialize)]
 pub struct Examination {
     /// The system.
     pub system: &'static str,
-    /// What is different about it.
+    /// The variant under test.
     #[serde(flatten)]
     pub variant: Variant,
-    /// How it did.
+    /// The overall outcome.
     pub outcome: ZooOutcome,
-    /// What was found in virtual time.
+    /// The result of the simulated searches.
     pub sim: SearchResult,
-    /// What was found against real processes, if that was tried.
+    /// The result of the searches against real processes, if any ran.
     pub live: Option<SearchResult>,
 }
 
 impl Examination {
-    /// Checks what the searches found; without any, the subject was not run.
+    /// Evaluates the search results. Without results, the subject counts as not run.
     pub fn new(subject: &Subject, sim: Option<SearchResult>, live: Option<SearchResult>) -> Examination {
         let variant = subject.variant;
         let outcomes = sim.iter().chain(&live).map(|search| search.outcome(variant));
@@ -172,8 +173,8 @@ impl Examination {
     }
 }
 
-/// Whether a checker or an invariant has found a violation. A bug is not found just because it stops the system: the zoo is a
-/// test of the checkers.
+/// Whether a checker or an invariant has found a violation. A bug that merely stops the system does not count
+/// as found: the zoo is a test of the checkers.
 fn is_find(verdict: &RunVerdict) -> bool {
     let mut invalid = verdict.checkers.iter().filter(|checker| checker.valid == Validity::Invalid);
     invalid.any(|checker| {
@@ -183,7 +184,8 @@ fn is_find(verdict: &RunVerdict) -> bool {
     })
 }
 
-/// Whether a run without a find has failed. Because of a bug, a system may fail to recover. A crash is always a problem.
+/// Whether a run that found no bug failed in another way. A seeded bug may prevent recovery, but a crash is
+/// always a problem.
 fn is_problem(verdict: &RunVerdict, has_bug: bool) -> bool {
     verdict.valid != Validity::Valid
         && !is_vacuous(verdict)
@@ -236,7 +238,7 @@ impl Subject {
         systems.into_iter().flat_map(variants).collect()
     }
 
-    /// Whether a run has found a bug. For the user of a program, a crash or a failed recovery is one as well.
+    /// Whether a run has found a bug. For a black box, a crash or a failed recovery also counts.
     fn is_find(&self, verdict: &RunVerdict) -> bool {
         is_find(verdict) || self.black_box && verdict.valid == Validity::Invalid
     }
@@ -272,7 +274,7 @@ impl Subject {
 
     /// Searches in virtual time. Where no violation is expected, one search runs all its seeds.
     pub fn simulate(&self, effort: &Effort, interrupted: &AtomicBool) -> Result<SearchResult, PlanError> {
-        // What is wrong with the plan is wrong for every seed.
+        // An error in the plan affects every seed.
         self.plan(0)?;
         let is_faulty = self.variant.is_faulty();
         let (searches, most) =
@@ -302,7 +304,7 @@ impl Subject {
                 format!("seed {}: {}", failure.seed, failure.verdict.summary)
             };
             let has_bug = is_faulty && !invalid.is_empty();
-            // Which seeds have run after the find depends on the threads.
+            // Ignore seeds after the first violation: which of them ran depends on thread timing.
             let last = invalid.first().filter(|_| is_faulty).map_or(u64::MAX, |failure| failure.seed);
             let unexpected = others
                 .into_iter()

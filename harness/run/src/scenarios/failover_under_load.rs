@@ -109,7 +109,8 @@ fn await_unusual_probe(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Option<
     Ok(source)
 }
 
-/// Lets the trigger fire after so many unusual probes, or never with 0. Returns the node that fired it before.
+/// Arms the trigger to fire after `probes` unusual probes, or disarms it with 0. Returns the node that last
+/// fired it.
 fn arm_trigger(run: &mut Interpreter<'_>, probes: u32) -> Option<NodeId> {
     let trigger = run.scenario.trigger.as_mut()?;
     trigger.wanted = Some(probes);
@@ -119,11 +120,11 @@ fn arm_trigger(run: &mut Interpreter<'_>, probes: u32) -> Option<NodeId> {
 /// Waits for an unusual probe: the system is then reacting to a kill, as in an election.
 #[derive(Debug, Default)]
 pub(crate) struct Trigger {
-    /// One probe of each usual name.
+    /// One sample of each probe name seen in normal operation.
     usual: Vec<AnyProbe>,
     /// How many unusual probes must still come. Until this is first set, every probe is usual.
     wanted: Option<u32>,
-    /// The node that emitted the last of them.
+    /// The node that emitted the last unusual probe.
     source: Option<NodeId>,
 }
 

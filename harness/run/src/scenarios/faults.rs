@@ -45,8 +45,8 @@ impl Interpreter<'_> {
         self.heal_one(id)
     }
 
-    /// Sometimes restarts half of the other nodes, and returns whether it did. What they did not have on disk, the killed nodes
-    /// can no longer send again.
+    /// Sometimes restarts half of the other nodes, and returns whether it did. They lose their in-memory
+    /// state, which the killed nodes can no longer resend.
     pub(super) fn restart_others(&mut self, spared: &[NodeId], rng: &mut Rng) -> Step<bool> {
         let mut nodes = self.nodes.clone();
         nodes.retain(|node| !spared.contains(node) && rng.random_bool(0.5));

@@ -6,7 +6,7 @@ use rashomon_core::NodeId;
 
 use crate::interpreter::{Interpreter, Step};
 
-/// How long it must serve them.
+/// How long the system must serve the clients.
 const CHECKED: Duration = Duration::from_secs(5);
 
 pub(super) fn run(run: &mut Interpreter<'_>, must_serve: &[NodeId]) -> Step {

@@ -1,10 +1,11 @@
-//! Scenarios: faults with an expectation, after those of the plan.
+//! Scenarios: faults with an expected outcome, which run after the faults of the plan.
 //!
-//! Under random faults any operation may fail, and every node returns in the end. So they do not show a system that waits for a
-//! dead node forever, or keeps electing leaders. A scenario sets up one such situation and says what the system must do in it.
+//! Under random faults any operation may fail, and every node returns in the end. So random faults do not
+//! reveal a system that waits for a dead node forever, or keeps electing leaders. A scenario sets up one such
+//! situation and says what the system must do in it.
 //!
-//! Each has a file here, its own random numbers and its own row in the verdict. It begins and ends with all faults healed, and
-//! does not depend on another having run.
+//! Each scenario has a file here, its own random numbers and its own row in the verdict. It begins and ends
+//! with all faults healed, and does not depend on another having run.
 
 mod faults;
 mod service;
@@ -36,11 +37,11 @@ pub(crate) use service::Service;
 /// When a scenario runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
-    /// Its clients write, and nothing may change after the final reads.
+    /// For scenarios that write, since nothing may change after the final reads.
     BeforeFinalReads,
-    /// It only reads. Its restarts could repair what the final reads should find.
+    /// For read-only scenarios, whose restarts could repair damage that the final reads should find.
     AfterFinalReads,
-    /// It leaves the system in an unknown state.
+    /// For scenarios that leave the system in an unknown state.
     Last,
 }
 
@@ -153,7 +154,7 @@ pub(crate) fn run(run: &mut Interpreter<'_>, now: Stage) -> Step {
 fn run_one(run: &mut Interpreter<'_>, scenario: Scenario) -> Step {
     let (coverage, violations) = (run.record.coverage.clone(), run.record.violations.len());
     let result = steps(run, scenario, &mut run.plan.seed.split(scenario.name()).rng());
-    // An invariant that it has broken is reported with the invariants.
+    // An invariant violated during the scenario is reported with the other invariants.
     let summary = if run.record.violations.len() > violations {
         Err(Halt::Reported)
     } else {
@@ -166,7 +167,7 @@ fn run_one(run: &mut Interpreter<'_>, scenario: Scenario) -> Step {
     run.router.avoid_none();
     run.drain()?;
     let healed = run.heal();
-    // The table of faults is about those of the plan.
+    // The coverage table counts only the faults of the plan.
     if !matches!(scenario, Scenario::RepeatedFaults) {
         run.record.coverage = coverage;
     }

@@ -1,4 +1,4 @@
-//! `quiescence`: without clients, a while passes without an election and without a write to a disk.
+//! `quiescence`: without clients, elections and disk writes must stop for a while.
 //!
 //! Clients would hide a leader that needs their requests to stay the leader.
 

@@ -1,7 +1,7 @@
 //! `repeated-faults`: the system recovers without clients, and then the faults return for a moment, several times.
 //!
-//! A node that is stuck often gets free with the next request or the next fault. So only the end of the faults shows it, and one
-//! end in each run is too few. Every fourth time the clients wait during the faults, too.
+//! The next request or fault often frees a stuck node. So a stuck node is visible only when the faults end,
+//! and once per run is too rare. In every fourth round, clients also pause during the faults.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
 
 fn expect_recovery(run: &mut Interpreter<'_>) -> Step {
     if run.invariants.about_recovery().is_empty() {
-        // Then only clients can show it.
+        // Without recovery invariants, only clients can show that the system has recovered.
         return run.await_service(&after(&[]));
     }
     run.check_recovery(run.plan.system.settle, &[])?;

@@ -1,4 +1,4 @@
-//! What it means that a system serves its clients.
+//! Checks that a system serves its clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,14 +10,15 @@ use crate::verdict::Deadline;
 
 /// The time that a system gets to recover while clients continue, in addition to its settle time.
 const GRACE: Duration = Duration::from_secs(6);
-/// How long it must then serve them.
+/// How long the system must serve the clients after recovering.
 pub(super) const SERVED: Duration = Duration::from_secs(2);
-/// A system may refuse an operation for what it asks, but not so many of one kind without any success.
+/// Maximum number of refusals of one kind of operation without any success. Occasional refusals are
+/// legitimate.
 const MAX_REFUSED: u32 = 30;
-/// A node that must serve may send a client to another one, but not so often without serving one itself.
+/// Maximum number of requests that a node which must serve may redirect without serving any itself.
 const MAX_BYPASSED: u32 = 15;
 
-/// What came of the operations that began during the check.
+/// The outcomes of the operations that began during the check.
 pub(crate) struct Service {
     since: Time,
     /// An operation that fails after this long has timed out.
@@ -25,7 +26,8 @@ pub(crate) struct Service {
     unanswered: Option<String>,
     /// For each kind of operation: how many were refused, or `None` after a success.
     refused: BTreeMap<String, Option<u32>>,
-    /// For each node that must serve: how often it was asked first and another node served, or `None` after it did.
+    /// For each node that must serve: how often it was asked first and another node served, or `None` once it
+    /// has served a request.
     bypassed: BTreeMap<NodeId, Option<u32>>,
     /// The nodes that were asked first for a read that succeeded.
     asked_to_read: BTreeSet<NodeId>,
@@ -68,7 +70,7 @@ impl Service {
     fn problem(self) -> Option<String> {
         let always_refused = self.refused.iter().find(|(_, count)| **count > Some(MAX_REFUSED));
         let no_success = !self.refused.is_empty() && self.refused.values().all(Option::is_some);
-        // A node may leave the changes of a key to its replicas, and by chance get no read.
+        // A node may delegate writes to the key's replicas, and by chance receive no read.
         let had_chance = |node| self.asked_to_read.is_empty() || self.asked_to_read.contains(node);
         let bypassed =
             self.bypassed.iter().find(|(node, count)| **count > Some(MAX_BYPASSED) && had_chance(*node));
@@ -89,7 +91,7 @@ impl Interpreter<'_> {
         self.await_service_for(SERVED, self.grace(), after)
     }
 
-    /// The same until they were served for `duration`. That must begin within `grace`.
+    /// Runs the clients until they have been served for `duration`. Service must begin within `grace`.
     pub(super) fn await_service_for(&mut self, duration: Duration, grace: Duration, after: &str) -> Step {
         let recovered = self.calm_from() + grace;
         loop {

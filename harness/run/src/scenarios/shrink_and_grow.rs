@@ -19,7 +19,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     run.idle(run.plan.system.settle + SERVED)?;
     run.expect_refusal(MembershipChange::Remove(nodes[0]).body())?;
     run.expect_refusal(MembershipChange::Add(NodeId(run.plan.nodes + 1)).body())?;
-    // Then the workload allows final reads while the members differ.
+    // A workload that allows failover also allows final reads under a changed membership.
     if run.plan.can_fail_over() {
         run.final_reads(&[])?;
     }

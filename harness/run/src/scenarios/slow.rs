@@ -15,7 +15,7 @@ use crate::interpreter::{Interpreter, Step};
 
 /// The time to recover from a restart with slow links or disks. A new leader may need a round trip for each part of a long log.
 const SLOW_RECOVERY: Duration = Duration::from_mins(1);
-/// How many times as long as usual a client waits for slow disks.
+/// Multiplier of the client timeout while disks are slow.
 const TIMEOUT_FACTOR: u32 = 5;
 
 pub(super) fn network(run: &mut Interpreter<'_>, delay: Duration, rng: &mut Rng) -> Step {

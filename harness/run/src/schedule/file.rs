@@ -22,11 +22,11 @@ use crate::registry;
 
 /// The largest file that is read.
 const LARGEST: u64 = 64 << 20;
-/// The most operations, and the most messages.
+/// Maximum number of operations, and of messages.
 const MAX: usize = 200_000;
 /// The highest number of a client.
 const MAX_PROCESS: u64 = 1_000_000;
-/// The latest that anything may happen.
+/// The latest allowed time of an event.
 const LATEST: Duration = Duration::from_hours(24);
 
 /// A file whose lists have not been parsed.
@@ -124,7 +124,7 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
     let (options, simulation, keys) =
         (flags.options.clone(), flags.simulation.unwrap_or_default(), flags.keys);
     let plan = Plan::assemble(PlanFile::default(), Some((flags, origin, text)), None, Faults::default(), 0)?;
-    // What a schedule leaves out has its default, whatever the plan of its bug says.
+    // Fields that a schedule omits get their defaults, not the values from the bug's plan.
     let plan = Plan { keys, options, simulation, ..plan };
 
     let mut faults: Vec<RecordedFault> = Vec::new();
@@ -209,7 +209,7 @@ fn version_first(origin: &str, text: &str, error: &serde_json::Error) -> PlanErr
 }
 
 impl Schedule {
-    /// The text of its file.
+    /// Formats the schedule as the text of a schedule file.
     pub fn to_text(&self) -> String {
         let mut plan = self.plan.to_file();
         plan.nemesis.take_if(|nemesis| matches!(nemesis, Nemesis::Recorded(_)));

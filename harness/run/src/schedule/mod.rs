@@ -24,7 +24,7 @@ pub use file::{is_schedule, parse, read};
 /// How long a repeated run continues after its last event.
 const MARGIN: Duration = Duration::from_millis(1);
 
-/// A run as a list.
+/// A run as explicit lists of operations, faults and messages.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     /// The system, its size, the seed and the time limit. Its nemesis contains the recorded faults. Its rate and
@@ -35,7 +35,7 @@ pub struct Schedule {
     pub generated: bool,
     /// The operations of clients, in order of time.
     pub ops: Vec<ScheduledOp>,
-    /// What happens to single messages, whatever the faults are.
+    /// Overrides for individual messages, which take precedence over faults.
     pub messages: BTreeMap<(Link, u64), Override>,
     /// The original run, if this schedule was shrunk from one.
     pub shrunk: Option<Shrunk>,
@@ -80,12 +80,12 @@ impl Schedule {
         Schedule { plan, generated: false, ops, messages: BTreeMap::new(), shrunk: None }
     }
 
-    /// The run of a plan, with nothing listed.
+    /// A schedule that generates its operations from `plan` instead of listing them.
     pub(crate) fn generated(plan: Plan) -> Schedule {
         Schedule { plan, generated: true, ops: Vec::new(), messages: BTreeMap::new(), shrunk: None }
     }
 
-    /// Its faults.
+    /// The recorded faults.
     pub fn faults(&self) -> &[RecordedFault] {
         match &self.plan.nemesis {
             Nemesis::Recorded(faults) => faults,
@@ -93,7 +93,7 @@ impl Schedule {
         }
     }
 
-    /// The same with other faults.
+    /// A copy of the schedule with other faults.
     pub fn with_faults(&self, faults: Vec<RecordedFault>) -> Schedule {
         let plan = Plan { nemesis: Nemesis::Recorded(faults), ..self.plan.clone() };
         Schedule { plan, ..self.clone() }

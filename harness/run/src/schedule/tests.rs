@@ -1,4 +1,4 @@
-//! The file: what is written is read, and what is wrong is named.
+//! Tests of schedule files: round trips and error messages.
 
 use std::collections::BTreeMap;
 

@@ -70,7 +70,7 @@ mod tests {
     }
 
     proptest! {
-        /// Where more never helps, exactly what is needed is left, in its order.
+        /// With a monotonic predicate, exactly the needed items remain, in order.
         #[test]
         fn exactly_what_is_needed_is_left(count in 1_u32..60, needed in prop::collection::btree_set(0_u32..60, 1..6)) {
             let needed: BTreeSet<u32> = needed.into_iter().map(|item| item % count).collect();
@@ -79,7 +79,7 @@ mod tests {
             prop_assert_eq!(left, needed.into_iter().collect::<Vec<_>>());
         }
 
-        /// Whatever the predicate, what is left fails, and without any one item does not.
+        /// For any predicate, the result fails, and removing any single item makes it pass.
         #[test]
         fn nothing_can_be_left_out(count in 1_u32..40, salt in any::<u64>()) {
             let all: Vec<u32> = (0..count).collect();

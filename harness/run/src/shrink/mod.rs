@@ -30,7 +30,7 @@ use crate::schedule::Schedule;
 use search::Shrinker;
 pub use search::{Effort, Progress};
 
-/// How long before the anomaly the trace of a run starts that was not shrunk.
+/// For a run that was not shrunk, how long before the anomaly the trace starts.
 const BEFORE: Duration = Duration::from_millis(500);
 
 /// Why a run was not shrunk.
@@ -61,7 +61,8 @@ pub fn shrink(
     let begun = Instant::now();
     let limits = Limits::default();
     let run = |plan: &Plan| simulate(Source::Plan(plan), limits, None, &mut NoObserver, interrupted);
-    // A schedule checks recovery after its last fault. The restarts of a scenario could repair what was wrong before.
+    // A schedule checks recovery after its last fault. The restarts of a scenario could repair earlier
+    // damage.
     let mut plan = plan.clone();
     let mut original = run(&plan)?;
     for count in 0..plan.scenarios.len() {

@@ -77,7 +77,7 @@ fn a_shrunk_run_fails_in_the_same_way_every_time() {
     assert_eq!(Some(&facts.finding), Finding::first(&run.verdict.checkers).as_ref());
     assert!(facts.after.ops < facts.before.ops && facts.after.messages < facts.before.messages);
     assert!(current.faults().len() <= 3, "{:?}", current.faults());
-    // By way of the file, twice.
+    // Round-trip through the file format, and run both copies.
     let read = schedule::parse("shrunk.json", &current.to_text()).unwrap();
     let (first, second) = (description(&current), description(&read));
     assert!(facts.finding.among(&first.verdict.checkers).next().is_some());

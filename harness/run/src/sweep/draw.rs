@@ -1,4 +1,5 @@
-//! The drawn plan of a seed: everything that flags and plan leave open. `docs/reference/seeds.md` has the distribution.
+//! The drawn plan of a seed: values for all fields that the flags and the plan file leave unset.
+//! `docs/reference/seeds.md` has the distribution.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -45,13 +46,14 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
             interval.mul_f64(time_limit.as_secs_f64() / TIME_LIMIT.as_secs_f64()).max(SHORTEST_INTERVAL);
         kinds = Timetable::new(time_limit, Some(interval)).fitting(kinds);
     }
-    // Mostly quiet: such a run reaches the same states of a protocol in a tenth of the time. Some bugs need load.
+    // Prefer low rates: a quiet run reaches the same states of a protocol in a tenth of the time. Some bugs
+    // need load.
     let rate = of(&[20, 50, 100, 200, 500]) as u32;
     let concurrency = of(&[2, 5, 10, 20]) as usize;
     let message = match of(&[0, 0, 1, 2]) {
         0 => DurationRange::micros(50, 1_000),
         1 => DurationRange::micros(200, 10_000),
-        // So long that rounds of a protocol overlap.
+        // Latencies long enough that rounds of a protocol overlap.
         _ => DurationRange::micros(1_000, 40_000),
     };
     let sync = if of(&[0, 0, 1]) == 0 {
@@ -60,7 +62,8 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
         DurationRange::micros(500, 10_000)
     };
     let timing = Timing { message, sync, ..Timing::default() };
-    // Rarely, because it costs more than the run. It finds types that JSON does not preserve.
+    // Enabled rarely, since serialization costs more than the rest of the run. It finds types that JSON does
+    // not preserve.
     let through_json = of(&[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]) == 0;
     let (clients, triggered) = (of(&[0, 1]) == 1, of(&[0, 1]) == 1);
     let at_once = Some(of(&[1, 2, 2, 3, 4]) as u8);
@@ -103,13 +106,13 @@ fn kinds_with_delayed_messages(seed: u64, profile: &Profile) -> Vec<FaultKind> {
         groups.iter().filter_map(|group| group.choose(&mut rng)).copied().collect();
     kinds.extend([Duplicate, Reorder]);
     kinds.extend(rng.random_bool(0.5).then_some(Membership));
-    // Timers of different nodes then expire in orders that their lengths rule out otherwise.
+    // With uneven clocks, timers of different nodes expire in otherwise impossible orders.
     kinds.extend(profile.has(Feature::UnevenClocks).then_some(FaultKind::Clock));
     kinds
 }
 
-/// The default workload in half of the seeds, and otherwise any. A stream of its own leaves the other draws of a seed as they
-/// are.
+/// The default workload in half of the seeds, and otherwise any. A separate random stream keeps the seed's
+/// other draws unchanged.
 fn workload(seed: u64, system: &System) -> Option<String> {
     let mut rng = Seed(seed).split("workload").rng();
     let drawn =
@@ -117,13 +120,14 @@ fn workload(seed: u64, system: &System) -> Option<String> {
     drawn.cloned()
 }
 
-/// The number of nodes: half of the time as many as usual, otherwise fewer or one more, so that it is also even.
+/// The number of nodes: half of the time as many as usual, otherwise fewer or one more, to cover even sizes
+/// too.
 fn nodes(system: &System, rng: &mut Rng) -> u16 {
     let usual = system.nodes;
     let others = [usual.saturating_sub(2), usual.saturating_sub(1), usual + 1];
     let possible = |nodes: &u16| *nodes >= 3 && Roles::assign(&system.roles, &NodeId::first(*nodes)).is_ok();
     let others: Vec<u16> = others.into_iter().filter(possible).collect();
-    // What needs many nodes always has as many as it needs.
+    // Only systems whose default is 2 to 5 nodes vary in size.
     if !(2..=5).contains(&usual) || rng.random_bool(0.5) {
         return usual;
     }
@@ -149,7 +153,7 @@ fn value((lowest, highest): (u64, u64), rng: &mut Rng) -> Option<u64> {
         3 | 4 => Some(lowest),
         5 => Some(highest),
         _ => {
-            // Each power of two as often as the others.
+            // Each power of two is equally likely.
             let doublings = (highest / lowest.max(1)).checked_ilog2().unwrap_or(0);
             let from = lowest.max(1) << rng.random_range(0..=doublings);
             Some(rng.random_range(from..=(2 * from).min(highest).max(from)).clamp(lowest, highest))
@@ -157,7 +161,7 @@ fn value((lowest, highest): (u64, u64), rng: &mut Rng) -> Option<u64> {
     }
 }
 
-/// What a seed has drawn, in one line.
+/// Describes a drawn plan in one line.
 pub fn describe(plan: &Plan) -> String {
     let Plan { nodes, rate, concurrency, workload, .. } = plan;
     let mut text = format!(

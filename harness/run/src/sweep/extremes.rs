@@ -48,7 +48,7 @@ pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
         }
     }
     if let Some(simulation) = &mut drawn.simulation {
-        // It shows a message that is too large.
+        // JSON encoding reveals oversized messages.
         simulation.through_json |= extreme != Feature::LongRun;
     }
     drawn.keys = Some(keys).filter(|keys| *keys != KeySizes::default());

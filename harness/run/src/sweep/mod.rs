@@ -1,8 +1,8 @@
 //! Many runs: each seed draws its own mix of faults, rates and sizes.
 //!
-//! One profile finds one kind of mistake. A swarm of profiles, most of which leave something out, finds more (Groce
-//! et al., *Swarm Testing*, 2012). For example, a bug that needs kills and no partitions stays hidden as long as there
-//! are always both.
+//! One profile finds one kind of bug. A swarm of profiles, most of which leave something out, finds more
+//! (Groce et al., *Swarm Testing*, 2012). For example, a bug that needs kills and no partitions stays hidden
+//! as long as there are always both.
 
 mod draw;
 mod extremes;
@@ -44,7 +44,7 @@ pub struct Sweep {
     pub ran: u64,
     /// How many runs showed each allowed behaviour that looks like a bug.
     pub controls: BTreeMap<String, u64>,
-    /// The runs that are invalid or fell short, by seed.
+    /// The runs that are invalid or unknown, by seed.
     pub failures: Vec<FailedSeed>,
 }
 
@@ -105,12 +105,12 @@ pub fn is_vacuous(verdict: &RunVerdict) -> bool {
         && causes.all(|cause| cause == Some(Cause::Vacuous))
 }
 
-/// The plan of a seed: what the flags leave open is drawn.
+/// The plan of a seed. Fields that the flags leave unset are drawn at random.
 pub fn plan_of(seed: u64, flags: &PlanFile) -> Result<Plan, PlanError> {
     plan_in(Environment::Simulation, seed, flags)
 }
 
-/// The same in any environment.
+/// Like [`plan_of`], in any environment.
 pub(crate) fn plan_in(environment: Environment, seed: u64, flags: &PlanFile) -> Result<Plan, PlanError> {
     let flags = PlanFile { seed: Some(seed), ..flags.clone() };
     let plan =
@@ -118,7 +118,8 @@ pub(crate) fn plan_in(environment: Environment, seed: u64, flags: &PlanFile) -> 
     plan(Some(draw_for(&plan(None)?, environment, flags.time_limit)))
 }
 
-/// What a seed draws. `asked` is its plan if nothing is drawn, and `time_limit` the one that was given.
+/// Draws the plan fields of a seed. `asked` is the plan before any draws, and `time_limit` is the user's
+/// limit.
 pub fn draw_for(asked: &Plan, environment: Environment, time_limit: Option<Duration>) -> PlanFile {
     if asked.system.kind.is_reference_as_black_box() || environment == Environment::Processes {
         observed::draw_observed(asked, environment)
@@ -217,7 +218,7 @@ mod tests {
     fn chord_answers_although_syncs_outlast_its_timeout() {
         let text = r#"{"version": 1, "system": "chord", "nodes": 11, "time-limit": "20s", "rate": 2, "concurrency": 11,
             "nemesis": {"kinds": []}, "simulation": {"timing": {"sync": {"at-least": "200ms", "at-most": "200ms"}}}}"#;
-        // Of about 30 adds, those time out that wait for two syncs.
+        // Of about 30 adds, only those that wait for two syncs time out.
         let timed_out = check_text(text).totals.info;
         assert!(timed_out < 15, "{timed_out}");
     }

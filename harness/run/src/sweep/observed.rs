@@ -1,4 +1,4 @@
-//! What a profile means for a system that is observed from outside.
+//! Applies a profile to a system that is observed from outside.
 //!
 //! A real run takes as long as a thousand simulated ones. So it has more kinds of fault, and a closed loop times them.
 
@@ -14,10 +14,10 @@ use super::{Feature, Profile, draw};
 use crate::plan::{Capabilities, Environment, Nemesis, Plan, PlanFile, Random, is_possible};
 use crate::registry;
 
-/// The least length of a run.
+/// Minimum length of a run.
 const LENGTH: Duration = Duration::from_secs(30);
 
-/// The drawn plan of a seed, with a closed loop. `asked` is its plan if nothing is drawn.
+/// The drawn plan of a seed, with a closed loop. `asked` is the plan before any draws.
 pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile {
     let (system, profile) = (&asked.system, Profile::of(asked.seed.0));
     let drawn = draw(asked.seed.0, system, None);
@@ -62,7 +62,7 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let keys = KeySizes { ops: NonZeroU64::new(2000), length: None };
     PlanFile {
         version: 1,
-        // An isolation level that was asked for belongs to a workload.
+        // A requested isolation level is tied to the workload.
         workload: drawn.workload.filter(|_| {
             asked.isolation.is_none()
                 || asked.isolation == system.isolation.as_ref().and_then(|level| level.parse().ok())
@@ -73,7 +73,7 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
             usize::from(asked.nodes.max(3)) * if is_busy { 8 } else { rng.random_range(2..=4) },
         ),
         keys: profile.has(Feature::LargeObjects).then_some(keys),
-        // Nothing says which other settings a program works with. Its quorums may also depend on its number of nodes.
+        // A program's other valid settings are unknown. Its quorums may also depend on its number of nodes.
         options: if system.kind.is_black_box()
             || !asked.options.is_empty()
             || drawn.nodes != Some(asked.nodes)
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn the_verdict_says_what_was_not_reached() {
-        // One of two nodes is no majority.
+        // One of two nodes is not a majority.
         let verdict = check(&plan(r#""nodes": 2, "nemesis": {"kinds": ["pause"]}"#));
         let note = note(&verdict, NoteKind::NotReached);
         assert!(note.contains("a restart from disk, a reaction to pause within 30.0 s"), "{note}");

@@ -8,7 +8,8 @@ use crate::interpreter::Record;
 
 /// A run is vacuous if nodes executed fewer than one in this many operations, or writes.
 const MIN_EXECUTED: u64 = 20;
-/// It is also vacuous if clients were served for less than this part of its time, and had few successes.
+/// A run is also vacuous if it had few successes and served clients for less than `1 / MIN_SERVED` of its
+/// time.
 const MIN_SERVED: u64 = 10;
 const FEW_OPERATIONS: u64 = 20;
 

@@ -28,7 +28,8 @@ pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom
 /// What a system promises, apart from its deadlines and its consistency model.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Guarantees {
-    /// Whether only its behaviour is known. Its timers may then use the wall clock, and a fault may not affect it.
+    /// Whether the system is a black box. Its timers may then use the wall clock, and a fault may not affect
+    /// it.
     pub(crate) is_black_box: bool,
     /// Whether a run is valid even if no fault finds anything to affect, as in some exercises of Maelstrom.
     pub(crate) may_avoid_faults: bool,
@@ -158,7 +159,7 @@ fn delay(symptom: &Symptom) -> Option<String> {
     ))
 }
 
-/// Says where the experiment is, and reports the classes of violation that only it has shown.
+/// Notes the folder of the experiment, and reports the violation classes that only the experiment showed.
 fn report_experiment(experiment: &RunVerdict, record: &mut Record) {
     let folder = experiment.info.run.as_ref().unwrap_or(&experiment.summary);
     let text = format!(
@@ -179,7 +180,7 @@ fn report_experiment(experiment: &RunVerdict, record: &mut Record) {
     }
 }
 
-/// One note for each way in which a node ended as it is allowed to.
+/// One note for each kind of allowed node exit.
 fn allowed_exits(excuses: &[UsedExcuse]) -> Vec<Note> {
     let mut counts = std::collections::BTreeMap::<_, u64>::new();
     for used in excuses.iter().filter(|used| used.excuse.spec().allows) {

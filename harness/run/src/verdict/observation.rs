@@ -8,10 +8,10 @@ use rashomon_core::{Anomaly, Class, FaultId, FaultKind, NodeId, ProcessExit, Tim
 /// represented here.
 #[derive(Clone, Debug)]
 pub(crate) struct Observation {
-    /// The row of the verdict to which it belongs.
+    /// The row of the verdict to which the failure belongs.
     pub(crate) check: String,
     pub(crate) symptom: Symptom,
-    /// The report for it, if it is a violation.
+    /// The anomaly to report if the failure is a violation.
     pub(crate) anomaly: Anomaly,
     /// How often it occurred.
     pub(crate) count: u64,
@@ -88,9 +88,9 @@ pub(crate) struct InjectedFault {
     pub(crate) kind: FaultKind,
     pub(crate) nodes: Vec<NodeId>,
     pub(crate) from: Time,
-    /// [`Time::MAX`] while it is active.
+    /// [`Time::MAX`] while the fault is active.
     pub(crate) until: Time,
-    /// How far healing it sets wall clocks back.
+    /// How far wall clocks jump back when the fault is healed.
     pub(crate) sets_back: Duration,
 }
 

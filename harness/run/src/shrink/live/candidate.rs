@@ -1,4 +1,4 @@
-//! What the search changes: faults, times and the number of clients.
+//! A candidate of the search: its faults, times and number of clients.
 
 use std::time::Duration;
 
@@ -33,12 +33,12 @@ pub(super) struct Period {
 }
 
 impl Candidate {
-    /// The same with only the faults of some ranks.
+    /// A copy with only the faults whose rank satisfies `keeps`.
     pub(super) fn keeping(&self, keeps: impl Fn(usize) -> bool) -> Candidate {
         Candidate { faults: self.faults.iter().filter(|fault| keeps(fault.rank)).cloned().collect(), ..*self }
     }
 
-    /// The same on the nodes of the original run, whichever leads.
+    /// Targets the same nodes as the original run, regardless of which node leads.
     pub(super) fn without_leaders(mut self) -> Candidate {
         self.faults.iter_mut().for_each(|fault| fault.leader = None);
         self

@@ -34,13 +34,14 @@ pub trait Runner {
 /// How one run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trial {
-    /// It failed in the same way as the original.
+    /// The run failed in the same way as the original.
     Failed,
-    /// It was valid.
+    /// The run was valid.
     Valid,
-    /// It had only other anomalies, or no verdict.
+    /// The run had only other anomalies, or no verdict.
     Other,
-    /// The system did not start. That says nothing about the plan, so it runs again, until the runner ends the search.
+    /// The system did not start. That says nothing about the plan, so the plan is retried, until the runner
+    /// ends the search.
     NotStarted,
 }
 
@@ -74,7 +75,7 @@ pub struct Budget {
     pub time: Duration,
     /// The number of runs at a time.
     pub jobs: usize,
-    /// After how many runs without the failure a set of faults is rejected.
+    /// Number of runs without the failure after which a set of faults is rejected.
     pub tries: usize,
     /// The number of runs that measure the result.
     pub times: usize,

@@ -1,4 +1,4 @@
-//! Reads what really happened in a failed run.
+//! Reads the recorded faults and the anomaly of a failed run.
 
 use std::cmp::Reverse;
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::plan::{self, Environment, Faults, Plan, PlanError};
 use crate::replay::recorded;
 use crate::shrink::search::found_at;
 
-/// How much later the violation may come that ended a run.
+/// Extra run time, in case the violation that ended the original run occurs later.
 const MARGIN: Duration = Duration::from_secs(2);
 /// The precision of times in a plan.
 const PRECISION: Duration = Duration::from_millis(10);
@@ -23,7 +23,7 @@ const PRECISION: Duration = Duration::from_millis(10);
 /// A failed run.
 #[derive(Clone, Debug)]
 pub struct Original {
-    /// Its plan.
+    /// The plan of the run.
     pub plan: Plan,
     /// How it failed.
     pub finding: Finding,
@@ -118,7 +118,7 @@ impl Original {
         self.whole.faults.len()
     }
 
-    /// Compares the verdict of another run with that of this one.
+    /// Compares the verdict of another run with the original failure.
     pub fn compare(&self, verdict: &RunVerdict) -> Trial {
         match verdict.valid {
             Validity::Valid => Trial::Valid,

@@ -13,7 +13,7 @@ use crate::shrink::minimize::minimize;
 
 /// How many of the faults nearest to the anomaly are tried alone at first.
 const SINGLE_GUESSES: usize = 3;
-/// The least idle time that stays in place of removed faults.
+/// Minimum idle time left in place of removed faults.
 const MIN_RECOVERY: Duration = Duration::from_secs(3);
 /// A shorter period saves little, since the start of a cluster takes longer.
 const MIN_PERIOD: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ pub(super) fn all(search: &mut LiveShrinker<'_>, whole: &Candidate) -> Option<Ca
 }
 
 type Pass = fn(&Plan, &mut Candidate, Attempt<'_>);
-/// Replaces the best candidate if the other one fails often enough, and says whether it did.
+/// Replaces the best candidate if the new candidate fails often enough. Returns true if replaced.
 type Attempt<'a> = &'a mut dyn FnMut(&mut Candidate, Candidate) -> bool;
 
 /// Tries short guesses around the anomaly and then the whole run, with one more miss allowed in each round.

@@ -1,4 +1,4 @@
-//! Turns recorded faults into a script that means the same when another node leads.
+//! Turns recorded faults into a script that has the same effect under a different leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -68,7 +68,8 @@ impl Layout {
         Some(fault.clone().at(Target::All)).filter(is_exact).unwrap_or_else(|| fault.at(Target::Nodes(nodes)))
     }
 
-    /// A step for each fault. It finds the leader anew, unless it continues with the nodes of an earlier one.
+    /// One step per fault. Each step looks up the leader again, unless it reuses the nodes of an earlier
+    /// step.
     fn steps(&self, faults: &[TimedFault]) -> Vec<ScriptStep> {
         let mut steps = Vec::new();
         let mut targeted = BTreeSet::new();

@@ -7,7 +7,7 @@ use super::candidate::Candidate;
 use super::{Budget, Reduction, Runner, Tally, Trial, script};
 use crate::plan::Plan;
 
-/// A candidate is accepted if it has so many failures before so many misses.
+/// A candidate is accepted if it reaches `failures` failures before `misses` misses.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Threshold {
     pub(super) failures: usize,
@@ -89,7 +89,8 @@ impl<'a> LiveShrinker<'a> {
                     self.runner.improved(plan);
                     return Some(position);
                 }
-                // Most candidates never fail, so a new one gets only the runs that reject it, while others wait.
+                // Most candidates never fail. While others are waiting, a new candidate gets only enough runs
+                // to reject it.
                 let is_likely = tally.failed > 0 || position + 1 == records.len();
                 batch.extend(repeat_n(*record, if is_likely { needed } else { needed.min(misses_left) }));
             }

@@ -1,4 +1,4 @@
-//! A script in words.
+//! Describes a script in English.
 
 use std::time::Duration;
 

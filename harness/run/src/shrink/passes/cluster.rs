@@ -9,8 +9,9 @@ use super::faults::{with_disruption, with_nodes};
 use crate::plan::{Nemesis, Plan, RecordedFault};
 use crate::schedule::{Schedule, ScheduledOp};
 
-/// Runs the remaining faults and all operations of the original run in a smaller cluster. All random decisions differ
-/// there, so it fails in another way, if at all. That is why it is tried only once, and with all operations.
+/// Runs the remaining faults and all operations of the original run in a smaller cluster. All random
+/// decisions differ there, so the run fails differently, if at all. This pass is therefore tried only once,
+/// and with all operations.
 pub(super) fn smaller(search: &Shrinker<'_>, whole: &Schedule, current: Schedule) -> Schedule {
     let nodes = current.plan.nodes;
     for left in [3, 4].into_iter().filter(|left| *left < nodes) {

@@ -1,7 +1,8 @@
 //! Shrinks a run whose failure needs clients that react to the system, such as a system that does not recover.
 //!
-//! Any system fails a list of operations that come too early, or are too few. So the operations stay generated, and the scenarios
-//! and final reads keep their time limits. What shrinks is the plan: its scenarios, faults, time and load.
+//! Any system fails a list of operations that come too early, or are too few. So the operations stay
+//! generated, and the scenarios and final reads keep their time limits. Only the plan shrinks: its scenarios,
+//! faults, time and load.
 
 use std::time::Duration;
 
@@ -52,7 +53,8 @@ fn first(search: &Shrinker<'_>, current: Schedule, candidates: &[Schedule]) -> S
         .map_or(current, |number| candidates[number].clone())
 }
 
-/// The run without faults, or with less time, a lower rate or fewer clients. The greatest change of each comes first.
+/// Candidates with no faults, less time, a lower rate or fewer clients. For each parameter, the largest
+/// change comes first.
 fn smaller(current: &Schedule) -> Vec<Schedule> {
     let plan = &current.plan;
     let mut all = Vec::from_iter((!plan.kinds().is_empty()).then(|| current.with_faults(Vec::new())));

@@ -1,4 +1,4 @@
-//! Messages that faults need not have affected.
+//! Exempts messages from faults where the failure does not depend on them.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ use crate::schedule::Schedule;
 /// The number of repetitions: a message that passes can cause others that faults then affect.
 const ROUNDS: u32 = 4;
 
-/// Delivers messages normally that faults dropped, delayed, duplicated or corrupted, unless the failure needs that.
+/// Restores normal delivery of dropped, delayed, duplicated or corrupted messages, as long as the run still
+/// fails.
 pub(super) fn untouched(search: &Shrinker<'_>, mut current: Schedule) -> Schedule {
     let mut matter: BTreeSet<(Link, u64)> = BTreeSet::new();
     for _ in 0..ROUNDS {
