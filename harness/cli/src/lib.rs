@@ -52,7 +52,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
             }
         }
     };
-    // A verdict that could not be printed is no success.
+    // Failing to print the verdict is a harness failure.
     let exit = if terminal::is_complete() { exit } else { Exit::Harness };
     exit.into()
 }

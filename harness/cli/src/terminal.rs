@@ -1,4 +1,4 @@
-//! The terminal: its width, its colours, and output that its reader may not want.
+//! Terminal width and colours, and output that tolerates closed pipes.
 
 use std::fmt::Arguments;
 use std::io::{self, ErrorKind, IsTerminal, Write};
@@ -20,7 +20,7 @@ macro_rules! errln {
     ($($text:tt)*) => { $crate::terminal::write_error(format_args!("{}\n", format_args!($($text)*))) };
 }
 
-/// How many characters fit into a line where neither a terminal nor `COLUMNS` says.
+/// The line width if neither the terminal nor `COLUMNS` provides one.
 const WIDTH: usize = 80;
 
 /// How many characters fit into a line of standard output.
@@ -40,15 +40,15 @@ pub(crate) fn has_colour() -> bool {
     is_terminal(&io::stdout()) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-/// Whether some output could not be written, and not because its reader has gone.
+/// Whether a write failed for a reason other than a closed pipe.
 static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
-/// Writes to standard output. What a closed pipe would have taken is dropped, as `rashomon check ... | head` expects.
+/// Writes to standard output. Output to a closed pipe is dropped, as `rashomon check ... | head` expects.
 pub(crate) fn write(text: Arguments<'_>) {
     note(io::stdout().lock().write_fmt(text));
 }
 
-/// Whether everything was written to standard output that its reader still wanted.
+/// Whether all writes to standard output succeeded, ignoring a closed pipe.
 pub(crate) fn is_complete() -> bool {
     note(io::stdout().flush());
     !HAS_FAILED.load(Ordering::Relaxed)

@@ -167,7 +167,7 @@ pub(crate) struct TestArguments {
     pub(crate) output: OutputArguments,
 }
 
-/// A share below 1 from which a result counts as sure.
+/// Parses a confidence level below 1.
 fn sureness(text: &str) -> Result<f64, String> {
     let share = per_mille(text)? as f64 / 1000.0;
     if (0.5..1.0).contains(&share) {
@@ -177,7 +177,7 @@ fn sureness(text: &str) -> Result<f64, String> {
     }
 }
 
-/// How many of how many runs failed.
+/// Parses a count of failed and total runs, such as `3/40`.
 fn failures(text: &str) -> Result<FailureRate, String> {
     let counts =
         text.split_once('/').and_then(|(failed, runs)| Some((failed.parse().ok()?, runs.parse().ok()?)));

@@ -17,7 +17,7 @@ use super::plan::PlanRequest;
 use crate::args::BisectArguments;
 use crate::exit::{CommandError, Exit};
 
-/// A commit is given up after so many runs in a row without a verdict.
+/// Number of consecutive runs without a verdict after which a commit is skipped.
 const UNDECIDED_RUNS: u32 = 3;
 
 pub(crate) fn run(arguments: &BisectArguments) -> Result<Exit, CommandError> {
@@ -92,19 +92,19 @@ fn search(arguments: &BisectArguments, tree: &WorkTree, seed: u64, driver: &Driv
     if is_sure { Exit::Valid } else { Exit::Unknown }
 }
 
-/// The first characters of a commit's name.
+/// The abbreviated hash of a commit.
 fn short(commit: &str) -> &str {
     &commit[..commit.len().min(10)]
 }
 
-/// A checkout of the repository besides the one of the user, which is removed in the end.
+/// A temporary git worktree, separate from the user's checkout.
 struct WorkTree {
     /// The user's checkout.
     top: PathBuf,
     path: PathBuf,
     /// The system file, relative to either checkout.
     system: PathBuf,
-    /// What follows its path: a colon and a variant, or nothing.
+    /// The suffix of the system file's path: a colon and a variant, or empty.
     variant: String,
     /// The files that define the test, relative to either checkout.
     test_files: Vec<PathBuf>,
@@ -147,14 +147,14 @@ impl WorkTree {
         fs::create_dir_all(&arguments.out)?;
         let path = fs::canonicalize(&arguments.out)?.join("bisect");
         let tree = WorkTree { top, path, system, variant, test_files, commits };
-        // One may be left of a search that was killed.
+        // A killed search may have left its worktree behind.
         tree.remove();
         let path = tree.path.to_string_lossy();
         git(&tree.top, &["worktree", "add", "--detach", "--force", &path, &tree.commits[0]])?;
         Ok(tree)
     }
 
-    /// Checks a commit out, with today's test files, and builds it.
+    /// Checks a commit out, with the user's current test files, and builds it.
     fn build(&self, commit: &str, build: &[String]) -> Result<()> {
         git(&self.path, &["checkout", "--quiet", "--force", "--detach", commit])?;
         for name in &self.test_files {
@@ -195,13 +195,13 @@ impl WorkTree {
         Ok(names)
     }
 
-    /// A commit as people know it.
+    /// The short hash and subject of a commit.
     fn title(&self, commit: &str) -> String {
         git(&self.top, &["log", "-1", "--format=%h  %s", commit]).unwrap_or_else(|_| commit.to_owned())
     }
 
     fn remove(&self) {
-        // It fails where there is none.
+        // This fails harmlessly if the worktree does not exist.
         let _ = git(&self.top, &["worktree", "remove", "--force", &self.path.to_string_lossy()]);
     }
 }
@@ -221,7 +221,7 @@ fn git(folder: &Path, arguments: &[&str]) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
 }
 
-/// The last thing that a program said on standard error.
+/// The last line of a program's standard error.
 fn last_line(output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr);
     text.trim_end().lines().next_back().unwrap_or("it said nothing").to_owned()

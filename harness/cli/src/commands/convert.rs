@@ -30,7 +30,7 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
     }
 }
 
-/// Writes the history. Returns what a reader of the file should know.
+/// Writes the history. Returns notes about the conversion.
 fn converted(source: &Source, arguments: &ConvertArguments) -> Result<Vec<String>, InputFailure> {
     let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
     bar.set_message(format!("{source}: reading"));

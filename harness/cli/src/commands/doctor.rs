@@ -21,7 +21,7 @@ struct Finding {
     status: Status,
     /// What the check found.
     seen: String,
-    /// What it is for, or how to fix it.
+    /// The purpose of the feature, or how to enable it.
     note: &'static str,
 }
 
@@ -29,7 +29,7 @@ struct Finding {
 enum Status {
     /// Everything works.
     Ok,
-    /// Runs work, but something else does not, or not well.
+    /// Runs work, but some feature is missing or degraded.
     Limited,
     /// Runs do not work.
     Missing,
@@ -57,7 +57,7 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
         fault_of_programs("disks of programs", "power-off and full-disk", program::check_own_disks()),
         fault_of_programs("syncs of programs", "slow-disk", program::check_slow_disks()),
         fault_of_programs("clocks of programs", "clock", program::check_clocks()),
-        // It may enter a user namespace, so it comes last.
+        // This check may enter a user namespace, so it comes last.
         tun(),
     ];
     if arguments.json {

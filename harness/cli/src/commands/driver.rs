@@ -18,7 +18,7 @@ use crate::exit::CommandError;
 pub(super) struct Driver {
     /// The settings that all runs share.
     pub(super) shared: Settings,
-    /// The first Ctrl-C sets this flag, so that runs end in order. The second one ends the program.
+    /// The first Ctrl-C sets this flag, so that runs shut down cleanly. The second one ends the program.
     pub(super) interrupted: Arc<AtomicBool>,
     environment: Environment,
     system_version: Option<String>,

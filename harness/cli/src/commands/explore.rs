@@ -30,7 +30,7 @@ struct Exploration<'a> {
 struct Results {
     cases: Vec<Case>,
     has_violation: bool,
-    /// What ends the search: the harness has failed, or the system has never started.
+    /// The error that ends the search: the harness has failed, or the system has never started.
     error: Option<(Exit, String)>,
     failovers: u64,
     restarts: u64,
@@ -161,7 +161,7 @@ impl Results {
             Ok(outcome) => outcome,
             Err(error) => {
                 let verdict = not_run(plan, error.to_string());
-                // A description that has worked before is not wrong.
+                // If an earlier run started, the system file is not at fault.
                 if error.is_usage() && !self.cases.is_empty() || is_interrupted {
                     self.cases.push(swept_case(plan, &verdict));
                 } else {

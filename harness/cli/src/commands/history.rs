@@ -98,8 +98,8 @@ impl From<io::Error> for InputFailure {
 /// A larger file is checked while it is read, if the format and the checker allow it.
 const LARGE: u64 = 8 << 20;
 
-/// With a report, only a larger file of transactions is checked while it is read: the report of a history in memory also has
-/// curves.
+/// The streaming threshold for transaction histories when a report is requested. It is higher because only an
+/// in-memory history gets charts.
 const LARGE_FOR_REPORT: u64 = 64 << 20;
 
 /// The part of a file that is read to choose format and checker.
@@ -112,14 +112,15 @@ pub(super) enum Content {
     File {
         path: PathBuf,
         size: u64,
-        /// The open temporary file with a large one. It has no name, so nothing remains of it.
+        /// Keeps the temporary copy of a large input open. The file is unlinked, so it disappears when
+        /// closed.
         _temporary: Option<File>,
     },
     CobraLogs(PathBuf),
 }
 
 impl Content {
-    /// Opens a history. Reads all of a standard input, a pipe or a compressed file; the bar follows.
+    /// Opens a history. Reads all of a standard input, a pipe or a compressed file; `bar` shows the progress.
     pub(super) fn open(source: &Source, bar: &ProgressBar) -> Result<Content, InputFailure> {
         match source {
             Source::StandardInput => Content::spool(bar.wrap_read(io::stdin().lock())),
@@ -166,7 +167,7 @@ fn nameless_file(folder: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Reads a history; the bar follows.
+/// Reads a history; `bar` shows the progress.
 pub(super) fn read(
     content: &Content,
     format: Option<Format>,
@@ -213,7 +214,7 @@ fn read_cobra_logs(folder: &Path) -> Result<Recording, InputFailure> {
     Ok(recording)
 }
 
-/// A file whose reading moves a bar.
+/// A file that advances a progress bar as it is read.
 struct FileSource<'a> {
     path: &'a Path,
     size: u64,
@@ -248,8 +249,8 @@ impl HistorySource for FileSource<'_> {
     }
 }
 
-/// What the start of a file says about how to check it, if it can be checked while it is read. Reads more of it if the first
-/// operations do not suggest a checker: all may be reads.
+/// Reads the start of a file to decide whether and how to check it as a stream. Reads further if the first
+/// operations suggest no checker, as when all are reads.
 fn preview(
     path: &Path,
     format: Option<Format>,

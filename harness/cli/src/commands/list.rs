@@ -1,4 +1,4 @@
-//! `rashomon list`: what there is by name.
+//! `rashomon list`: lists systems, workloads, faults and other named items.
 
 use rashomon_checkers::formats::Format;
 use rashomon_checkers::generate::HistoryKind;
@@ -13,7 +13,7 @@ use crate::args::{ListArguments, Listed};
 use crate::exit::{Exit, fail};
 use crate::terminal;
 
-/// What is listed, for people and for programs.
+/// A listing, as a table and as JSON.
 struct Listing {
     table: Table,
     json: Vec<Value>,
@@ -59,7 +59,7 @@ fn list<T>(
     listing
 }
 
-/// What each system has of some kind, below the name of the system. The JSON of each item also names its system.
+/// Lists items grouped by system. The JSON of each item also names its system.
 fn by_system<T: Serialize>(
     columns: &[&'static str],
     items: impl Fn(&AnySystem) -> Vec<T>,
@@ -120,7 +120,7 @@ fn controls() -> Listing {
     struct Row {
         control: &'static str,
         summary: &'static str,
-        /// What one would expect to hold, and does not.
+        /// The property that the control deliberately violates.
         violates: &'static str,
     }
     let rows = |system: &AnySystem| {

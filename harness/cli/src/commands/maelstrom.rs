@@ -21,16 +21,16 @@ use crate::progress;
 
 /// How long a program may take to answer `init`.
 const READY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most bytes of the message journal, before compression.
+/// Maximum size of the message journal in bytes, before compression.
 const JOURNAL_CAP: u64 = 64 * 1024 * 1024;
 
 /// A workload of Maelstrom.
 struct Known {
-    /// Its name there.
+    /// The workload's name in Maelstrom.
     name: &'static str,
-    /// Its name here.
+    /// The workload's name in Rashomon.
     workload: &'static str,
-    /// Whether all nodes need to agree only in the end.
+    /// Whether the workload requires only eventual consistency.
     settles: bool,
     /// How long a client waits for a reply.
     timeout: Duration,

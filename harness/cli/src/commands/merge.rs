@@ -63,7 +63,8 @@ pub(crate) fn run(arguments: &MergeArguments) -> Exit {
     Exit::from(merged.valid).max(write_files(&merged, &arguments.files))
 }
 
-/// The results in a folder of runs, or that of a single run. The folder of each run is named as it can be found now.
+/// Reads the results of a folder of runs, or of a single run. Run paths are updated to their current
+/// location.
 fn suites_of(path: &Path) -> Result<Vec<Suite>, StoreError> {
     if let Ok(run) = RunFolder::open(path) {
         return Ok(vec![suite_of(&run)?]);
@@ -71,7 +72,7 @@ fn suites_of(path: &Path) -> Result<Vec<Suite>, StoreError> {
     let mut suites = Suite::read_all(path)?;
     let mut listed = BTreeSet::new();
     for case in suites.iter_mut().flat_map(|suite| &mut suite.cases) {
-        // The folder was written elsewhere, and came here with its runs.
+        // The folder was copied from elsewhere, so the stored run paths are stale.
         let run = case.info.run.as_ref().and_then(|run| Some(path.join(Path::new(run).file_name()?)));
         listed.extend(run.clone());
         case.info.run = run.filter(|run| run.is_dir()).map(|run| run.display().to_string());
@@ -87,7 +88,7 @@ fn suites_of(path: &Path) -> Result<Vec<Suite>, StoreError> {
     Ok(suites)
 }
 
-/// A single run. One without a verdict, as it was killed, is a case that did not run.
+/// The suite of a single run. A run that was killed before its verdict counts as not run.
 fn suite_of(run: &RunFolder) -> Result<Suite, StoreError> {
     let Some(mut verdict) = run.verdict()? else {
         let problem = format!("{}: no verdict, since the run was killed", run.path().display());

@@ -22,7 +22,7 @@ impl OutputFile {
         Ok(OutputFile { name, sink: BufWriter::with_capacity(1 << 18, sink) })
     }
 
-    /// What a failed write means: nothing if the reader closed the pipe, since it read all that it wanted.
+    /// Handles a failed write. A pipe closed by its reader is not an error.
     pub(super) fn failed(self, error: &io::Error) -> Result<(), InputFailure> {
         // The rest of the buffer cannot be written either.
         let _ = self.sink.into_parts();

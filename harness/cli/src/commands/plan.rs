@@ -9,7 +9,7 @@ use rashomon_run::{Plan, Schedule, System, registry, schedule};
 
 use crate::args::PlanArguments;
 
-/// What the flags and the plan file say, before it is checked.
+/// The flags and the plan file, before validation.
 pub(super) struct PlanRequest {
     flags: PlanFile,
     file: Option<(PlanFile, String, String)>,
@@ -73,7 +73,7 @@ impl PlanRequest {
         self.faults.interval.is_some() || has_nemesis && self.faults.kinds.is_none()
     }
 
-    /// The plan of a seed. `base` is used for what flags and file leave open.
+    /// The plan of a seed. `base` supplies the fields that the flags and the file leave unset.
     pub(super) fn plan(&self, base: Option<PlanFile>, seed: u64) -> Result<Plan, PlanError> {
         let file =
             self.file.as_ref().map(|(file, origin, text)| (file.clone(), origin.as_str(), text.as_str()));
@@ -81,7 +81,8 @@ impl PlanRequest {
         Plan::assemble_with(self.program.clone(), flags, file, base, self.faults.clone(), seed)
     }
 
-    /// The plan of a seed in a sweep: its profile fills in what flags and file leave open.
+    /// The plan of a seed in a sweep: its profile fills in the fields that the flags and the file leave
+    /// unset.
     pub(super) fn drawn(&self, seed: u64) -> Result<Plan, PlanError> {
         let drawn = rashomon_run::sweep::draw_for(
             &self.plan(None, seed)?,
@@ -140,7 +141,7 @@ pub(super) fn fresh_seed() -> u64 {
     std::hash::RandomState::new().build_hasher().finish() % 1_000_000
 }
 
-/// The name of this binary: `rashomon`, or that of one with systems of its own.
+/// The name of this binary: `rashomon`, or the name of a custom binary with its own systems.
 pub(super) fn program() -> String {
     let called = std::env::args_os().next().map(PathBuf::from);
     let name = called.as_deref().and_then(Path::file_name).map(|name| name.to_string_lossy().into_owned());
@@ -162,7 +163,7 @@ pub(super) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArgument
     words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
 }
 
-/// A word that a shell reads as it stands.
+/// Quotes a word for the shell, if necessary.
 pub(super) fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./,=:@%+".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
@@ -172,7 +173,7 @@ pub(super) fn quoted(word: &str) -> String {
     }
 }
 
-/// The path with its links followed: `runs/latest` names another run tomorrow.
+/// Resolves symbolic links, since `runs/latest` will later point to another run.
 pub(super) fn resolved(path: &Path) -> PathBuf {
     path.components().fold(PathBuf::new(), |path, next| {
         let path = path.join(next);

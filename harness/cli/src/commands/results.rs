@@ -55,12 +55,12 @@ pub(super) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, outpu
     exit.max(written)
 }
 
-/// The name of a seed among others.
+/// The case name of a seed in a suite.
 pub(super) fn seed_name(seed: u64) -> String {
     format!("seed {seed}")
 }
 
-/// The case of a seed in a sweep, with what it has drawn.
+/// The case of a seed in a sweep, with a description of its drawn plan.
 pub(super) fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
     let mut case = Case { vacuous: is_vacuous(verdict), ..Case::new(seed_name(plan.seed.0), verdict) };
     case.details.insert("profile".to_owned(), describe(plan).into());
@@ -79,7 +79,7 @@ pub(super) fn conclude_suite(suite: &Suite, output: &OutputArguments) -> Exit {
     Exit::from(suite.valid).max(kept).max(write_files(suite, &output.files))
 }
 
-/// Prints a text in lines that fit the terminal, behind a mark that stands in the first line only.
+/// Prints `text` wrapped to the terminal width, with `mark` before the first line.
 pub(super) fn print_paragraph(mark: &str, text: &str) {
     let margin = 2 + mark.chars().count();
     let lines = wrap(text, terminal::width().min(100).saturating_sub(margin));

@@ -1,4 +1,4 @@
-//! Shrinks a failing run, and keeps both.
+//! Shrinks a failing run, and keeps both the original and the shrunk run.
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -21,7 +21,7 @@ pub(super) struct Kept {
     pub(super) outcome: FinishedRun,
     /// What shrinking changed.
     pub(super) shrunk: Option<Shrunk>,
-    /// The same for people, in lines.
+    /// A human-readable summary of the shrinking.
     pub(super) text: String,
 }
 
@@ -65,7 +65,7 @@ pub(super) fn shrink_and_keep(
     let original = folder.adopt(&original.folder)?;
     let file = quoted(&folder.shrunk_file().to_string_lossy());
     let settings = driver.settings(plan, &format!("{} sim --plan {file}", program()));
-    // Ctrl-C ends the shrinking; what is left is kept all the same.
+    // Ctrl-C stops the shrinking, but the best result so far is still saved.
     let never = AtomicBool::new(false);
     let outcome = rashomon_run::scheduled_in(folder, &schedule, &settings, &mut NoObserver, &never)?;
     let text = schedule.shrunk.as_ref().map(|shrunk| text(shrunk, &outcome, original.path()));

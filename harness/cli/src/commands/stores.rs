@@ -1,4 +1,4 @@
-//! Finds the histories in a folder: that of a run, of many runs, or a store of Jepsen's.
+//! Finds the histories in a run folder, a folder of runs, or a Jepsen store.
 
 use std::fs::File;
 use std::io::Read;
@@ -11,7 +11,7 @@ use super::history::{InputFailure, Source};
 /// The names of the complete history in the folder of a run: ours, and Jepsen's.
 const COMPLETE: [&str; 4] = ["history.jsonl", "history.edn", "history.edn.gz", "history.edn.zst"];
 
-/// What an old or interrupted test of Jepsen's has instead, the best first.
+/// Fallback files of an old or interrupted Jepsen test, in order of preference.
 const FALLBACKS: [&str; 4] = ["history.txt", "jepsen.log", "test.jepsen", "test.fressian"];
 
 /// How deep runs are searched. Jepsen has them in `store/NAME/TIME`, and a name may contain slashes.
@@ -38,7 +38,7 @@ pub(super) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
     }
     let runs = histories_of_runs(&folders, MAX_DEPTH)?;
     if !runs.is_empty() {
-        // These describe the runs.
+        // These files are reports, not histories.
         files.retain(|file| !has_extension(file, &["html", "md", "xml"]));
     }
     files.extend(runs);
@@ -51,7 +51,7 @@ pub(super) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
     Ok(files.into_iter().map(Source::File).collect())
 }
 
-/// The options of the test of Jepsen's that recorded a history, if its log is beside it.
+/// The options of the Jepsen test that recorded a history, if its log is beside it.
 pub(super) fn test_options(source: &Source) -> Option<TestOptions> {
     let Source::File(path) = source else { return None };
     COMPLETE.iter().chain(&FALLBACKS).find(|name| path.ends_with(name))?;

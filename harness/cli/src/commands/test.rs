@@ -17,7 +17,7 @@ use crate::args::TestArguments;
 use crate::exit::{CommandError, Exit};
 use crate::progress;
 
-/// What the arguments ask for.
+/// The runs that the arguments request.
 struct Work {
     /// The runs of this shard.
     runs: Vec<Run>,
@@ -30,7 +30,7 @@ struct Work {
 struct Run {
     name: String,
     plan: Plan,
-    /// The command that repeats it.
+    /// The command that repeats the run.
     command: String,
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         return Ok(run_once(run, arguments, &driver));
     }
 
-    // A single run at a time has a line of its own.
+    // With one job, each run shows its own progress line.
     let bar = match driver.jobs() {
         1 => ProgressBar::hidden(),
         _ => progress::counter(work.runs.len() as u64, "{spinner} {pos}/{len} runs  {elapsed}"),
@@ -87,7 +87,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
                 });
                 cases.push(Case::new(&name, &outcome.verdict));
             }
-            // What is wrong with the description is wrong for every seed.
+            // An error in the system file affects every seed.
             Err(error) if error.is_usage() && cases.is_empty() => {
                 usage = Some(error);
                 return ControlFlow::Break(());
@@ -139,7 +139,7 @@ fn run_once(run: &Run, arguments: &TestArguments, driver: &Driver) -> Exit {
     exit
 }
 
-/// How often the bug showed before, and how many valid runs make `--until-sure` sure that it is gone.
+/// The bug's earlier failure rate, and the number of valid runs needed for the confidence of `--until-sure`.
 fn valid_runs_needed(arguments: &TestArguments) -> Option<(FailureRate, u64)> {
     let (rate, sureness) = (arguments.failed?, arguments.until_sure?);
     Some((rate, rate.runs_until(sureness).unwrap_or(u64::MAX)))

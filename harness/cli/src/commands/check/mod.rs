@@ -27,7 +27,7 @@ use output::Output;
 
 /// A history with its verdict.
 struct Checked {
-    /// The history; of a large file, the operations that the verdict describes.
+    /// The history; for a large file, only the operations that the verdict describes.
     history: History,
     /// How many operations of the file are not in `history`.
     left_out: u64,
@@ -103,7 +103,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Exit {
     exit.max(write_files(&suite, &arguments.results))
 }
 
-/// What identifies a history. One in the folder of a run has the system, workload and seed of the run.
+/// The metadata of a history. For a run folder, it includes the run's system, workload and seed.
 fn info(source: &Source, arguments: &CheckArguments) -> RunInfo {
     let run = match source {
         Source::File(path) => path.parent().and_then(|folder| RunFolder::open(folder).ok()),
@@ -148,7 +148,8 @@ fn question(arguments: &CheckArguments) -> Result<Question, String> {
     })
 }
 
-/// Completes a question by the options of the test that recorded the history. Also returns a note if that changes the level.
+/// Fills in `question` from the options of the test that recorded the history. Also returns a note if that
+/// changes the level.
 fn with_test_options(mut question: Question, source: &Source) -> (Question, Option<String>) {
     let options = stores::test_options(source).unwrap_or_default();
     let levels: Option<Vec<Level>> =
@@ -234,7 +235,8 @@ fn checked_recording(
     Ok(Checked { history, left_out, format, notes, verdict, levels, exhausted, reading, checking })
 }
 
-/// The verdict in the order that was chosen. Without a choice, the orders of lines and of times must have the same verdict.
+/// Checks the history in the chosen event order. By default, line order and time order must give the same
+/// verdict.
 fn check_in_order(
     recording: &mut Recording,
     arguments: &CheckArguments,
@@ -289,7 +291,7 @@ fn check_in_order(
     Ok(suggest_initial(verdict, question, &recording.history, again))
 }
 
-/// What became of a file that was checked while it was read.
+/// Builds the result of a streaming check.
 fn checked_stream(
     arguments: &CheckArguments,
     timer: &Timer,
@@ -344,7 +346,7 @@ impl Timer {
         Timer { started: Instant::now(), limit, has_expired: AtomicBool::new(false) }
     }
 
-    /// Calls `work` with a budget of the time that is left, so much memory, and all cores.
+    /// Calls `work` with a budget of the remaining time, `bytes` of memory, and all cores.
     fn with_budget<T>(&self, bytes: usize, work: impl FnOnce(&Budget<'_>) -> T) -> T {
         let expired = || {
             let is_late = self.started.elapsed() >= self.limit;
@@ -354,7 +356,7 @@ impl Timer {
         work(&Budget::new(bytes, &expired).with_workers(&Threads))
     }
 
-    /// The budget whose end made this verdict unknown.
+    /// The exhausted budget that made this verdict unknown.
     fn exhausted(&self, verdict: &Verdict) -> Option<Exhausted> {
         match verdict.valid {
             Validity::Unknown if self.has_expired.load(Ordering::Relaxed) => Some(Exhausted::Time),

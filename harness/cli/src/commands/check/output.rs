@@ -15,7 +15,7 @@ use crate::commands::results::print_paragraph;
 use crate::exit::Exit;
 use crate::terminal;
 
-/// The widest that the column of names is.
+/// Maximum width of the name column.
 const NAME: usize = 48;
 
 /// Prints the results as they come, and collects them for a CI system.
@@ -74,7 +74,7 @@ impl<'a> Output<'a> {
         });
     }
 
-    /// Prints the sum of several, and returns all results.
+    /// Prints the totals if there are several files, and returns all results.
     pub(super) fn conclude(self, exit: Exit, elapsed: Duration) -> Suite {
         let count = |valid| self.cases.iter().filter(|case| case.valid == valid).count();
         if self.many && !self.arguments.json {
@@ -185,14 +185,14 @@ impl<'a> Output<'a> {
     }
 }
 
-/// The most memory that this process has used so far, in bytes, if the system reports it.
+/// The peak memory use of this process in bytes, if the operating system reports it.
 fn peak_memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
     line.split_whitespace().next()?.parse::<u64>().ok().map(|kib| kib << 10)
 }
 
-/// A time for a column.
+/// Formats a duration for a table column.
 fn short(time: Duration) -> String {
     match time.as_secs_f64() {
         seconds if seconds < 0.01 => format!("{:.1} ms", seconds * 1e3),

@@ -1,4 +1,4 @@
-//! From the arguments to a valid plan for every system, value and fault. All are checked before the first one runs.
+//! Builds a plan for every system, value and fault. All plans are validated before the first runs.
 
 use rashomon_core::{NodeId, Roles};
 use rashomon_results::comparison::Condition;
@@ -15,7 +15,7 @@ use crate::commands::plan::{self, PlanRequest};
 /// The trials of one seed. There is at least one.
 pub(super) struct Design {
     pub(super) trials: Vec<Planned>,
-    /// What they have in common.
+    /// A description of the settings that all trials share.
     pub(super) setup: String,
 }
 
@@ -23,7 +23,7 @@ pub(super) struct Design {
 pub(super) struct Planned {
     pub(super) condition: Condition,
     pub(super) plan: Plan,
-    /// The command that runs it alone, without the seed.
+    /// The command that runs this trial alone, without the seed.
     pub(super) command: String,
     facts: Vec<String>,
 }
@@ -67,7 +67,8 @@ fn read(arguments: &CompareArguments, flags: &PlanArguments) -> Result<PlanReque
 
 /// Gives all systems the load of the first, one fabric, and if possible one size. Returns the plans that `test` would then run.
 ///
-/// A program keeps its size: five copies of a single server are no cluster, and would contradict each other.
+/// A program keeps its size: five copies of a single server are not a cluster, and would contradict each
+/// other.
 fn equalize(
     variant: &mut Variant,
     systems: &[&String],
@@ -152,7 +153,7 @@ impl Planned {
     }
 }
 
-/// `3 nodes`, or the size of each system if not all have so many.
+/// `3 nodes`, or the size of each system if the sizes differ.
 fn sizes(variant: &Variant, nodes: u16) -> String {
     let size = |nodes: u16| counted(nodes.into(), "node", "nodes");
     if variant.nodes.values().all(|other| *other == nodes) {

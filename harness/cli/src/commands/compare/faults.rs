@@ -16,14 +16,14 @@ pub(super) const DEFAULT_KINDS: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Pa
 const STEADY_TIME: Duration = Duration::from_secs(2);
 const FAULT_TIME: Duration = Duration::from_secs(5);
 
-/// What happens to every system in one trial.
+/// The faults applied to every system in one trial.
 pub(super) struct Treatment {
     pub(super) name: String,
     pub(super) nemesis: Nemesis,
     pub(super) steady: Option<Duration>,
     pub(super) fault_time: Option<Duration>,
     pub(super) time_limit: Duration,
-    /// The flags that select it alone: the value of `--nemesis`, and others.
+    /// The flags that select only this treatment: the value of `--nemesis`, and others.
     pub(super) kinds: Option<String>,
     pub(super) flags: Vec<String>,
 }
@@ -115,7 +115,7 @@ fn whole_run(variant: &Variant, request: &PlanRequest, first: &Plan) -> Result<T
     })
 }
 
-/// The kinds of fault that all plans have. Unless they were named, the usual ones among them are enough.
+/// The fault kinds common to all plans. Unless the user named the kinds, the default kinds are preferred.
 fn kinds(are_named: bool, plans: &[Plan]) -> Vec<FaultKind> {
     let mut common = match &plans[0].nemesis {
         Nemesis::Random(random) => random.kinds.clone(),
@@ -151,7 +151,7 @@ fn fault(kind: FaultKind, target: Option<&str>, parameters: &Map<String, Value>)
     serde_json::from_value(fields).map_err(|error| wrong("--vary", format!("the fault {kind}: {error}")))
 }
 
-/// A time as flags take it.
+/// Formats a duration as a flag value.
 pub(super) fn time(time: Duration) -> String {
     humantime::format_duration(time).to_string().replace(' ', "")
 }

@@ -22,7 +22,7 @@ pub(super) struct Variant {
 }
 
 impl Variant {
-    /// One for each value, or a single one if nothing is varied.
+    /// One variant per value, or a single variant if nothing is varied.
     pub(super) fn all(arguments: &CompareArguments) -> Result<Vec<Variant>, PlanError> {
         let first = arguments.vary.first().map_or(&[][..], |(_, values)| values);
         if arguments.vary.iter().any(|(_, values)| values.len() != first.len()) {
@@ -74,7 +74,7 @@ fn parse<T: FromStr<Err: Display>>(name: &str, value: &str) -> Result<T, PlanErr
     value.parse().map_err(|error| wrong("--vary", format!("`{value}` is no value of {name}: {error}")))
 }
 
-/// Trials are grouped by these names, so the same one twice would count a seed twice.
+/// Rejects duplicate names. Trials are grouped by name, so a duplicate would count a seed twice.
 pub(super) fn named_once<T: PartialEq + Display>(flag: &str, names: &[T]) -> Result<(), PlanError> {
     match names.iter().enumerate().find(|(position, name)| names[..*position].contains(name)) {
         Some((_, name)) => Err(wrong(flag, format!("`{name}` is named twice"))),

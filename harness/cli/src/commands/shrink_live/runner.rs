@@ -16,7 +16,7 @@ use rashomon_run::{FinishedRun, Plan, RunError};
 use super::{Size, command};
 use crate::commands::driver::Driver;
 
-/// So many runs in a row that do not start end the search. A single one may be due to a busy machine.
+/// Number of consecutive failed starts that end the search. A single failure may be due to a busy machine.
 const MAX_FAILED_STARTS: usize = 3;
 
 /// The parts of a [`FinishedRun`] that leave the thread of its run.
@@ -59,7 +59,7 @@ impl<'a> LiveRunner<'a> {
     /// Returns a failed run of the best plan, and the error that ended the search.
     pub(super) fn finish(self) -> (Option<PathBuf>, Option<String>) {
         self.bar.finish_and_clear();
-        // Link and index name deleted runs. The result does not depend on them.
+        // The `latest` link and the index refer to deleted runs. The result does not depend on them.
         let latest = self.driver.shared.out.join("latest");
         let _ = fs::remove_file(&latest);
         if let Some(example) = &self.example {
@@ -168,6 +168,6 @@ fn text(plan: &Plan) -> String {
 }
 
 fn delete(run: &Path) {
-    // What stays only takes space.
+    // Ignore errors: leftover files only waste space.
     let _ = fs::remove_dir_all(run);
 }

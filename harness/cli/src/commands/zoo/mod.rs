@@ -18,7 +18,7 @@ use crate::args::ZooArguments;
 use crate::exit::{CommandError, Exit, fail};
 use crate::terminal;
 
-/// What is known of a subject so far.
+/// The results of a subject so far.
 struct Progress {
     subject: Subject,
     sim: Option<SearchResult>,

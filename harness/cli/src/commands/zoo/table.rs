@@ -17,7 +17,7 @@ const COLUMNS: [(&str, Align); 7] = [
     ("found by", Align::Left),
 ];
 
-/// What is different about the system.
+/// The display name of the variant.
 pub(super) fn name(examination: &Examination) -> String {
     match examination.variant {
         Variant::Correct => "correct".to_owned(),
@@ -27,7 +27,7 @@ pub(super) fn name(examination: &Examination) -> String {
     }
 }
 
-/// The outcome in a word or two; capitals are for what makes the zoo fail.
+/// The outcome in a word or two; outcomes that fail the zoo are in capitals.
 pub(super) fn state(examination: &Examination) -> &'static str {
     match (examination.outcome, examination.variant) {
         (ZooOutcome::Expected, Variant::Correct) => "no violation",
@@ -179,7 +179,7 @@ mod tests {
         registry::systems().into_iter().map(|entry| entry.info)
     }
 
-    /// Everything that the zoo has, with wide numbers.
+    /// Results for all subjects, with large numbers to test column widths.
     fn all(with_live: bool) -> Vec<Examination> {
         let subjects = Subject::all(systems());
         let examine = |subject: &Subject| {
