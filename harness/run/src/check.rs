@@ -64,10 +64,13 @@ pub(crate) fn durability(names: &[&str], plan: &Plan, record: &Record) -> Option
         // Session guarantees allow any lag, and reference systems have invariants about their replicas.
         _ => Validity::Valid,
     };
-    (is_needed && plan.system.durable && !record.final_reads.is_empty()).then(|| Durability {
-        final_reads: record.final_reads.clone(),
-        isolation: plan.isolation,
-        lagging_replica,
+    // Without a disk, a system must still keep its writes for as long as its processes run.
+    let keeps_memory = plan.system.kind.is_program()
+        && plan.scenarios.is_empty()
+        && record.observations.is_empty()
+        && !plan.kinds().iter().any(|kind| kind.ends_process() || kind.is_operational());
+    (is_needed && (plan.system.durable || keeps_memory) && !record.final_reads.is_empty()).then(|| {
+        Durability { final_reads: record.final_reads.clone(), isolation: plan.isolation, lagging_replica }
     })
 }
 

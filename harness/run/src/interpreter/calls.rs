@@ -112,7 +112,12 @@ impl Interpreter<'_> {
         }
         self.observe_op(&open, &op, answered)?;
         if let Some(meter) = &mut self.meter {
-            meter.ended(process, &op, is_mismatch);
+            if is_mismatch && crate::custom::of(self.plan).is_some() {
+                // A refusal may be the only correct answer for the rest of the run, so it counts as service.
+                meter.ended(process, &Op { kind: Kind::Ok, ..op.clone() }, false);
+            } else {
+                meter.ended(process, &op, is_mismatch);
+            }
         }
         if let Some(service) = &mut self.scenario.service {
             let is_read = self.clients.inner().request(&open.invocation).read_only;

@@ -3,6 +3,8 @@
 //! The timeout starts when no fault is active any more. Reads and writes must each succeed again before it
 //! expires. Only failed operations count as evidence, so an idle system is never late.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::{Cause, Op, Time};
@@ -12,6 +14,8 @@ use super::{Failure, Interpreter, Open};
 
 /// The default timeout is at least this multiple of the time that the first start took.
 const FIRST_STARTS: u32 = 2;
+/// Minimum number of failures of one operation, if other reads or writes succeed.
+const MIN_FAILURES: u32 = 10;
 
 /// The progress of the current recovery.
 #[derive(Debug, Default)]
@@ -19,10 +23,9 @@ pub(super) struct RecoveryWatch {
     timeout: Duration,
     /// The position of the first slow recovery among the observations.
     reported: Option<usize>,
-    /// When the recovery began.
-    since: Time,
     reads: Progress,
     writes: Progress,
+    by_operation: BTreeMap<String, Progress>,
 }
 
 #[derive(Debug, Default)]
@@ -31,6 +34,9 @@ struct Progress {
     succeeded: Option<Time>,
     /// Invocation time of the first failed operation of this recovery.
     failing_since: Option<Time>,
+    failures: u32,
+    /// When the current recovery began.
+    since: Time,
 }
 
 impl RecoveryWatch {
@@ -42,22 +48,27 @@ impl RecoveryWatch {
     pub(super) fn timeout(&self) -> Duration {
         self.timeout
     }
+}
 
-    /// Records an operation. Returns whether it shows that the recovery that began at `since` took too long.
-    fn is_late(&mut self, since: Time, invoked: Time, is_write: bool, succeeded: bool) -> bool {
-        if std::mem::replace(&mut self.since, since) != since {
-            (self.reads.failing_since, self.writes.failing_since) = (None, None);
+impl Progress {
+    /// Records an operation that lasted for `span`. Returns whether it shows that the recovery took too long.
+    fn is_late(&mut self, since: Time, timeout: Duration, span: Range<Time>, succeeded: bool) -> bool {
+        if self.since != since {
+            *self = Progress { since, succeeded: self.succeeded, ..Progress::default() };
         }
-        let progress = if is_write { &mut self.writes } else { &mut self.reads };
+        let is_recovering = self.succeeded.is_some_and(|last| last < since);
         if succeeded {
-            progress.succeeded = progress.succeeded.max(Some(invoked));
+            self.succeeded = self.succeeded.max(Some(span.start));
+            // A request may block until the system is back, instead of failing.
+            return is_recovering && span.end > since + timeout && span.end.since(span.start) >= timeout / 4;
         }
-        if invoked < since || progress.succeeded.is_none_or(|last| last >= since) {
+        if span.start < since || !is_recovering {
             return false;
         }
+        self.failures += 1;
         // After an idle time, the first operations may fail because their connections or sessions have expired.
-        let failing_for = invoked.since(*progress.failing_since.get_or_insert(invoked));
-        invoked > since + self.timeout && failing_for >= self.timeout / 4
+        let failing_for = span.start.since(*self.failing_since.get_or_insert(span.start));
+        span.start > since + timeout && failing_for >= timeout / 4
     }
 }
 
@@ -99,14 +110,19 @@ impl Interpreter<'_> {
     /// Reports a slow recovery if this operation is the first to show one.
     pub(super) fn watch_recovery(&mut self, open: &Open, op: &Op, is_write: bool, succeeded: bool) {
         let (since, timeout) = (self.faults.calm_since().unwrap_or(Time::MAX), self.recovery.timeout);
-        if self.recovery.is_late(since, open.invoked, is_write, succeeded)
-            && self.recovery.reported.is_none()
-            && self.crashed.is_empty()
-        {
+        let (all, kind) =
+            if is_write { (&mut self.recovery.writes, "write") } else { (&mut self.recovery.reads, "read") };
+        let all_are_late = all.is_late(since, timeout, open.invoked..op.time, succeeded);
+        // The rules of a custom workload may forbid one of its operations for good.
+        let own = self.recovery.by_operation.entry(op.f.clone()).or_default();
+        let is_late = own.is_late(since, timeout, open.invoked..op.time, succeeded)
+            && own.failures >= MIN_FAILURES
+            && crate::custom::of(self.plan).is_none();
+        if (all_are_late || is_late) && self.recovery.reported.is_none() && self.crashed.is_empty() {
             let text = format!(
                 "the system did not recover within {timeout:?}{}: no {} succeeded from the last fault at {since} until {}{}",
                 self.timeout_key(),
-                if is_write { "write" } else { "read" },
+                if all_are_late { kind } else { &op.f },
                 op.time,
                 self.evidence(&open.invocation, op)
             );
@@ -120,17 +136,34 @@ impl Interpreter<'_> {
 mod tests {
     use super::*;
 
+    const TIMEOUT: Duration = Duration::from_secs(4);
+
+    fn time(seconds: u64) -> Time {
+        Duration::from_secs(seconds).into()
+    }
+
+    #[test]
+    fn a_request_that_blocks_beyond_the_timeout_is_late() {
+        let is_late = |end| {
+            Progress { succeeded: Some(time(1)), ..Progress::default() }.is_late(
+                time(10),
+                TIMEOUT,
+                time(9)..time(end),
+                true,
+            )
+        };
+        assert_eq!([is_late(13), is_late(17)], [false, true]);
+    }
+
     #[test]
     fn only_lasting_failures_after_the_timeout_are_late() {
-        // The fault ends at 10 s, and the timeout at 14 s. Reads always succeed.
+        // The fault ends at 10 s, and the timeout at 14 s.
         let is_late = |writes: &[(u64, bool)]| {
-            let (mut watch, time) = (RecoveryWatch::new(Duration::from_secs(4)), Duration::from_secs);
-            [(1, true)].iter().chain(writes).any(|(at, succeeded)| {
-                let mut op = |is_write, succeeded| {
-                    watch.is_late(time(10).into(), time(*at).into(), is_write, succeeded)
-                };
-                op(false, true) || op(true, *succeeded)
-            })
+            let mut progress = Progress::default();
+            [(1, true)]
+                .iter()
+                .chain(writes)
+                .any(|(at, succeeded)| progress.is_late(time(10), TIMEOUT, time(*at)..time(*at), *succeeded))
         };
         assert!(is_late(&[(11, false), (15, false), (17, true)]));
         assert!(!is_late(&[(11, false), (13, true), (15, false), (17, false)]));

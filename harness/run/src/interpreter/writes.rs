@@ -13,6 +13,8 @@ use super::{Failure, Interpreter, Open, Step, names};
 /// Number of consecutive writes that must succeed at the first node asked, to show that every node accepts
 /// writes.
 const STREAK: u32 = 30;
+/// A shorter streak is enough if it begins with the first acknowledged write.
+const FIRST_STREAK: u32 = 10;
 /// The mean time between two operations for each node that must accept a write at the end.
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -29,6 +31,8 @@ pub(super) struct Writes {
     streak: (u32, BTreeSet<NodeId>),
     /// Whether a streak has shown that every node accepts writes.
     is_symmetric: bool,
+    /// Whether a streak has ended since the first acknowledged write.
+    has_gap: bool,
     /// The last write that did not succeed.
     last_failed: Option<(Invocation, Op)>,
 }
@@ -87,9 +91,11 @@ impl Interpreter<'_> {
         if node == Some(open.first) {
             writes.streak.0 += 1;
             writes.streak.1.insert(open.first);
-            writes.is_symmetric |= writes.streak.0 >= STREAK && writes.streak.1.len() == servers;
+            let needed = if writes.has_gap { STREAK } else { FIRST_STREAK };
+            writes.is_symmetric |= writes.streak.0 >= needed && writes.streak.1.len() == servers;
         } else {
             writes.streak = Default::default();
+            writes.has_gap = !writes.nodes.is_empty();
         }
     }
 

@@ -90,6 +90,15 @@ pub(crate) fn decide(
     if let Some(experiment) = experiment {
         report_experiment(experiment, &mut record);
     }
+    // A program can be refused a large allocation without using up the disk, so this is not proof of a crash.
+    let had_space = |used: &&UsedExcuse| {
+        used.excuse == Excuse::FullDisk
+            && record.coverage.values().any(|fault| Some(fault.kind) == used.fault && fault.took_effect == 0)
+    };
+    if let Some(used) = excuses.iter().find(had_space) {
+        let text = format!("inconclusive: {}, but it was not seen to run out of space", used.observed);
+        record.problems.push(Problem::new(Cause::Inconclusive, text));
+    }
     record.notes.extend(allowed_exits(&excuses));
     gaps::report(&mut record, guarantees);
     checkers.extend(record.checks);

@@ -201,3 +201,13 @@ fn some_fault_must_have_an_effect() {
         assert_eq!(verdict(Record { coverage: coverage.into(), ..record(&[], None) }, None).valid, valid);
     }
 }
+
+#[test]
+fn a_full_disk_without_an_effect_does_not_make_an_exit_valid() {
+    for (disks, valid) in [(0, Unknown), (1, Valid)] {
+        let coverage = [(FullDisk, disks), (Kill, 1)]
+            .map(|(kind, took_effect)| (kind, Coverage { injected: 1, took_effect, ..Coverage::new(kind) }));
+        let run = Record { coverage: coverage.into(), ..record(&[FullDisk], Some(Symptom::Exit(EXIT))) };
+        assert_eq!(verdict(run, None).valid, valid);
+    }
+}
