@@ -194,7 +194,7 @@ fn help_and_version_exit_0() {
 fn every_flag_of_test_has_a_heading() {
     let help = run(folder(), "test --help").stdout;
     let others = help.split_once("\nOptions:\n").unwrap().1.split_once(":\n").unwrap().0;
-    assert_eq!(others.matches(" --").count(), 2, "only --help and --version belong here:\n{others}");
+    assert_eq!(others.matches(" --").count(), 3, "only the global flags belong here:\n{others}");
 }
 
 #[test]
