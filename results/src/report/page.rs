@@ -9,6 +9,7 @@ use rashomon_core::{History, Time, Validity};
 use super::data::{self, Data, Operations};
 use super::parts::Loaded;
 use super::{Parts, anomaly, availability, charts, levels, network, spacetime, state};
+use crate::measurement::Metric;
 use crate::plan::PlanView;
 use crate::store::{RunFolder, StoreError, document};
 use crate::{RunVerdict, SeenControl, Totals, describe, faults};
@@ -186,7 +187,16 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
 }
 
 fn notes(verdict: &RunVerdict) -> Markup {
+    let show = |metric: Metric| {
+        let reading = verdict.measurement.as_ref()?.readings.get(&metric)?;
+        Some(format!("{} {}", metric.label(), metric.show(*reading)))
+    };
+    let measured: Vec<String> =
+        [Metric::Outage, Metric::Recovery, Metric::P99].into_iter().filter_map(show).collect();
     html! {
+        @if !measured.is_empty() {
+            div.note { p { b { "Measured for reads and writes separately: " } (measured.join(", ")) } }
+        }
         @for (label, text) in crate::untested::listed(&verdict.untested_faults) {
             div.note { p { b { (label[..1].to_uppercase()) (label[1..]) } (text) } }
         }
