@@ -79,9 +79,8 @@ pub(crate) const ROWS: &[Row] = &[
     flawed("abort-on-stop", "abort-on-stop", Some(Stop), &["crash"]),
     flawed("ignores-sigterm", "ignores-sigterm", Some(Stop), &["liveness/stop-timeout"])
         .with("node.stop-timeout = '500ms'"),
-    flawed("segfault-later", "then-segfaults-once", Some(BitFlip), &["crash"]).with(UNUSED_FILE),
-    flawed("segfault-supervised", "then-segfaults-once", Some(Kill), &["crash"])
-        .with("restart = 'on-failure'"),
+    flawed("segfault-later", "then-segfaults", Some(BitFlip), &["crash"]).with(UNUSED_FILE),
+    flawed("segfault-supervised", "then-segfaults", Some(Kill), &["crash"]).with("restart = 'on-failure'"),
     flawed("lost-writes", "in-memory", Some(Kill), &["safety"]),
     flawed("no-fsync", "no-fsync", Some(PowerOff), &["safety"]),
     flawed("stale-reads", "stale-reads", Some(Partition), &["safety"]).with("defaults.both-sides = true"),

@@ -503,6 +503,8 @@ impl Drop for LiveWorld {
         self.end_processes();
         drop(self.redactor.take());
         // `shutdown` reports errors of the journal.
-        self.fabric.stop().or_log("stopping the network");
+        if self.fabric.is_running() {
+            self.fabric.stop().or_log("stopping the network");
+        }
     }
 }

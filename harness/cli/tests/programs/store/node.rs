@@ -103,7 +103,13 @@ impl Node {
             let count = self.requests.fetch_add(1, Ordering::Relaxed);
             match self.behaviour {
                 "aborts" if count == 20 && !self.has_restarted => process::abort(),
-                "segfaults-once" if count == 2 && fs::create_dir(dir.join("crashed")).is_ok() => segfault(),
+                // It crashes three times, since a kill at the same moment hides a crash.
+                "segfaults"
+                    if count == 2
+                        && (0..3).any(|n| fs::create_dir(dir.join(format!("crash-{n}"))).is_ok()) =>
+                {
+                    segfault();
+                }
                 "deadlock" => thread::sleep(Duration::MAX),
                 "cut-short" if value.is_none() && count.is_multiple_of(3) => {
                     return stream.get_mut().write_all(b"HTTP/1.0 200 OK\r\n\r\n{\"val");
