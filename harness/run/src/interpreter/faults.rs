@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Cluster, Counter, Disruption, Downtime, FaultId, Impact, Kind, Link, NodeId, Op, Outcome,
-    Process, Roles, Skew, SyncBegins, Time, Value, World,
+    AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, Impact, Kind, Link, NodeId, Op,
+    Outcome, Process, Roles, Skew, SyncBegins, Time, Value, World,
 };
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, disruption};
 
@@ -94,8 +94,14 @@ impl Faults {
 
     /// Start of the current fault-free period. `None` before the first fault, and during a fault.
     pub(super) fn calm_since(&self) -> Option<Time> {
-        let is_calm = self.membership.is_settled() && self.active.values().all(is_instant);
+        let is_calm = self.membership.is_settled()
+            && self.active.values().all(|fault| is_instant(fault) || is_mild(fault));
         self.disturbed.filter(|_| is_calm)
+    }
+
+    /// An active fault under which a recovery is still watched.
+    pub(super) fn active_mild_fault(&self) -> Option<&Disruption> {
+        self.active.values().find(|fault| is_mild(fault))
     }
 
     /// Records that a fault disturbs the system until this time.
@@ -343,7 +349,11 @@ impl Faults {
                     self.membership.inject(id, steps);
                 }
                 sink.schedule(&ScheduleEntry::new(world.now(), id, ScheduleEvent::Injected))?;
-                self.disturb(world.now());
+                if is_mild(&disruption) {
+                    self.disturbed = None;
+                } else {
+                    self.disturb(world.now());
+                }
                 observer.event(&Event::Injected(id, disruption.kind(), &description));
                 Ok(vec![begun, op(world.now(), "start", &disruption, &description)])
             }
@@ -401,4 +411,10 @@ fn op(time: Time, verb: &str, disruption: &Disruption, description: &str) -> Op 
         error: None,
         node: None,
     }
+}
+
+/// Whether a fault leaves every process, link and write working, as a wrong clock or a slow disk does.
+fn is_mild(disruption: &Disruption) -> bool {
+    let spec = disruption.kind().spec();
+    spec.downtime == Downtime::None && matches!(spec.family, Family::Clock | Family::Disk)
 }

@@ -23,6 +23,8 @@ pub(super) struct RecoveryWatch {
     timeout: Duration,
     /// The position of the first slow recovery among the observations.
     reported: Option<usize>,
+    /// Describes the first recovery that was too slow while another fault was active.
+    under_fault: Option<String>,
     reads: Progress,
     writes: Progress,
     by_operation: BTreeMap<String, Progress>,
@@ -86,6 +88,9 @@ impl Interpreter<'_> {
 
     /// Completes the record about recoveries when the run has ended.
     pub(super) fn end_recovery_watch(&mut self) {
+        if let Some(text) = self.recovery.under_fault.take() {
+            self.problem(Cause::Inconclusive, &text);
+        }
         if let Some(position) = self.recovery.reported {
             // If the system never recovered, the report should say that first.
             self.record.observations[position..].rotate_left(1);
@@ -126,6 +131,13 @@ impl Interpreter<'_> {
                 op.time,
                 self.evidence(&open.invocation, op)
             );
+            if let Some(fault) = self.faults.active_mild_fault() {
+                let reason = text.lines().next().unwrap_or_default();
+                self.recovery
+                    .under_fault
+                    .get_or_insert_with(|| format!("inconclusive: `{fault}` was still active, and {reason}"));
+                return;
+            }
             self.recovery.reported = Some(self.record.observations.len());
             self.report(RECOVERY_CHECK, Failure::liveness("slow-recovery", op.time.since(since), &text));
         }

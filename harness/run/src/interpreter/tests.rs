@@ -522,3 +522,14 @@ fn each_step_that_never_fires_is_a_problem() {
         ]
     );
 }
+
+#[test]
+fn a_lasting_clock_fault_does_not_make_a_slow_recovery_valid() {
+    let text = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"50s","rate":10,"nemesis":{"script":[
+        {"at":"500ms","do":{"fault":"clock"}}, {"at":"1s","do":{"fault":"kill"},"for":"1s"}]}}"#;
+    let mut world = FakeWorld::new(|now, call| {
+        let is_down = (MS * 1500..MS * 35_000).contains(&now.since(Time::ZERO));
+        Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))
+    });
+    assert_eq!(interpret(&plan(text), &mut world, vec![]).0.problems[0].cause, Cause::Inconclusive);
+}
