@@ -1,6 +1,7 @@
 //! One function for each parser of untrusted input. None of them may panic, whatever the input is.
 //!
-//! The fuzz targets call these functions. A test on the stable compiler calls them too, so they always compile.
+//! The fuzz targets call these functions. A test on the stable compiler calls them too, so they always
+//! compile.
 
 #![allow(dead_code, reason = "each fuzz target is a program that uses one of these functions")]
 
@@ -257,7 +258,8 @@ pub(crate) fn journal(bytes: &[u8]) {
     let _ = rashomon_results::store::Schedule::read(Path::new("schedule.jsonl"), bytes);
 }
 
-/// Messages between clients and nodes, in Maelstrom's conventions. Each line is parsed as a reply, and as a request of every system.
+/// Messages between clients and nodes, in Maelstrom's conventions. Each line is parsed as a reply, and as a
+/// request of every system.
 pub(crate) fn protocol(bytes: &[u8]) {
     for line in bytes.split(|byte| *byte == b'\n') {
         if let Ok(body) = serde_json::from_slice::<Body>(line) {

@@ -1,7 +1,7 @@
 //! Benchmarks of the monitors and of the search, including the verification of their results.
 //!
-//! `cargo bench -p rashomon-checkers`. If `RASHOMON_HISTORIES` is a folder with recorded histories (`etcd/*.log` and
-//! `kv/*.txt`), these are measured too.
+//! `cargo bench -p rashomon-checkers`. If `RASHOMON_HISTORIES` is a folder with recorded histories
+//! (`etcd/*.log` and `kv/*.txt`), these are measured too.
 
 use std::fs;
 use std::path::Path;
@@ -34,7 +34,8 @@ fn search(history: &History, expected: Validity) {
     assert_eq!(verdict.valid, expected, "{}", verdict.summary);
 }
 
-/// Generated histories. Registers are checked by the monitor and, if that does not take too long, also by the search.
+/// Generated histories. Registers are checked by the monitor and, if that does not take too long, also by the
+/// search.
 fn generated(criterion: &mut Criterion) {
     use Validity::{Invalid, Valid};
     let mut group = criterion.benchmark_group("generated");

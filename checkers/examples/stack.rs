@@ -1,4 +1,5 @@
-//! Tests a concurrent stack under `proptest`: threads run random programs, and each history must be linearizable.
+//! Tests a concurrent stack under `proptest`: threads run random programs, and each history must be
+//! linearizable.
 //!
 //! `cargo run --example stack` passes. `cargo run --example stack -- racy` finds a race in `pop`.
 

@@ -1,5 +1,5 @@
-//! What checkers that follow single values have in common: the operations of each key, their anomalies, and which reads
-//! show a value.
+//! What checkers that follow single values have in common: the operations of each key, their anomalies, and
+//! which reads show a value.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -38,8 +38,8 @@ impl<D: Decide> Checker for D {
     }
 }
 
-/// The operations on each key. `add` collects one, and returns the memory that it takes. The error says what is wrong with
-/// an operation, or which budget ran out.
+/// The operations on each key. `add` collects one, and returns the memory that it takes. The error says what
+/// is wrong with an operation, or which budget ran out.
 pub(crate) fn by_key<'h, T: Default>(
     history: &'h History,
     budget: &Budget<'_>,
@@ -96,8 +96,8 @@ impl Anomalies {
         self.by_name.get(name).map_or(0, |(count, _)| *count)
     }
 
-    /// The invalid verdict, if there is any anomaly. `order` names the anomalies, the worst first; `facts` end the
-    /// summary.
+    /// The invalid verdict, if there is any anomaly. `order` names the anomalies, the worst first; `facts`
+    /// end the summary.
     pub(crate) fn verdict(self, checker: &str, order: &[&'static str], facts: &str) -> Option<Verdict> {
         let counts: Map<String, Value> =
             self.by_name.iter().map(|(name, (count, _))| ((*name).to_owned(), json!(count))).collect();
@@ -113,8 +113,9 @@ impl Anomalies {
 }
 
 impl Anomalies {
-    /// The verdict of a checker, with some counts. `order` names the anomalies, the worst first. If there is none, `tested`
-    /// has the words after the `facts` of a valid verdict, or the reason why the history tested nothing.
+    /// The verdict of a checker, with some counts. `order` names the anomalies, the worst first. If there is
+    /// none, `tested` has the words after the `facts` of a valid verdict, or the reason why the history
+    /// tested nothing.
     pub(crate) fn conclude(
         self,
         checker: &str,
@@ -132,7 +133,8 @@ impl Anomalies {
     }
 }
 
-/// An anomaly that these operations show. The last of them is the one whose result is impossible, given the others.
+/// An anomaly that these operations show. The last of them is the one whose result is impossible, given the
+/// others.
 pub(crate) fn anomaly(
     name: &str,
     because: String,
@@ -186,7 +188,8 @@ pub(crate) fn impossible_read(read: &Pair<'_>, write: &Pair<'_>) -> Option<(&'st
 /// Which reads show a value that is written once and then stays, such as an element of a set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Visibility<'h> {
-    /// The operation whose completion first proved that the value was written: an acknowledged write, or a read.
+    /// The operation whose completion first proved that the value was written: an acknowledged write, or a
+    /// read.
     pub(crate) known: Option<Pair<'h>>,
     /// The read that shows it and completed last.
     pub(crate) last_shown: Option<Pair<'h>>,

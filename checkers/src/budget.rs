@@ -8,8 +8,9 @@ use crate::undecided::Undecided;
 
 /// What a checker may use: memory that it counts itself, time that its caller measures, and workers.
 ///
-/// Checkers have no clock. The caller decides what `expired` looks at: a deadline, Ctrl-C, a count of calls. Checkers
-/// call it every few hundred steps of a search, and only on the caller's own thread, so it must be cheap.
+/// Checkers have no clock. The caller decides what `expired` looks at: a deadline, Ctrl-C, a count of calls.
+/// Checkers call it every few hundred steps of a search, and only on the caller's own thread, so it must be
+/// cheap.
 #[derive(Clone, Copy)]
 pub struct Budget<'a> {
     /// The limit in bytes for the data structures of the checker that grow.
@@ -31,7 +32,8 @@ impl<'a> Budget<'a> {
         Budget { workers, ..self }
     }
 
-    /// Fails when `bytes` in use are too many or, at every 512th step, when time ran out. The error says which.
+    /// Fails when `bytes` in use are too many or, at every 512th step, when time ran out. The error says
+    /// which.
     pub(crate) fn check(&self, step: u64, bytes: usize) -> Result<(), Undecided> {
         if bytes > self.bytes {
             return Err(Undecided::out_of_memory());

@@ -11,7 +11,8 @@ use crate::{Budget, Checker};
 /// What is asked of a recording.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Question {
-    /// The name of a checker in the [`registry`](crate::registry); without it, the one that fits the operations.
+    /// The name of a checker in the [`registry`](crate::registry); without it, the one that fits the
+    /// operations.
     pub checker: Option<String>,
     /// The value of every key before the first operation; without it, the checker's own.
     pub initial: Option<Value>,
@@ -64,7 +65,8 @@ pub fn check(recording: &Recording, question: &Question, budget: &Budget<'_>) ->
     }
 }
 
-/// Adds to an invalid verdict that the history is valid if its keys begin with another value than null, if it is.
+/// Adds to an invalid verdict that the history is valid if its keys begin with another value than null, if it
+/// is.
 ///
 /// `history` contains at least the operations of the anomalies. `check` checks it all again.
 pub fn suggest_initial(
@@ -86,7 +88,8 @@ pub fn suggest_initial(
     verdict
 }
 
-/// The value that the first read returned, if no operation had begun to write it: perhaps the keys began with it.
+/// The value that the first read returned, if no operation had begun to write it: perhaps the keys began with
+/// it.
 fn possible_initial(history: &History) -> Option<&Value> {
     let place = history.ops().iter().position(|op| op.kind == Kind::Ok && op.f == "read")?;
     let value = &history.ops()[place].value;
@@ -97,7 +100,8 @@ fn possible_initial(history: &History) -> Option<&Value> {
     (!value.is_null() && !history.ops()[..place].iter().any(writes)).then_some(value)
 }
 
-/// What a verdict assumes of a file: its format, the checker, the initial value, and how many reads of null claim nothing.
+/// What a verdict assumes of a file: its format, the checker, the initial value, and how many reads of null
+/// claim nothing.
 pub fn assumptions(format: Format, verdict: &Verdict, question: &Question) -> String {
     let Some(entry) = find(&verdict.checker) else { return format.to_string() };
     let initial = question.initial.as_ref().unwrap_or(&Value::Null);

@@ -29,8 +29,8 @@ pub trait StreamingChecker {
     /// Reserves memory for at most about `events` events.
     fn reserve(&mut self, _events: u64, _budget: &Budget<'_>) {}
 
-    /// Reads all events: calls `read_batches` until there are no more. It may process one group of batches on one
-    /// worker while others fill the next group.
+    /// Reads all events: calls `read_batches` until there are no more. It may process one group of batches on
+    /// one worker while others fill the next group.
     ///
     /// Returns the first error: that of `read_batches`, or an event that cannot follow those before it.
     fn read(&mut self, read_batches: &mut ReadBatches<'_>, budget: &Budget<'_>) -> Result<(), HistoryError>;
@@ -45,8 +45,8 @@ pub trait StreamingChecker {
     fn verdict(self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Verdict;
 }
 
-/// Reads the next events into batches: a part of the history into the first, the following part into the second, and so
-/// on. Several workers may fill batches at the same time.
+/// Reads the next events into batches: a part of the history into the first, the following part into the
+/// second, and so on. Several workers may fill batches at the same time.
 pub type ReadBatches<'f> = dyn FnMut(&mut [&mut dyn EventBatch]) -> BatchesRead + Send + 'f;
 
 /// Two groups of batches: one is filled while the other is processed.
@@ -60,8 +60,8 @@ pub(crate) struct DoubleBuffer<B> {
     more: Result<bool, HistoryError>,
 }
 
-/// The batches in a group: as many workers can fill it at the same time. More would need more memory, and wait for the
-/// one worker that processes them.
+/// The batches in a group: as many workers can fill it at the same time. More would need more memory, and
+/// wait for the one worker that processes them.
 const GROUP: usize = 8;
 
 impl<B: EventBatch> DoubleBuffer<B> {
@@ -76,11 +76,11 @@ impl<B: EventBatch> DoubleBuffer<B> {
         self.ready.0.iter().chain(&self.next)
     }
 
-    /// Reads the next group, if more events follow, while another worker may process the group before. Returns whether
-    /// there is more to read or to process.
+    /// Reads the next group, if more events follow, while another worker may process the group before.
+    /// Returns whether there is more to read or to process.
     ///
-    /// An error of `read` is returned one step later, after the events before it were processed: so of two errors the
-    /// first one in the history is returned.
+    /// An error of `read` is returned one step later, after the events before it were processed: so of two
+    /// errors the first one in the history is returned.
     pub(crate) fn advance(
         &mut self,
         read: impl FnOnce(&mut [B]) -> BatchesRead + Send,

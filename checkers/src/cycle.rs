@@ -1,5 +1,5 @@
-//! Cycles of operations, each of which must come before the next: how to find them, and how an anomaly describes
-//! them.
+//! Cycles of operations, each of which must come before the next: how to find them, and how an anomaly
+//! describes them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -104,7 +104,8 @@ pub(crate) fn name(index: usize) -> String {
 }
 
 /// The details of an anomaly that is a cycle: its `transactions`, the `edges` between them, and the cycle in
-/// Graphviz's `dot`. Each edge leads from the node with its index to the next, and the last edge to the first node.
+/// Graphviz's `dot`. Each edge leads from the node with its index to the next, and the last edge to the first
+/// node.
 pub(crate) fn details(nodes: &[Node], edges: &[Edge]) -> Map<String, Value> {
     assert_eq!(nodes.len(), edges.len(), "a cycle has as many edges as nodes");
     let mut graph = Graph::new();

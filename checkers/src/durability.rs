@@ -39,7 +39,8 @@ pub struct Durability {
     pub final_reads: Range<u64>,
     /// The promised isolation level; `None` is the strongest.
     pub isolation: Option<Level>,
-    /// The verdict if some nodes have a write and others lack it. It depends on whether replicas must have converged.
+    /// The verdict if some nodes have a write and others lack it. It depends on whether replicas must have
+    /// converged.
     pub lagging_replica: Validity,
 }
 

@@ -1,4 +1,5 @@
-//! Checks the keys of a long history one after the other, so that only few operations are in memory at a time.
+//! Checks the keys of a long history one after the other, so that only few operations are in memory at a
+//! time.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +18,9 @@ const BATCH: usize = 100_000;
 
 /// A checker for long histories whose keys are independent objects.
 ///
-/// It reads a history twice. The first time, it counts the operations of each key. The second time, it checks a key with the
-/// inner checker when it has read all of them. So it needs memory for the keys that are in use at the same time.
+/// It reads a history twice. The first time, it counts the operations of each key. The second time, it checks
+/// a key with the inner checker when it has read all of them. So it needs memory for the keys that are in use
+/// at the same time.
 pub struct KeyByKey<'c>(pub &'c dyn Checker);
 
 impl Checker for KeyByKey<'_> {
@@ -97,7 +99,8 @@ struct Parts<'c> {
 }
 
 impl Parts<'_> {
-    /// Whether one part is invalid, or cannot be checked. A checker that counts its anomalies continues, to count them all.
+    /// Whether one part is invalid, or cannot be checked. A checker that counts its anomalies continues, to
+    /// count them all.
     fn is_decided(&self) -> bool {
         self.verdicts.iter().any(|verdict| !is_vacuous(verdict) && !verdict.stats.contains_key("anomalies"))
     }
@@ -145,7 +148,8 @@ impl Parts<'_> {
     }
 }
 
-/// The anomalies of two parts. The other statistics of each part would be wrong for both, so they are left out.
+/// The anomalies of two parts. The other statistics of each part would be wrong for both, so they are left
+/// out.
 fn merged(first: &Verdict, next: &Verdict) -> Verdict {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     for (name, count) in

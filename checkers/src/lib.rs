@@ -2,16 +2,19 @@
 //!
 //! # The modules
 //!
-//! A [`Checker`] reads a [`History`] and returns a [`Verdict`]. It does not know the system that was tested, and it has no
-//! clock: its caller gives it a [`Budget`]. If that runs out, the verdict is *unknown*, never *valid*.
+//! A [`Checker`] reads a [`History`] and returns a [`Verdict`]. It does not know the system that was tested,
+//! and it has no clock: its caller gives it a [`Budget`]. If that runs out, the verdict is *unknown*, never
+//! *valid*.
 //!
-//! - The checkers are sorted by topic: [`linearizable`], [`isolation`], [`collections`], [`logs`], [`files`] and
-//!   [`coordination`]. [`stats`] measures how often, how fast, and when operations succeeded. The [`registry`] lists them all.
-//! - [`formats`] reads recordings from files. [`check()`] checks one, and [`check_stream`] a file while it is read.
+//! - The checkers are sorted by topic: [`linearizable`], [`isolation`], [`collections`], [`logs`], [`files`]
+//!   and [`coordination`]. [`stats`] measures how often, how fast, and when operations succeeded. The
+//!   [`registry`] lists them all.
+//! - [`formats`] reads recordings from files. [`check()`] checks one, and [`check_stream`] a file while it is
+//!   read.
 //! - [`notation`] parses histories written by hand; [`generate`] generates them.
 //!
-//! Invariant: a verdict depends only on the history and on when the budget ran out. Nothing here reads a clock or
-//! iterates over a map with a random order.
+//! Invariant: a verdict depends only on the history and on when the budget ran out. Nothing here reads a
+//! clock or iterates over a map with a random order.
 
 mod model;
 mod operations;

@@ -12,7 +12,8 @@ use crate::linearizable::DataType;
 
 /// The state of an object, and what its operations do when they run one at a time.
 ///
-/// The search clones and compares states, so keep them small. Reports show states, inputs and outputs as `Debug` does.
+/// The search clones and compares states, so keep them small. Reports show states, inputs and outputs as
+/// `Debug` does.
 pub trait Model: Clone + Debug + Eq + Hash + Send + Sync + 'static {
     /// An operation with its arguments.
     type Input: Clone + Debug + Eq + Hash + Send + Sync;
@@ -25,8 +26,8 @@ pub trait Model: Clone + Debug + Eq + Hash + Send + Sync + 'static {
 
     /// Carries out an operation that returned `output`, and returns whether that is possible.
     ///
-    /// Implement it if an operation has several correct outputs. An operation without a known output still does what
-    /// [`step`](Model::step) does, or nothing.
+    /// Implement it if an operation has several correct outputs. An operation without a known output still
+    /// does what [`step`](Model::step) does, or nothing.
     fn accepts(&mut self, input: &Self::Input, output: &Self::Output) -> bool {
         self.step(input) == *output
     }

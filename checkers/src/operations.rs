@@ -25,9 +25,11 @@ pub struct Operation<M: Model> {
     pub returned: Option<(u64, M::Output)>,
 }
 
-/// The history of one concurrent object. Threads share it by reference, or it is collected from [`Operation`] values.
+/// The history of one concurrent object. Threads share it by reference, or it is collected from [`Operation`]
+/// values.
 ///
-/// It takes a lock before and after each operation. That synchronizes the threads, which can hide a weak memory ordering.
+/// It takes a lock before and after each operation. That synchronizes the threads, which can hide a weak
+/// memory ordering.
 #[derive(Debug)]
 pub struct Operations<M: Model>(Mutex<Recorded<M>>);
 
@@ -39,7 +41,8 @@ struct Recorded<M: Model> {
     now: u64,
 }
 
-/// An operation that was invoked. If it is dropped, as after a timeout, it may take effect at any later time, or never.
+/// An operation that was invoked. If it is dropped, as after a timeout, it may take effect at any later time,
+/// or never.
 #[derive(Debug)]
 #[must_use = "an operation without `ok` or `fail` is indeterminate"]
 pub struct Call<'a, M: Model> {

@@ -26,7 +26,8 @@ pub(crate) trait Recorder: Send {
         0
     }
 
-    /// Records an operation. They come in the order in which they ended, and those that never ended come last.
+    /// Records an operation. They come in the order in which they ended, and those that never ended come
+    /// last.
     ///
     /// The error says why the history cannot be checked. Nothing is recorded after it.
     fn record(&mut self, number: usize, pair: &Pair<'_>) -> Result<(), String>;
@@ -270,7 +271,8 @@ impl KeyTable {
         number
     }
 
-    /// The same for a key that is a value. One that is not text counts as its JSON text, as in the keys of an object.
+    /// The same for a key that is a value. One that is not text counts as its JSON text, as in the keys of an
+    /// object.
     pub(crate) fn number_of(&mut self, key: &Value) -> u32 {
         match key {
             Value::String(name) => self.number(name),

@@ -1,6 +1,7 @@
 //! A sort that is compiled once.
 //!
-//! Each call of `sort_by_key` compiles the standard sort again, about 10 kB of code. That is worth it only in hot loops.
+//! Each call of `sort_by_key` compiles the standard sort again, about 10 kB of code. That is worth it only in
+//! hot loops.
 
 use std::cmp::Ordering;
 

@@ -16,7 +16,8 @@ const NO_OPERATION: &str = "the history has no operation";
 
 /// Counts outcomes and measures latencies for each `f`.
 ///
-/// *Unknown* when some `f` never succeeded: a test that meant to exercise it proved nothing about it. Never *invalid*.
+/// *Unknown* when some `f` never succeeded: a test that meant to exercise it proved nothing about it. Never
+/// *invalid*.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stats;
 
@@ -162,7 +163,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Measures the fraction of operations that succeeded over time, and the longest time without any success.
 ///
-/// The time before the first success is no outage, since the system starts. Nor is a pause in which no client asks for anything.
+/// The time before the first success is no outage, since the system starts. Nor is a pause in which no client
+/// asks for anything.
 ///
 /// *Valid* whenever something was observed: how much availability is required is not for a checker to decide.
 #[derive(Clone, Copy, Debug, Default)]

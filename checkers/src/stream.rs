@@ -1,6 +1,7 @@
 //! Checks a history while its file is read, so that it may be larger than memory.
 //!
-//! The verdict is the same as for the history in memory. The few operations that it describes are read a second time.
+//! The verdict is the same as for the history in memory. The few operations that it describes are read a
+//! second time.
 
 use rashomon_core::{History, HistoryError, Verdict};
 use rashomon_histories::archive::{Archive, EventRanges};
@@ -15,7 +16,8 @@ const MIN_EVENT_SIZE: u64 = 64;
 /// The anomalies of a verdict whose operations are in the excerpt.
 const SHOWN_ANOMALIES: usize = 20;
 
-/// The excerpt also contains operations that began at most so many events before or after an event of an anomaly.
+/// The excerpt also contains operations that began at most so many events before or after an event of an
+/// anomaly.
 const EXCERPT_MARGIN: u64 = 60;
 
 /// The verdict on a file, and statistics of the file.
@@ -31,9 +33,9 @@ pub struct StreamedVerdict {
     pub excerpt: History,
 }
 
-/// Checks a file for which there is a [`preview`](crate::formats::preview). Returns `None` if the checker cannot check while
-/// it reads, or if an event in one of Jepsen's formats depends on other lines than its own. Then the file must be read as a
-/// whole.
+/// Checks a file for which there is a [`preview`](crate::formats::preview). Returns `None` if the checker
+/// cannot check while it reads, or if an event in one of Jepsen's formats depends on other lines than its
+/// own. Then the file must be read as a whole.
 pub fn check_stream(
     source: &dyn HistorySource,
     format: Format,

@@ -2,7 +2,8 @@
 
 use rashomon_core::{Cause, Verdict};
 
-/// The reason of an unknown verdict. One that is made from a string has no cause: the history is not understood.
+/// The reason of an unknown verdict. One that is made from a string has no cause: the history is not
+/// understood.
 #[derive(Clone, Debug)]
 pub(crate) struct Undecided {
     pub(crate) cause: Option<Cause>,

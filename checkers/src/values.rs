@@ -17,8 +17,8 @@ pub struct ValueTable {
     list: Vec<i64>,
     /// Every value that is not an integer.
     non_integers: FxHashMap<ValueId, Value>,
-    /// The numbers of integers, each plus 1, indexed by the integer minus `table_start`. Covers the range in which the
-    /// table wastes little memory.
+    /// The numbers of integers, each plus 1, indexed by the integer minus `table_start`. Covers the range in
+    /// which the table wastes little memory.
     table: Vec<Option<NonZeroU32>>,
     table_start: i64,
     /// The numbers of the integers outside the table.
@@ -47,7 +47,8 @@ impl ValueId {
 }
 
 impl ValueTable {
-    /// Reserves memory for this many values, most of them integers. The system provides it only once it is written to.
+    /// Reserves memory for this many values, most of them integers. The system provides it only once it is
+    /// written to.
     pub(crate) fn reserve(&mut self, values: usize) {
         // On failure the vectors grow as usual.
         let _ = self.list.try_reserve_exact(values).and_then(|()| self.table.try_reserve_exact(values));
@@ -58,8 +59,8 @@ impl ValueTable {
         self.list.len()
     }
 
-    /// Interns the values of another table here. `numbers` maps their numbers there to those here. It holds the first
-    /// values already, and receives the rest.
+    /// Interns the values of another table here. `numbers` maps their numbers there to those here. It holds
+    /// the first values already, and receives the rest.
     pub(crate) fn merge(&mut self, other: &ValueTable, numbers: &mut Vec<u32>) {
         for number in numbers.len()..other.list.len() {
             let here = match other.non_integers.get(&ValueId(number as u32)) {
@@ -107,7 +108,8 @@ impl ValueTable {
 
     /// The number of an integer, or `next` if it is new.
     ///
-    /// Most histories write and read ascending integers. For these the table has better locality than a hash map.
+    /// Most histories write and read ascending integers. For these the table has better locality than a hash
+    /// map.
     fn find_or_add(&mut self, integer: i64, next: ValueId) -> ValueId {
         if next.0 == 0 {
             self.table_start = integer.saturating_sub(TABLE_MARGIN);

@@ -1,7 +1,7 @@
 //! Reading operations again after the history was checked.
 //!
-//! A history that is checked while it is read is not kept. The few operations that its verdict describes are read a
-//! second time.
+//! A history that is checked while it is read is not kept. The few operations that its verdict describes are
+//! read a second time.
 
 use std::collections::BTreeMap;
 

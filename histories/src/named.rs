@@ -1,6 +1,7 @@
 //! Enums whose values have names, for the command line and for JSON.
 
-/// Defines an enum with `ALL`, `name`, `summary`, `Display` and `FromStr`. The summary of a value also documents it.
+/// Defines an enum with `ALL`, `name`, `summary`, `Display` and `FromStr`. The summary of a value also
+/// documents it.
 #[macro_export]
 macro_rules! named_enum {
     (

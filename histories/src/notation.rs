@@ -1,8 +1,8 @@
 //! Histories written by hand, for tests and examples.
 //!
 //! One event a line: `process type f [value] [key=k] [node=n]`, where the type is `invoke`, `ok`, `fail` or
-//! `info` and the value is JSON without spaces. Blank lines and what follows `#` do not count. Events are 1 ms
-//! apart.
+//! `info` and the value is JSON without spaces. Blank lines and what follows `#` do not count. Events are 1
+//! ms apart.
 //!
 //! ```text
 //! 0 invoke write 1

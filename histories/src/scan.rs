@@ -1,7 +1,7 @@
 //! A fast parser for one event in JSON or EDN: one pass over the text, without a value in between.
 //!
-//! It parses the usual spelling of events and returns `None` for any other, which the general parsers then read. So it
-//! affects only the speed.
+//! It parses the usual spelling of events and returns `None` for any other, which the general parsers then
+//! read. So it affects only the speed.
 
 use rashomon_core::{Kind, Op, Process, Time, Value};
 
@@ -14,8 +14,9 @@ pub enum Notation {
     Edn,
 }
 
-/// Parses an op of a client into `op`; `None` if anything is unusual, and then `op` may be partly overwritten. Returns
-/// whether the text contains an index, and whether a time: if not, those of `op` have no meaning.
+/// Parses an op of a client into `op`; `None` if anything is unusual, and then `op` may be partly
+/// overwritten. Returns whether the text contains an index, and whether a time: if not, those of `op` have no
+/// meaning.
 pub fn op(text: &[u8], notation: Notation, op: &mut Op) -> Option<(bool, bool)> {
     let event = event(text, notation, |scanner, _| scanner.value(&mut op.value, 0))?;
     let OpHeader { index, time, kind, process, f } = event.header;
@@ -52,8 +53,8 @@ pub struct Event<'t> {
     pub has_value: bool,
 }
 
-/// Parses an event; `None` if anything is unusual. `parse_value` parses the value, and gets the header as it is known
-/// until then.
+/// Parses an event; `None` if anything is unusual. `parse_value` parses the value, and gets the header as it
+/// is known until then.
 pub fn event<'t>(
     text: &'t [u8],
     notation: Notation,
@@ -96,8 +97,8 @@ pub struct OpHeader<'t> {
 }
 
 impl<'t> OpHeader<'t> {
-    /// Opens an event, and parses the header if it is complete and comes first. Returns whether the next field is the
-    /// first.
+    /// Opens an event, and parses the header if it is complete and comes first. Returns whether the next
+    /// field is the first.
     fn begin(scanner: &mut Scanner<'t>) -> Option<(OpHeader<'t>, bool)> {
         if let Some((header, rest)) = OpHeader::usual(*scanner) {
             *scanner = rest;
@@ -207,8 +208,8 @@ impl<'t> Scanner<'t> {
         (self.peek()? == byte).then(|| self.at += 1)
     }
 
-    /// Skips the closing bracket of a collection and returns true, or goes to the next element, past the comma that
-    /// JSON needs.
+    /// Skips the closing bracket of a collection and returns true, or goes to the next element, past the
+    /// comma that JSON needs.
     #[expect(clippy::inline_always, reason = "it stands before every element of every list")]
     #[inline(always)]
     pub fn close(&mut self, bracket: u8, first: bool) -> Option<bool> {

@@ -6,8 +6,8 @@ use crate::scan::Notation;
 
 /// Receives the events of a history in their order.
 pub trait EventSink {
-    /// Receives the next event and the line of its file. May swap `op` for another value, to keep it without a copy.
-    /// Indices are dense from 0.
+    /// Receives the next event and the line of its file. May swap `op` for another value, to keep it without
+    /// a copy. Indices are dense from 0.
     fn push(&mut self, line: usize, op: &mut Op);
 
     /// Receives the next event as text, if this sink can parse that faster; `None` if it needs
@@ -54,11 +54,13 @@ pub type Job<'a> = Box<dyn FnOnce() + Send + 'a>;
 
 /// Runs jobs, perhaps in parallel.
 ///
-/// Neither readers nor checkers start threads, since they also run in simulations and in other people's programs. They
-/// hand independent jobs to the workers that their caller lends them, and wait for all of them. The jobs, and what is made
-/// of their results, do not depend on the number of workers; so a verdict does not either.
+/// Neither readers nor checkers start threads, since they also run in simulations and in other people's
+/// programs. They hand independent jobs to the workers that their caller lends them, and wait for all of
+/// them. The jobs, and what is made of their results, do not depend on the number of workers; so a verdict
+/// does not either.
 pub trait Workers: Sync {
-    /// Runs all jobs, in any order or at the same time, and returns when they are done. A job may itself call `run`.
+    /// Runs all jobs, in any order or at the same time, and returns when they are done. A job may itself call
+    /// `run`.
     fn run(&self, jobs: Vec<Job<'_>>);
 }
 

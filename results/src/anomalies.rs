@@ -1,4 +1,5 @@
-//! The anomalies of a verdict, grouped by name. A checker describes only the first few of each name, and counts the others.
+//! The anomalies of a verdict, grouped by name. A checker describes only the first few of each name, and
+//! counts the others.
 
 use rashomon_core::{Anomaly, Value, Verdict};
 

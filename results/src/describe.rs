@@ -178,9 +178,9 @@ pub(crate) fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>>
 
 /// The invocations of the operations in `core` whose results are impossible, given the other operations.
 ///
-/// A checker may name one or several as `illegal` in the details of its anomaly. Otherwise it is the last operation of
-/// the core that ended `ok`: a core is minimal, so without this operation the others would be consistent. In a cycle no
-/// operation is worse than the others, and none is named.
+/// A checker may name one or several as `illegal` in the details of its anomaly. Otherwise it is the last
+/// operation of the core that ended `ok`: a core is minimal, so without this operation the others would be
+/// consistent. In a cycle no operation is worse than the others, and none is named.
 pub(crate) fn impossible(anomaly: &Anomaly, core: &[Pair<'_>]) -> Vec<u64> {
     let named: Vec<u64> = match anomaly.details.get("illegal") {
         Some(Value::Array(items)) => items.iter().filter_map(Value::as_u64).collect(),

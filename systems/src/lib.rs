@@ -1,10 +1,11 @@
 //! The reference systems: one chapter each, written as pure state machines.
 //!
-//! A chapter follows its paper, lists what must hold, and can make mistakes that people made when they built such a system.
-//! Nothing here reads a clock, opens a socket or a file, starts a thread, or sees a history: a world carries out the effects
-//! of the nodes.
+//! A chapter follows its paper, lists what must hold, and can make mistakes that people made when they built
+//! such a system. Nothing here reads a clock, opens a socket or a file, starts a thread, or sees a history: a
+//! world carries out the effects of the nodes.
 //!
-//! Each family of systems is a crate. This one joins them, and adds the [files](FILES) that describe external programs.
+//! Each family of systems is a crate. This one joins them, and adds the [files](FILES) that describe external
+//! programs.
 
 use rashomon_core::{AnySystem, SystemInfo};
 
@@ -31,5 +32,6 @@ pub fn systems() -> Vec<AnySystem> {
 
 /// The path and the text of each file in `systems/programs`, which has a folder for each external program.
 ///
-/// A TOML file is a system file, and a JSON file is a plan. `findings.json` is left out: only `cargo xtask findings` reads it.
+/// A TOML file is a system file, and a JSON file is a plan. `findings.json` is left out: only
+/// `cargo xtask findings` reads it.
 pub const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/files.rs"));

@@ -12,12 +12,14 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// The workload that can prove the loss of a message, however many replies are lost.
 ///
-/// An indeterminate dequeue may have removed any element. Here only an `ack` removes one, and it names its element.
+/// An indeterminate dequeue may have removed any element. Here only an `ack` removes one, and it names its
+/// element.
 #[derive(Debug)]
 pub struct AckQueue {
     keys: Keys,
     last_enqueued: i64,
-    /// The next operation of each thread that has received an element. A receipt may be valid only on its connection.
+    /// The next operation of each thread that has received an element. A receipt may be valid only on its
+    /// connection.
     acks: BTreeMap<usize, Invocation>,
 }
 
@@ -69,7 +71,8 @@ impl Generator<Invocation> for AckQueue {
             return Next::Do(thread, ack);
         }
         let key = self.keys.draw(context.rng);
-        // More receives than enqueues leave little to the final receives, which hide a loss if they are indeterminate.
+        // More receives than enqueues leave little to the final receives, which hide a loss if they are
+        // indeterminate.
         let invocation = if context.rng.random_ratio(3, 5) {
             Invocation::new("receive", key, Value::Null)
         } else {

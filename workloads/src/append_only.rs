@@ -12,8 +12,8 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
 /// Clients append values to some files, close them now and then, and read whole files.
 ///
-/// Each value is appended once. An `append` has the value, and returns `[offset, value]`. A `read` returns all values. At the
-/// end it names the replica that it reads.
+/// Each value is appended once. An `append` has the value, and returns `[offset, value]`. A `read` returns
+/// all values. At the end it names the replica that it reads.
 #[derive(Debug, Default)]
 pub struct AppendOnly {
     appended: i64,

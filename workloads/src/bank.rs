@@ -12,13 +12,14 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 
 /// The bank workload: the total never changes, and no read sees half a transfer.
 ///
-/// Operations look like those of Jepsen's bank, with two additions. Each transfer has an `id`, and a read returns the
-/// transfers of each account beside its balance. So a checker knows for every transfer whether a read saw it on both
-/// accounts; with totals alone, two errors could cancel out. Each key is a bank of its own; keys retire so that a read
-/// stays small.
+/// Operations look like those of Jepsen's bank, with two additions. Each transfer has an `id`, and a read
+/// returns the transfers of each account beside its balance. So a checker knows for every transfer whether a
+/// read saw it on both accounts; with totals alone, two errors could cancel out. Each key is a bank of its
+/// own; keys retire so that a read stays small.
 ///
-/// A bank exists as soon as a request names it. It has [`ACCOUNTS`](Bank::ACCOUNTS) accounts, numbered from 0, each with
-/// an initial balance of [`OPENING`](Bank::OPENING). A system that serves the workload must know these numbers.
+/// A bank exists as soon as a request names it. It has [`ACCOUNTS`](Bank::ACCOUNTS) accounts, numbered from
+/// 0, each with an initial balance of [`OPENING`](Bank::OPENING). A system that serves the workload must know
+/// these numbers.
 #[derive(Debug, Default)]
 pub struct Bank {
     last_transfer: u32,

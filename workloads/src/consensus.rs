@@ -10,8 +10,8 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 
 /// The consensus workload. Every key is decided once, so keys are soon replaced by new ones.
 ///
-/// Proposed values are unique, so a decision identifies its proposal. Some operations return to old keys: a decision must
-/// survive a crash of the node, whatever is proposed afterwards.
+/// Proposed values are unique, so a decision identifies its proposal. Some operations return to old keys: a
+/// decision must survive a crash of the node, whatever is proposed afterwards.
 #[derive(Debug, Default)]
 pub struct Consensus {
     last_proposed: i64,

@@ -1,4 +1,5 @@
-//! A consumer group, whose members share the logs, and producers whose names pass from one process to the next.
+//! A consumer group, whose members share the logs, and producers whose names pass from one process to the
+//! next.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +14,13 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// Clients send messages to some logs, and process the messages of these logs as members of one group.
 ///
-/// What a member does with its messages takes effect together with its commit, as in a transaction. So each message must be
-/// in exactly one successful commit. A client that does not know the outcome of an operation is replaced by a new one, which
-/// takes over its name as a producer.
+/// What a member does with its messages takes effect together with its commit, as in a transaction. So each
+/// message must be in exactly one successful commit. A client that does not know the outcome of an operation
+/// is replaced by a new one, which takes over its name as a producer.
 ///
-/// The operations are `init` with the producer's name; `subscribe` with all logs, which returns those of this member; `send`
-/// and `poll` as in [`Kafka`]; and `commit` with the generation and the first and last offset of each log that was
-/// processed since the last commit.
+/// The operations are `init` with the producer's name; `subscribe` with all logs, which returns those of this
+/// member; `send` and `poll` as in [`Kafka`]; and `commit` with the generation and the first and last offset
+/// of each log that was processed since the last commit.
 #[derive(Debug)]
 pub struct ConsumerGroup {
     kafka: Kafka,

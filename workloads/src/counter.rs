@@ -8,7 +8,8 @@ use rashomon_core::rpc::Body;
 use crate::keyed::KeyedWorkload;
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 
-/// The counter workload: every read lies between the adds that certainly happened before it and those that may have.
+/// The counter workload: every read lies between the adds that certainly happened before it and those that
+/// may have.
 ///
 /// Counters start at 0. Keys retire, so that few adds of unknown outcome widen the bounds of each.
 #[derive(Debug, Default)]

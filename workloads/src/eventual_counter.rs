@@ -7,8 +7,8 @@ use rashomon_core::{Op, Value};
 
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
-/// The workloads `g-counter` and `pn-counter`: one counter, whose sum every node returns once the faults are healed and the
-/// system had time to settle. Both have the messages of Maelstrom, which has no keys.
+/// The workloads `g-counter` and `pn-counter`: one counter, whose sum every node returns once the faults are
+/// healed and the system had time to settle. Both have the messages of Maelstrom, which has no keys.
 ///
 /// The final reads are invoked with the value `"final"`. Other reads may miss any add.
 #[derive(Debug)]

@@ -7,11 +7,12 @@ use rashomon_core::{Op, Value};
 
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 
-/// The workloads `g-set` and `broadcast`: one set, which every node shows completely once the faults are healed and the
-/// system had time to settle. Both have the messages of Maelstrom, which has no keys.
+/// The workloads `g-set` and `broadcast`: one set, which every node shows completely once the faults are
+/// healed and the system had time to settle. Both have the messages of Maelstrom, which has no keys.
 ///
-/// The final reads are invoked with the value `"final"`, and only they must show every acknowledged element. As the set
-/// grows during the whole run, its reads become rarer: a run has few elements in reads for each one that it adds.
+/// The final reads are invoked with the value `"final"`, and only they must show every acknowledged element.
+/// As the set grows during the whole run, its reads become rarer: a run has few elements in reads for each
+/// one that it adds.
 #[derive(Debug)]
 pub struct EventualSet {
     last_added: i64,

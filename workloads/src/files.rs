@@ -11,9 +11,10 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
 /// Clients write regions of some files, append records to others, and read whole files.
 ///
-/// The contents of a block are the number of the operation that wrote it. A `write` has the value `[offset, length, number]`. An
-/// `append` has `[length, number]`, and returns the offset before them. A `read` returns the contents of all blocks. At the end
-/// it names the replica that it reads. Before that, a third of the reads have the value `{"fresh": true}` and must not be stale.
+/// The contents of a block are the number of the operation that wrote it. A `write` has the value
+/// `[offset, length, number]`. An `append` has `[length, number]`, and returns the offset before them. A
+/// `read` returns the contents of all blocks. At the end it names the replica that it reads. Before that, a
+/// third of the reads have the value `{"fresh": true}` and must not be stale.
 #[derive(Debug, Default)]
 pub struct Files {
     written: i64,

@@ -12,9 +12,10 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// The kafka workload, with the messages of Maelstrom: each key is a log, and a message has an offset in it.
 ///
-/// Each client is also a consumer. It is *assigned* some keys, asks for their committed offsets and polls from there on.
-/// Now and then it commits what it has polled. The operations are those of Jepsen: a list with one micro-op, such as
-/// `["send", key, message]`. A poll is invoked with the offsets that it asks for, `["poll", null, {key: offset}]`.
+/// Each client is also a consumer. It is *assigned* some keys, asks for their committed offsets and polls
+/// from there on. Now and then it commits what it has polled. The operations are those of Jepsen: a list with
+/// one micro-op, such as `["send", key, message]`. A poll is invoked with the offsets that it asks for,
+/// `["poll", null, {key: offset}]`.
 ///
 /// At the end of a run, a new consumer at each node polls every log from its beginning to its end.
 #[derive(Debug)]

@@ -6,7 +6,8 @@ use rashomon_core::{Kind, Op, Value};
 
 use crate::{Request, Workload};
 
-/// A workload whose operations each use one key, and do not depend on replies. See [`Workload`] for the methods.
+/// A workload whose operations each use one key, and do not depend on replies. See [`Workload`] for the
+/// methods.
 pub(crate) trait KeyedWorkload: Default + Send + 'static {
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation>;
 

@@ -1,16 +1,17 @@
 //! What clients ask of a system, and which checkers verify the answers.
 //!
-//! A [`Workload`] generates operations, turns each into a request, and parses the reply. It never sees a system: any
-//! system that serves its requests can run it. `docs/reference/workloads.md` lists them. To add one, write a module like `set.rs`
-//! and add it to [`all`].
+//! A [`Workload`] generates operations, turns each into a request, and parses the reply. It never sees a
+//! system: any system that serves its requests can run it. `docs/reference/workloads.md` lists them. To add
+//! one, write a module like `set.rs` and add it to [`all`].
 //!
 //! The requests are those of Maelstrom where it has such a workload. Its programs need few translations:
 //!
-//! - `register` is its `lin-kv`: keys are digits in text here and integers there; a read of a missing key answers error 20
-//!   there and `null` here; a `cas` from `null` has no counterpart.
+//! - `register` is its `lin-kv`: keys are digits in text here and integers there; a read of a missing key
+//!   answers error 20 there and `null` here; a `cas` from `null` has no counterpart.
 //! - `echo` has its payload in `value` here and in `echo` there.
-//! - `append` and `rw-register` are its `txn-list-append` and `txn-rw-register`. The names of `unique-ids`, `g-set`,
-//!   `g-counter`, `pn-counter`, `broadcast` and `kafka` are the same. `broadcast` needs its `topology` message first.
+//! - `append` and `rw-register` are its `txn-list-append` and `txn-rw-register`. The names of `unique-ids`,
+//!   `g-set`, `g-counter`, `pn-counter`, `broadcast` and `kafka` are the same. `broadcast` needs its
+//!   `topology` message first.
 
 mod ack_queue;
 mod append_only;

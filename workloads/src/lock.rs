@@ -11,9 +11,10 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
 /// The lock workload: pieces of work, each under the lock of its key, and reads of what they did.
 ///
-/// A piece of work acquires the lock, reads the value that the lock protects, increments it, and releases the lock. Its
-/// name is unique, so its reads and writes can be identified. A read returns the *journal* of a key: all accepted reads
-/// and writes, in order. So mutual exclusion is checked by what happened, not by what lock holders believed.
+/// A piece of work acquires the lock, reads the value that the lock protects, increments it, and releases the
+/// lock. Its name is unique, so its reads and writes can be identified. A read returns the *journal* of a
+/// key: all accepted reads and writes, in order. So mutual exclusion is checked by what happened, not by what
+/// lock holders believed.
 #[derive(Debug, Default)]
 pub struct Lock {
     last: u64,

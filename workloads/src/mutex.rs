@@ -13,13 +13,14 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// The workloads of lock services: a client acquires a lock, holds it for a moment, and releases it.
 ///
-/// They check the service alone: at no time may two clients believe that they hold the same lock. That is more than a lock
-/// with a lease can promise to a client that stops for long. The workload `lock` checks the other half:
-/// whether the work that the lock protects overlaps at a resource, which must cooperate.
+/// They check the service alone: at no time may two clients believe that they hold the same lock. That is
+/// more than a lock with a lease can promise to a client that stops for long. The workload `lock` checks the
+/// other half: whether the work that the lock protects overlaps at a resource, which must cooperate.
 ///
-/// Each acquisition has an owner of its own, so a service can ignore a release that comes late. After a failed release,
-/// or an acquire of unknown outcome, a lock may stay taken for ever. So its key retires after some operations that did not
-/// succeed. It does not retire at once: a lock that was lost shows when another client acquires it.
+/// Each acquisition has an owner of its own, so a service can ignore a release that comes late. After a
+/// failed release, or an acquire of unknown outcome, a lock may stay taken for ever. So its key retires after
+/// some operations that did not succeed. It does not retire at once: a lock that was lost shows when another
+/// client acquires it.
 #[derive(Debug)]
 pub struct Mutex {
     keys: Keys,
@@ -40,7 +41,8 @@ struct Lock {
     is_acquired: bool,
 }
 
-/// Some locks are held for up to this long, so that a fault hits while they are held. Others are released at once.
+/// Some locks are held for up to this long, so that a fault hits while they are held. Others are released at
+/// once.
 const LONGEST_HOLD: Duration = Duration::from_millis(500);
 const HELD_ONE_IN: u32 = 2;
 

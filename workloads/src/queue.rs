@@ -7,11 +7,12 @@ use rashomon_core::{Kind, Op, Value};
 
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
-/// The workloads of queues. They differ in what they expect of the order, and of elements that come out twice.
+/// The workloads of queues. They differ in what they expect of the order, and of elements that come out
+/// twice.
 ///
-/// A dequeue of unknown outcome may have taken an element, whose client never got it. So for each of them one element may
-/// be missing at the end; more are lost. Keys retire, which bounds the number of such dequeues in each queue. At the end
-/// of a run every queue is emptied through every node.
+/// A dequeue of unknown outcome may have taken an element, whose client never got it. So for each of them one
+/// element may be missing at the end; more are lost. Keys retire, which bounds the number of such dequeues in
+/// each queue. At the end of a run every queue is emptied through every node.
 #[derive(Debug)]
 pub struct Queue {
     keys: Keys,
@@ -20,8 +21,8 @@ pub struct Queue {
 
 /// How many queues are in use at a time.
 const ACTIVE_KEYS: usize = 3;
-/// The operations on a queue before it retires, and those of unknown outcome. The order of a queue is hard to check where some
-/// dequeues found it empty and others have no answer, so its history stays short.
+/// The operations on a queue before it retires, and those of unknown outcome. The order of a queue is hard to
+/// check where some dequeues found it empty and others have no answer, so its history stays short.
 const MAX_OPS: u64 = 60;
 const MAX_INFOS: u64 = 3;
 

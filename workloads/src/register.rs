@@ -11,9 +11,9 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// The register workload.
 ///
-/// Written values are unique, so a read identifies the write that it saw. A `cas` expects the last value that the
-/// generator saw on its key, so that many of them succeed. Keys retire, which bounds the open `info` operations that a
-/// checker must consider.
+/// Written values are unique, so a read identifies the write that it saw. A `cas` expects the last value that
+/// the generator saw on its key, so that many of them succeed. Keys retire, which bounds the open `info`
+/// operations that a checker must consider.
 #[derive(Debug)]
 pub struct Register {
     keys: Keys,
@@ -184,7 +184,8 @@ impl Workload for Register {
         }
     }
 
-    /// Such a `cas` shows that the register had another value. But many systems never find `null` equal to a missing value.
+    /// Such a `cas` shows that the register had another value. But many systems never find `null` equal to a
+    /// missing value.
     fn mismatch(&self, invocation: &Invocation) -> Option<Value> {
         (invocation.f == "cas" && !invocation.value[0].is_null()).then_some(Value::Bool(false))
     }

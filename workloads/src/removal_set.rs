@@ -11,10 +11,11 @@ use crate::Set;
 use crate::keyed::KeyedWorkload;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
-/// The workload `or-set`: every element is added once, and most are removed once, after their add was acknowledged.
+/// The workload `or-set`: every element is added once, and most are removed once, after their add was
+/// acknowledged.
 ///
-/// So sets stay small, and are often empty. The final reads are invoked with the value `"final"`, and only they must
-/// show what was acknowledged.
+/// So sets stay small, and are often empty. The final reads are invoked with the value `"final"`, and only
+/// they must show what was acknowledged.
 #[derive(Debug)]
 pub struct RemovalSet {
     keys: Keys,

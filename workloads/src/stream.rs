@@ -35,7 +35,8 @@ pub struct Stream {
     active: (usize, usize, Time),
     /// The ids that were sent and not yet read: in the counts, and in a window or as late.
     awaited: [BTreeSet<u64>; 2],
-    /// The cursor of each pass over the output. The first follows it during the run, and the second reads it again.
+    /// The cursor of each pass over the output. The first follows it during the run, and the second reads it
+    /// again.
     cursors: [u64; 2],
     /// The thread that reads, and its pass.
     reader: Option<(usize, usize)>,
@@ -272,7 +273,8 @@ impl Workload for Stream {
         vec![self.results(1)]
     }
 
-    /// A read continues at the cursor of this run. It is not a closing one, since a schedule does not wait for the output.
+    /// A read continues at the cursor of this run. It is not a closing one, since a schedule does not wait
+    /// for the output.
     fn repeat(&mut self, _thread: usize, invocation: Invocation) -> Invocation {
         match pass_of(&invocation.value) {
             Some(pass) => Invocation { node: invocation.node, ..self.results(pass) },

@@ -10,12 +10,14 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// The workloads of transactions: a list of micro-ops `[f, key, value]`, which take effect together.
 ///
-/// `["r", 3, null]` reads key 3, and the reply has its value instead of `null`. `["append", 3, 7]` appends 7 to the list of
-/// key 3; `["w", 3, 7]` sets its register to 7. The reply repeats both unchanged. An empty list is `[]` or `null`, and a
-/// register that was never written is `null`. Keys and values are integers, since programs for Maelstrom expect that.
+/// `["r", 3, null]` reads key 3, and the reply has its value instead of `null`. `["append", 3, 7]` appends 7
+/// to the list of key 3; `["w", 3, 7]` sets its register to 7. The reply repeats both unchanged. An empty
+/// list is `[]` or `null`, and a register that was never written is `null`. Keys and values are integers,
+/// since programs for Maelstrom expect that.
 ///
-/// Written values are unique, so a read identifies the transactions that it saw. The isolation level that a system
-/// promises is `isolation` in its [`SystemInfo`](rashomon_core::SystemInfo), and a plan can name a weaker one.
+/// Written values are unique, so a read identifies the transactions that it saw. The isolation level that a
+/// system promises is `isolation` in its [`SystemInfo`](rashomon_core::SystemInfo), and a plan can name a
+/// weaker one.
 #[derive(Debug)]
 pub struct Transactions {
     keys: Keys,
@@ -31,7 +33,8 @@ pub struct Transactions {
 pub struct Contention {
     /// How many keys are in use at a time.
     pub keys: usize,
-    /// How often a key is written on average before another one replaces it. Every read returns all appends to its list.
+    /// How often a key is written on average before another one replaces it. Every read returns all appends
+    /// to its list.
     pub writes_per_key: u64,
     /// The most micro-ops of one transaction.
     pub longest: usize,

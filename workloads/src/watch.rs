@@ -12,9 +12,10 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// The watch workload: every client writes and deletes keys, reads all of them, and watches them.
 ///
-/// A watch is a stream that is cut as soon as it has shown the revision that was current when it began. The next watch of
-/// the same client resumes it, usually through another node. From time to time, a client removes the events before the last delete
-/// that all clients have seen or see next. The last watches of a run begin with that delete.
+/// A watch is a stream that is cut as soon as it has shown the revision that was current when it began. The
+/// next watch of the same client resumes it, usually through another node. From time to time, a client
+/// removes the events before the last delete that all clients have seen or see next. The last watches of a
+/// run begin with that delete.
 #[derive(Debug, Default)]
 pub struct Watch {
     last_put: i64,

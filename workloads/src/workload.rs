@@ -37,22 +37,24 @@ impl Request {
     }
 }
 
-/// The operations of the clients in one run. It generates them without end: the plan sets the pace and the end.
+/// The operations of the clients in one run. It generates them without end: the plan sets the pace and the
+/// end.
 pub trait Workload: Generator<Invocation> {
     /// The request that carries out an invocation.
     fn request(&self, invocation: &Invocation) -> Request;
 
-    /// The value of the `ok` event, taken from the reply to `invocation`. An error says why the reply is malformed, which is
-    /// a violation. The verdict shows the reply itself.
+    /// The value of the `ok` event, taken from the reply to `invocation`. An error says why the reply is
+    /// malformed, which is a violation. The verdict shows the reply itself.
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String>;
 
-    /// The value of the `ok` event if the system answers that the precondition of the request does not hold. By default,
-    /// such an operation is a `fail`, which shows nothing.
+    /// The value of the `ok` event if the system answers that the precondition of the request does not hold.
+    /// By default, such an operation is a `fail`, which shows nothing.
     fn mismatch(&self, _invocation: &Invocation) -> Option<Value> {
         None
     }
 
-    /// Whether an operation stores something new. At the end of a run, a healthy system accepts such an operation.
+    /// Whether an operation stores something new. At the end of a run, a healthy system accepts such an
+    /// operation.
     fn is_write(&self, invocation: &Invocation) -> bool {
         !self.request(invocation).read_only
     }
@@ -70,11 +72,12 @@ pub trait Workload: Generator<Invocation> {
         false
     }
 
-    /// Begins the *closing phase*, or returns false if the workload has none. All faults are healed, and the system has settled.
+    /// Begins the *closing phase*, or returns false if the workload has none. All faults are healed, and the
+    /// system has settled.
     ///
-    /// Workloads with long work use this phase to wait for that work, and to submit some that must succeed. They wait at most
-    /// `timeout` for each step, and their checker reports what is stuck. The phase ends when the generator is done. It comes
-    /// before the final reads, and replaces the new write after them.
+    /// Workloads with long work use this phase to wait for that work, and to submit some that must succeed.
+    /// They wait at most `timeout` for each step, and their checker reports what is stuck. The phase ends
+    /// when the generator is done. It comes before the final reads, and replaces the new write after them.
     fn close(&mut self, _timeout: Duration) -> bool {
         false
     }
@@ -84,13 +87,14 @@ pub trait Workload: Generator<Invocation> {
 
     /// What follows a final operation that ended like this, through the same node; `None` if nothing does.
     ///
-    /// By default it is repeated until it succeeds. A workload whose objects cannot be read at once continues here, for
-    /// example until a queue is empty.
+    /// By default it is repeated until it succeeds. A workload whose objects cannot be read at once continues
+    /// here, for example until a queue is empty.
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
         (completion.kind != Kind::Ok).then(|| invocation.clone())
     }
 
-    /// Takes the text that the user gives with `--input`, or says what is wrong with it. `None` if it needs no input.
+    /// Takes the text that the user gives with `--input`, or says what is wrong with it. `None` if it needs
+    /// no input.
     fn set_input(&mut self, _text: &str) -> Option<Result<(), ParseError>> {
         None
     }
@@ -107,7 +111,8 @@ pub trait Workload: Generator<Invocation> {
 
     /// What a thread asks when it repeats an operation of another run. By default that is the same.
     ///
-    /// A workload whose requests carry what the client has learned replaces that: in this run it has learned something else.
+    /// A workload whose requests carry what the client has learned replaces that: in this run it has learned
+    /// something else.
     fn repeat(&mut self, _thread: usize, invocation: Invocation) -> Invocation {
         invocation
     }
@@ -217,7 +222,8 @@ pub(crate) fn is_integers(value: &Value) -> bool {
     value.as_array().is_some_and(|items| items.iter().all(Value::is_u64))
 }
 
-/// The list in a field of a reply, if all elements are as `expected` describes them. `null` is the empty list, as Go writes it.
+/// The list in a field of a reply, if all elements are as `expected` describes them. `null` is the empty
+/// list, as Go writes it.
 pub(crate) fn list(
     reply: &Body,
     field: &str,

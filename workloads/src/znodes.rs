@@ -12,8 +12,8 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// The workload: every client has a session, in which it changes a few nodes, reads them, and watches them.
 ///
-/// Each request carries what the client knows of its session. A client whose request may or may not have an effect is replaced by
-/// a new one. That begins a session of its own, and ends the former one.
+/// Each request carries what the client knows of its session. A client whose request may or may not have an
+/// effect is replaced by a new one. That begins a session of its own, and ends the former one.
 #[derive(Debug, Default)]
 pub struct Znodes {
     last_value: i64,

@@ -1,7 +1,9 @@
-//! Measures how often and how fast tests find what external programs are known to get wrong, and updates `docs/systems/findings.md`.
+//! Measures how often and how fast tests find what external programs are known to get wrong, and updates
+//! `docs/systems/findings.md`.
 //!
-//! Each folder of `systems/programs` may have a `findings.json`. A finding has a control: another program or configuration that
-//! stays valid under the same plan. A program that is not installed leaves its rows as they were.
+//! Each folder of `systems/programs` may have a `findings.json`. A finding has a control: another program or
+//! configuration that stays valid under the same plan. A program that is not installed leaves its rows as
+//! they were.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,7 +27,8 @@ pub(crate) struct Arguments {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Measure the column "without a plan" instead of the others, with this budget for each search, such as `5m`.
+    /// Measure the column "without a plan" instead of the others, with this budget for each search, such as
+    /// `5m`.
     #[arg(long, value_name = "BUDGET")]
     explore: Option<String>,
     /// Findings at a time.
@@ -115,7 +118,8 @@ fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<[S
     ])
 }
 
-/// Searches the system of a finding, and returns the cell about that. `isolation` is the level that its user expects.
+/// Searches the system of a finding, and returns the cell about that. `isolation` is the level that its user
+/// expects.
 fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<String> {
     let system = field(finding, "test")?.split(' ').next().unwrap_or_default();
     let mut words = vec![system.to_owned(), format!("--budget={budget}"), format!("--seed={seed}")];
@@ -141,7 +145,8 @@ fn folders(programs: &Path) -> Result<Vec<PathBuf>> {
 /// The checker, the anomaly, and its time.
 type Finding = (String, String, Duration);
 
-/// Runs a test with one seed after the other, and looks for the expected anomalies. An error is a run without a verdict.
+/// Runs a test with one seed after the other, and looks for the expected anomalies. An error is a run without
+/// a verdict.
 fn several(
     binary: &Path,
     test: &str,

@@ -1,9 +1,9 @@
 //! Follows a documentation page literally: writes its files, runs its commands, and compares their output.
 //!
-//! A code block belongs to the file whose name is alone on a line above it, in backquotes. Further blocks of the same file
-//! are appended. In a `console` block, a line that starts with `$ ` is a command, and the lines below are its output, with
-//! `...` for any text. A command that must fail ends with a comment: `# exit code 1`. Commands run in the order of the page,
-//! with the files above them.
+//! A code block belongs to the file whose name is alone on a line above it, in backquotes. Further blocks of
+//! the same file are appended. In a `console` block, a line that starts with `$ ` is a command, and the lines
+//! below are its output, with `...` for any text. A command that must fail ends with a comment:
+//! `# exit code 1`. Commands run in the order of the page, with the files above them.
 
 use std::fs;
 use std::io::Write;
@@ -20,8 +20,8 @@ const ATTEMPTS: usize = 5;
 pub(crate) struct Arguments {
     /// The page.
     page: PathBuf,
-    /// The folder for the files of the page [default: a temporary one]. A link `rashomon` beside it points to the
-    /// repository.
+    /// The folder for the files of the page [default: a temporary one]. A link `rashomon` beside it points to
+    /// the repository.
     #[arg(long)]
     folder: Option<PathBuf>,
 }

@@ -1,4 +1,5 @@
-//! Kills a running harness at many moments, and looks for what is left of it: processes, namespaces, mounts and loop devices.
+//! Kills a running harness at many moments, and looks for what is left of it: processes, namespaces, mounts
+//! and loop devices.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -113,12 +114,13 @@ fn namespaces(process: &Path) -> BTreeSet<PathBuf> {
         .collect()
 }
 
-/// What still exists of a run whose files were in `out`. `before` are all processes that existed just before the kill, and
-/// `inside` are the namespaces of the run.
+/// What still exists of a run whose files were in `out`. `before` are all processes that existed just before
+/// the kill, and `inside` are the namespaces of the run.
 fn leftovers(mark: &str, before: &[PathBuf], inside: &BTreeSet<PathBuf>, out: &Path) -> Vec<String> {
     let mut left: Vec<String> =
         marked(mark).iter().map(|process| format!("process {}", process.display())).collect();
-    // A process cannot change its PID namespace. The other kinds may have numbers that the kernel has used again.
+    // A process cannot change its PID namespace. The other kinds may have numbers that the kernel has used
+    // again.
     let is_inside =
         |process: &&PathBuf| fs::read_link(process.join("ns/pid")).is_ok_and(|space| inside.contains(&space));
     left.extend(before.iter().filter(is_inside).map(|process| format!("process {}", process.display())));

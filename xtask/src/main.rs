@@ -1,4 +1,5 @@
-//! Benchmarks that print tables for `docs/development/benchmarks.md`, the build of the published binary, and a test of documentation pages.
+//! Benchmarks that print tables for `docs/development/benchmarks.md`, the build of the published binary, and
+//! a test of documentation pages.
 //!
 //! A benchmark measures and prints. It never asserts a time, since that depends on the machine.
 
@@ -30,13 +31,15 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Measure how often tests find what external programs are known to get wrong, and write `docs/systems/findings.md`.
+    /// Measure how often tests find what external programs are known to get wrong, and write
+    /// `docs/systems/findings.md`.
     Findings(findings::Arguments),
     /// Measure how often and how fast each seeded bug is found in real processes.
     Bugs(bugs::Arguments),
     /// Run a correct system many times, and count the verdicts.
     Clean(clean::Arguments),
-    /// Measure the time until the first operation succeeds, and the time that a run needs after its time limit.
+    /// Measure the time until the first operation succeeds, and the time that a run needs after its time
+    /// limit.
     Startup(startup::Arguments),
     /// Shrink the first failing seed of each seeded bug, and compare the sizes.
     Shrink(shrink::Arguments),
@@ -46,12 +49,14 @@ enum Command {
     Memory(memory::Arguments),
     /// Kill a running harness at many moments, and look for what is left of it.
     Kills(kills::Arguments),
-    /// Measure TCP on the `tun` fabric, and on a pair of virtual Ethernet devices; as root, with `ip` of iproute2.
+    /// Measure TCP on the `tun` fabric, and on a pair of virtual Ethernet devices; as root, with `ip` of
+    /// iproute2.
     Network(network::Arguments),
     /// One of the programs that `network` measures.
     #[command(hide = true)]
     Peer(network::PeerArguments),
-    /// Make mutants of the reference systems, measure which of them sweeps find, and write `docs/development/mutants.md`.
+    /// Make mutants of the reference systems, measure which of them sweeps find, and write
+    /// `docs/development/mutants.md`.
     Mutants(mutants::Arguments),
     /// Build the binary that is published, for the architecture of this machine.
     Dist(dist::Arguments),

@@ -13,25 +13,27 @@ use crate::undecided::Undecided;
 
 /// Checks atomic commitment as far as a history of a [bank](crate::isolation::bank) shows it.
 ///
-/// A transfer is a transaction with two writes, on accounts that different nodes keep. A read returns the transfers of
-/// each account. So a read *shows* a transfer on both accounts, on one, or on none. A transfer is *known* to be
-/// committed if it was acknowledged, or if a read shows it; this also settles one that ended `info`.
+/// A transfer is a transaction with two writes, on accounts that different nodes keep. A read returns the
+/// transfers of each account. So a read *shows* a transfer on both accounts, on one, or on none. A transfer
+/// is *known* to be committed if it was acknowledged, or if a read shows it; this also settles one that ended
+/// `info`.
 ///
-/// - *partial visibility*: a read shows it on one account only. Either the two accounts decided differently (AC1), or a
-///   read can see the state between two writes;
+/// - *partial visibility*: a read shows it on one account only. Either the two accounts decided differently
+///   (AC1), or a read can see the state between two writes;
 /// - *aborted read* (G1a): a read shows it although it failed;
-/// - *lost commit*: it was acknowledged, then missing from the last read that began after that, and never seen again;
+/// - *lost commit*: it was acknowledged, then missing from the last read that began after that, and never
+///   seen again;
 /// - *reversed decision* (AC2): the same for a transfer that was not acknowledged, but shown by a read;
 /// - *phantom transfer*: a read shows it before any operation requested it;
 /// - *duplicate effect*: a read shows it twice on one account;
 /// - *misplaced effect*: a read shows it on a third account.
 ///
-/// Each is *invalid*. A read that misses a transfer which a later one shows is stale. Atomic commitment allows that;
-/// linearizability does not.
+/// Each is *invalid*. A read that misses a transfer which a later one shows is stale. Atomic commitment
+/// allows that; linearizability does not.
 ///
-/// AC5 requires that all nodes decide once every failure is repaired. It is *unknown* if some bank could never be read
-/// after the last event of the nemesis: a node may still hold its accounts. AC3, AC4, and decisions that no read shows
-/// are checked by the invariants of the system.
+/// AC5 requires that all nodes decide once every failure is repaired. It is *unknown* if some bank could
+/// never be read after the last event of the nemesis: a node may still hold its accounts. AC3, AC4, and
+/// decisions that no read shows are checked by the invariants of the system.
 ///
 /// *Unknown* also when no read shows a transfer.
 #[derive(Clone, Copy, Debug, Default)]
@@ -82,8 +84,8 @@ impl Decide for AtomicCommitment {
     }
 }
 
-/// One line for each bank that could never be read after the last event of the nemesis, with the transfers that may be
-/// the cause.
+/// One line for each bank that could never be read after the last event of the nemesis, with the transfers
+/// that may be the cause.
 fn blocked(history: &History) -> Vec<String> {
     let Some(healed) = history.ops().iter().rposition(|op| op.process == Process::Nemesis) else {
         return Vec::new();

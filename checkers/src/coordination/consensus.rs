@@ -14,26 +14,27 @@ use crate::values::{ValueId, ValueTable};
 
 /// Checks consensus: of the values that are proposed for a key, at most one is ever decided.
 ///
-/// Operations: `propose` with the proposed value, whose `ok` value is the decided one; `learn`, whose `ok` value is the
-/// decided one, or nil. Each key is a decision of its own. An `ok` operation that does not return nil is an *answer*.
+/// Operations: `propose` with the proposed value, whose `ok` value is the decided one; `learn`, whose `ok`
+/// value is the decided one, or nil. Each key is a decision of its own. An `ok` operation that does not
+/// return nil is an *answer*.
 ///
 /// Required, and *invalid* otherwise:
 ///
 /// - *agreement*: all answers for a key return the same value, from whichever node and at whatever time;
-/// - *integrity*: a node decides once: two of its answers for a key never differ, even if it restarted in between. Each
-///   violation also violates agreement, and is reported as both;
-/// - *validity*: an answer returns a value that was proposed for that key, by an operation that began before the answer
-///   came. A proposal that ended `fail` did not happen, so its value must not be decided. One that ended `info`, or not
-///   at all, may have reached a node, so its value may be decided.
+/// - *integrity*: a node decides once: two of its answers for a key never differ, even if it restarted in
+///   between. Each violation also violates agreement, and is reported as both;
+/// - *validity*: an answer returns a value that was proposed for that key, by an operation that began before
+///   the answer came. A proposal that ended `fail` did not happen, so its value must not be decided. One that
+///   ended `info`, or not at all, may have reached a node, so its value may be decided.
 ///
 /// Not required:
 ///
 /// - that a proposer gets its own value;
-/// - that a node knows the decisions of others. Nil means that it knows none now. It may return nil after others know
-///   the decision, and after it knew the decision itself, since it may have to learn it again after a restart. Such
-///   answers are counted as `late_nils`;
-/// - *termination*: no algorithm can guarantee it while messages are lost, and a history does not say when that ends.
-///   Keys without an answer are counted as `undecided`.
+/// - that a node knows the decisions of others. Nil means that it knows none now. It may return nil after
+///   others know the decision, and after it knew the decision itself, since it may have to learn it again
+///   after a restart. Such answers are counted as `late_nils`;
+/// - *termination*: no algorithm can guarantee it while messages are lost, and a history does not say when
+///   that ends. Keys without an answer are counted as `undecided`.
 ///
 /// *Unknown* when there is no answer, since then nothing was tested.
 #[derive(Clone, Copy, Debug, Default)]
@@ -117,7 +118,8 @@ impl<'h> Decision<'h> {
         self.nils.iter().filter(|began| **began > known).count()
     }
 
-    /// Finds the first answer that differs from the first of all, and the first that differs from one of the same node.
+    /// Finds the first answer that differs from the first of all, and the first that differs from one of the
+    /// same node.
     fn check_agreement(&self, values: &ValueTable, anomalies: &mut Anomalies) {
         let Some(first) = self.answers.first() else { return };
         if let Some(other) = self.answers.iter().find(|(value, _)| *value != first.0) {

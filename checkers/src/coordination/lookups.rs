@@ -11,15 +11,15 @@ use crate::undecided::Undecided;
 
 /// Checks lookups in a ring of nodes, such as Chord.
 ///
-/// Operation: `lookup`. Keys and nodes have positions on a circle, and a key belongs to the first node at or after its
-/// position. The `ok` value has the `position` of the key, its `owner`, and the node that answered as `asked`, both as a
-/// pair of name and position. It may have `hops`, which are counted.
+/// Operation: `lookup`. Keys and nodes have positions on a circle, and a key belongs to the first node at or
+/// after its position. The `ok` value has the `position` of the key, its `owner`, and the node that answered
+/// as `asked`, both as a pair of name and position. It may have `hops`, which are counted.
 ///
-/// A *final* lookup is invoked with the value `"final"`: after all faults, and when the ring has had time to settle. Other
-/// lookups may name any node, since the ring may be changing.
+/// A *final* lookup is invoked with the value `"final"`: after all faults, and when the ring has had time to
+/// settle. Other lookups may name any node, since the ring may be changing.
 ///
-/// - *wrong owner*: a final lookup names a node although another one, which answers final lookups itself, lies between the
-///   key and that node;
+/// - *wrong owner*: a final lookup names a node although another one, which answers final lookups itself,
+///   lies between the key and that node;
 /// - *divergent lookups*: two final lookups of a key name different nodes;
 /// - *unknown owner*: a final lookup names a node to which no client sends final lookups;
 /// - *moved position*: two lookups give different positions for the same key or node.

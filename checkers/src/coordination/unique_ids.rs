@@ -16,8 +16,8 @@ use crate::values::{ValueId, ValueTable};
 ///
 /// - *duplicate id*: two operations returned the same id.
 ///
-/// It is *invalid*. A `generate` that ended `info` or `fail` returned no id, so it claims nothing. *Unknown* when fewer
-/// than two ids were generated, and when an `ok` operation returned none.
+/// It is *invalid*. A `generate` that ended `info` or `fail` returned no id, so it claims nothing. *Unknown*
+/// when fewer than two ids were generated, and when an `ok` operation returned none.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UniqueIds;
 

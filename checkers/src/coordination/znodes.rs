@@ -13,16 +13,18 @@ use crate::undecided::Undecided;
 
 /// Checks what a coordination service promises to its clients.
 ///
-/// Every answer has a *zxid*, the number of the state that it shows; a write has that of its own change. So the order of all writes
-/// is known, and each answer can be compared with what was written up to its state. `docs/reference/checkers.md` lists the operations.
+/// Every answer has a *zxid*, the number of the state that it shows; a write has that of its own change. So
+/// the order of all writes is known, and each answer can be compared with what was written up to its state.
+/// `docs/reference/checkers.md` lists the operations.
 ///
-/// - *lost-write*: a read misses a change that its state includes; *invented-node*: it shows a node that no write explains;
-/// - *wrong-order*: a write has a lower zxid than one that was acknowledged before it began; *impossible-write*: a write
-///   succeeded where its path has another version, no node, or one already;
+/// - *lost-write*: a read misses a change that its state includes; *invented-node*: it shows a node that no
+///   write explains;
+/// - *wrong-order*: a write has a lower zxid than one that was acknowledged before it began;
+///   *impossible-write*: a write succeeded where its path has another version, no node, or one already;
 /// - *view-goes-back*: a client sees a state, and then an earlier one;
 /// - *outlived-session*: an ephemeral node exists after its session has ended;
-/// - *lost-event*: a client sees a state in which a watched path has changed, and was not notified; *invented-event*: it was
-///   notified, and nothing had changed;
+/// - *lost-event*: a client sees a state in which a watched path has changed, and was not notified;
+///   *invented-event*: it was notified, and nothing had changed;
 /// - *repeated-name*: the number of a sequential node is not higher than that of one before it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Znodes;
@@ -186,7 +188,8 @@ impl<'c, 'h> Facts<'c, 'h> {
         states.range(since + 1..=to).next().map(|(zxid, state)| (*zxid, *state))
     }
 
-    /// What proves that the ephemeral node which a read showed is gone at the zxid `to`: the end of its session, or a later read.
+    /// What proves that the ephemeral node which a read showed is gone at the zxid `to`: the end of its
+    /// session, or a later read.
     fn expiry(&self, read: &'c Call<'h>, to: u64) -> Option<(u64, &'c Call<'h>)> {
         let (answer, path) =
             (read.answer.as_ref().filter(|answer| answer.zxid < to)?, read.asked.path.as_str());
@@ -308,8 +311,8 @@ impl<'c, 'h> Facts<'c, 'h> {
         }
     }
 
-    /// Checks the watches of one session: each is announced by the first answer whose state includes a change, and never
-    /// without one.
+    /// Checks the watches of one session: each is announced by the first answer whose state includes a
+    /// change, and never without one.
     fn check_watches(&self, calls: &[&'c Call<'h>], anomalies: &mut Anomalies) -> usize {
         // The read that left each watch, with the state that it showed.
         let mut watches: BTreeMap<&str, (u64, &Call<'_>)> = BTreeMap::new();

@@ -1,6 +1,7 @@
 //! Infers from the answers of a model which actions read, write, or compare and set.
 //!
-//! An action is tried in only some states, so no verdict may depend on this. It serves to explain a violation that is certain.
+//! An action is tried in only some states, so no verdict may depend on this. It serves to explain a violation
+//! that is certain.
 
 use super::steps::{INITIAL, Steps};
 use crate::Budget;

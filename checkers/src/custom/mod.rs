@@ -12,7 +12,8 @@ pub use check::{CHECK, verdict_of_check};
 pub use model::{MODEL, check_model};
 pub use steps::Oracle;
 
-/// An external check or model failed or broke its protocol. The message is meant to follow the program's name.
+/// An external check or model failed or broke its protocol. The message is meant to follow the program's
+/// name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ProtocolError(String);

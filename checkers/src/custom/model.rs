@@ -1,7 +1,7 @@
 //! Linearizability for a model that another program computes.
 //!
-//! A search that assumes nothing about the model gives the verdict. If that is invalid, a second check with inferred effects
-//! reduces the violation to a minimal core.
+//! A search that assumes nothing about the model gives the verdict. If that is invalid, a second check with
+//! inferred effects reduces the violation to a minimal core.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -22,8 +22,8 @@ pub const MODEL: &str = "model";
 /// The most questions for the explanation of a violation.
 const MAX_EXPLAINING: u64 = 300_000;
 
-/// Checks whether a history is linearizable for a model. `reads` names operations that have no effect. An error says what the
-/// model did wrong.
+/// Checks whether a history is linearizable for a model. `reads` names operations that have no effect. An
+/// error says what the model did wrong.
 pub fn check_model(
     oracle: Oracle,
     reads: &[String],
@@ -129,7 +129,8 @@ impl RemoteModel {
         let max_questions = self.steps().questions + MAX_EXPLAINING;
         let model = RemoteModel { steps: Arc::clone(&self.steps), actions: Arc::new(actions), effects };
         let explained = model.check(&prefix, max_questions, budget);
-        // A sum that no subset of the additions gives is a core by itself, but only the additions show what went wrong.
+        // A sum that no subset of the additions gives is a core by itself, but only the additions show what
+        // went wrong.
         let explains = is_register || explained.anomalies.first()?.events.len() > 2;
         (explained.valid == Validity::Invalid && explains && self.steps().failure.is_none())
             .then_some(explained)

@@ -10,13 +10,14 @@ use crate::anomalies::{Anomalies, Decide, by_key, completed, impossible_read, wr
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 
-/// Checks the promises of the Hadoop Distributed File System to a writer that flushes, and to readers (Shvachko et al. 2010).
+/// Checks the promises of the Hadoop Distributed File System to a writer that flushes, and to readers
+/// (Shvachko et al. 2010).
 ///
 /// Operations on files of values:
 ///
 /// - `append` with a value, each once, which returns `[offset, value]` when the value is flushed;
-/// - `read`, which returns all values. A *final* read has the value `{"replica": r}`, and is done when all faults are over and
-///   the system has had time to repair its files;
+/// - `read`, which returns all values. A *final* read has the value `{"replica": r}`, and is done when all
+///   faults are over and the system has had time to repair its files;
 /// - `close`.
 ///
 /// Anomalies:
@@ -29,8 +30,8 @@ use crate::undecided::Undecided;
 /// - *duplicate-append*: a read shows a value twice;
 /// - *garbage-value*: a read shows a value that was never appended.
 ///
-/// Allowed is that a read shows values that are not flushed, and that they are missing later. *Unknown* is a history in which no
-/// read began after a value was flushed.
+/// Allowed is that a read shows values that are not flushed, and that they are missing later. *Unknown* is a
+/// history in which no read began after a value was flushed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AppendOnly;
 
@@ -111,8 +112,8 @@ impl<'h> File<'h> {
         }
     }
 
-    /// Checks whether a read shows what was flushed before it began. `self.flushed` is in the order of completion. Returns how many
-    /// values that were.
+    /// Checks whether a read shows what was flushed before it began. `self.flushed` is in the order of
+    /// completion. Returns how many values that were.
     fn check_flushed(&self, read: &Read<'h>, anomalies: &mut Anomalies) -> usize {
         let earlier =
             self.flushed.partition_point(|flushed| completed(&flushed.pair) < read.pair.invoke.index);

@@ -16,20 +16,22 @@ use crate::undecided::Undecided;
 ///
 /// - `write` with `[offset, length, number]`;
 /// - `append` with `[length, number]`, which returns `[offset, length, number]`;
-/// - `read`, which returns the numbers of all blocks, `null` for those that were never written. A *final* read has the value
-///   `{"replica": r}`, and is done when all faults are over and the system has had time to repair its files. A *fresh* read
-///   has the value `{"fresh": true}`. It bypasses caches, and must show what was acknowledged before it began.
+/// - `read`, which returns the numbers of all blocks, `null` for those that were never written. A *final*
+///   read has the value `{"replica": r}`, and is done when all faults are over and the system has had time to
+///   repair its files. A *fresh* read has the value `{"fresh": true}`. It bypasses caches, and must show what
+///   was acknowledged before it began.
 ///
 /// Anomalies:
 ///
-/// - *lost-write*: a final or fresh read shows an older value in a region, or none, although a later write was acknowledged;
+/// - *lost-write*: a final or fresh read shows an older value in a region, or none, although a later write
+///   was acknowledged;
 /// - *lost-record*: a final or fresh read does not show an acknowledged record at its offset;
 /// - *inconsistent-region*: final reads of a region differ, although all of its writes were acknowledged;
 /// - *garbage-block*: any read shows a number that no operation had written there.
 ///
-/// Allowed are mixed regions after writes at the same time (*consistent but undefined*), differences after a write of unknown
-/// outcome, and records that are in a file more than once. Other reads may be stale. *Unknown* is a history whose final reads
-/// show nothing.
+/// Allowed are mixed regions after writes at the same time (*consistent but undefined*), differences after a
+/// write of unknown outcome, and records that are in a file more than once. Other reads may be stale.
+/// *Unknown* is a history whose final reads show nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Files;
 
@@ -156,7 +158,8 @@ impl<'h> File<'h> {
         let mut writes: Vec<_> = self.writes.iter().filter(|write| write.is_acknowledged()).collect();
         writes.order_by(|write| completed(&write.pair));
         let mut writes = writes.into_iter().peekable();
-        // For each block, the write that began last. A value that is older than any of the writes is older than this one.
+        // For each block, the write that began last. A value that is older than any of the writes is older
+        // than this one.
         let mut latest = BTreeMap::new();
         for read in reads {
             while let Some(write) = writes.next_if(|write| completed(&write.pair) < read.pair.invoke.index) {

@@ -21,8 +21,8 @@ pub(super) struct TransactionEvent<'b> {
     pub(super) micro_ops: MicroOps<'b>,
 }
 
-/// A write that a transaction was invoked with. It may take effect from then on. If the transaction fails, no read
-/// may show it.
+/// A write that a transaction was invoked with. It may take effect from then on. If the transaction fails, no
+/// read may show it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Write {
     /// Its number among all writes.
@@ -46,8 +46,8 @@ pub(super) trait Objects: Default + Send + 'static {
     /// Adds a write. Returns what is stored of it, and whether it is the first write of its value to its key.
     fn write(&mut self, write: Write) -> (u32, bool);
 
-    /// Adds the read with this index among the micro-ops of a completed transaction. Returns what is stored of it, if
-    /// anything. May change what is stored of the writes.
+    /// Adds the read with this index among the micro-ops of a completed transaction. Returns what is stored
+    /// of it, if anything. May change what is stored of the writes.
     fn read(
         &mut self,
         transaction: u32,
@@ -135,8 +135,8 @@ pub(super) struct Accesses<O> {
 }
 
 impl<O: Objects> Accesses<O> {
-    /// Reserves room for this many transactions with one write and one read each. The operating system provides the
-    /// memory only when it is first written to, so an estimate that is too high costs nothing.
+    /// Reserves room for this many transactions with one write and one read each. The operating system
+    /// provides the memory only when it is first written to, so an estimate that is too high costs nothing.
     pub(super) fn reserve(&mut self, transactions: usize) {
         for AccessList { all, ranges } in [&mut self.writes, &mut self.reads] {
             // If there is no such room, the lists grow as usual.

@@ -12,15 +12,15 @@ use crate::undecided::Undecided;
 
 /// Finds anti-dependency cycles over predicates (G2 of Adya 1999), in the terms of Jepsen's `adya`.
 ///
-/// Operation: `insert` on a key, with `[a, nil]` or `[nil, b]`. Its transaction first looks, by predicates, for rows
-/// with that key in two tables. If there are none, it inserts a row into the first table or into the second.
-/// Otherwise it fails. So under serializability, at most one insert of each key can succeed.
+/// Operation: `insert` on a key, with `[a, nil]` or `[nil, b]`. Its transaction first looks, by predicates,
+/// for rows with that key in two tables. If there are none, it inserts a row into the first table or into the
+/// second. Otherwise it fails. So under serializability, at most one insert of each key can succeed.
 ///
 /// - *G2*: two inserts of a key succeeded, so neither saw the row of the other.
 ///
-/// This is *invalid*. An insert that ended `info` may or may not have happened, so it is never part of an anomaly.
-/// Histories without Jepsen's tuples may have the key in the value: `[key, [a, b]]`. *Unknown* if no key with a
-/// successful insert was tried more than once.
+/// This is *invalid*. An insert that ended `info` may or may not have happened, so it is never part of an
+/// anomaly. Histories without Jepsen's tuples may have the key in the value: `[key, [a, b]]`. *Unknown* if no
+/// key with a successful insert was tried more than once.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Adya;
 

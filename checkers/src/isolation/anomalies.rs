@@ -20,8 +20,8 @@ pub(super) struct InternalAnomaly {
 
 #[derive(Clone, Debug)]
 pub(super) enum InternalKind {
-    /// By what the transaction read and wrote before, the read had to return this; or a list that ends with this, if the
-    /// transaction had not read the key yet.
+    /// By what the transaction read and wrote before, the read had to return this; or a list that ends with
+    /// this, if the transaction had not read the key yet.
     Inconsistent { expected: Vec<u32>, is_whole: bool },
     /// The read shows a value that the transaction writes only later.
     Future(u32),

@@ -9,7 +9,8 @@ use crate::{EventBatch, EventSink, ParsedEvent};
 
 /// Events of clients in the order of their history, with their micro-ops.
 ///
-/// Several batches are filled in parallel, so each interns keys and values by itself: see [`Batch::renumber`].
+/// Several batches are filled in parallel, so each interns keys and values by itself: see
+/// [`Batch::renumber`].
 #[derive(Debug)]
 pub(super) struct Batch {
     parser: Parser,
@@ -22,7 +23,8 @@ pub(super) struct Batch {
     has_error: bool,
 }
 
-/// A batch with more keys and values than this forgets them when it is cleared, as it may not meet them again.
+/// A batch with more keys and values than this forgets them when it is cleared, as it may not meet them
+/// again.
 const MAX_NAMES: usize = 512;
 
 /// One event of a batch.
@@ -62,7 +64,8 @@ impl Batch {
         }
     }
 
-    /// Lets a read of `initial` mean that nothing was written yet. Then null is a value that no transaction wrote.
+    /// Lets a read of `initial` mean that nothing was written yet. Then null is a value that no transaction
+    /// wrote.
     fn begin_with(&mut self, initial: u32, null: u32) {
         let mut next = 0;
         for event in &mut self.list {

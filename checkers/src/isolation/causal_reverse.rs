@@ -13,20 +13,22 @@ use crate::describe::returned;
 use crate::undecided::Undecided;
 use crate::values::{ValueId, ValueTable};
 
-/// Checks blind writes of many values, and reads that return all values, in the terms of Jepsen's `causal-reverse`
-/// (at first called `comments`). Serializability allows this anomaly, and strict serializability forbids it.
+/// Checks blind writes of many values, and reads that return all values, in the terms of Jepsen's
+/// `causal-reverse` (at first called `comments`). Serializability allows this anomaly, and strict
+/// serializability forbids it.
 ///
-/// Operations: `write` with a value that is written once; `read`, whose `ok` value is a list of all values. Keys are
-/// independent.
+/// Operations: `write` with a value that is written once; `read`, whose `ok` value is a list of all values.
+/// Keys are independent.
 ///
-/// - *causal-reverse*: a read shows a value, but not another whose write was acknowledged before the write of the
-///   first began;
+/// - *causal-reverse*: a read shows a value, but not another whose write was acknowledged before the write of
+///   the first began;
 /// - *G1a*: a read shows a value whose write failed;
 /// - *future-read*: a read shows a value whose write began only after the read had ended.
 ///
-/// Each of them is *invalid*. A write that ended `info` need not show. If it does, all writes that were acknowledged
-/// before it began must show too. Values without a write are counted as `unexplained`, as they may have been there
-/// before. *Unknown* if a value is written twice, or if no read had to show one value because it shows another.
+/// Each of them is *invalid*. A write that ended `info` need not show. If it does, all writes that were
+/// acknowledged before it began must show too. Values without a write are counted as `unexplained`, as they
+/// may have been there before. *Unknown* if a value is written twice, or if no read had to show one value
+/// because it shows another.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CausalReverse;
 

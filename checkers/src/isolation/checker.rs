@@ -16,12 +16,13 @@ use crate::{BatchesRead, Budget, Checker, Job, ReadBatches, StreamingChecker};
 
 /// Checks whether transactions are isolated as promised, in the terms of Jepsen's Elle.
 ///
-/// Operations may have any `f`. Their value is a list of micro-ops on lists or on registers, and written values are
-/// unique per key. Each isolation level is *violated* if there is an anomaly that it forbids, *holds* if it is
-/// certain that there is none, and is *unknown* otherwise. The verdict is that of the promised level.
+/// Operations may have any `f`. Their value is a list of micro-ops on lists or on registers, and written
+/// values are unique per key. Each isolation level is *violated* if there is an anomaly that it forbids,
+/// *holds* if it is certain that there is none, and is *unknown* otherwise. The verdict is that of the
+/// promised level.
 ///
-/// A transaction that ended `info` has committed if a read shows something that it wrote. What it read is unknown. No
-/// read may show the writes of a transaction that failed.
+/// A transaction that ended `info` has committed if a read shows something that it wrote. What it read is
+/// unknown. No read may show the writes of a transaction that failed.
 #[derive(Clone, Debug)]
 pub struct Isolated {
     objects: ObjectKind,
@@ -39,12 +40,13 @@ impl Isolated {
         Isolated::new(ObjectKind::List)
     }
 
-    /// Checks transactions that write and read registers: micro-ops `["w", key, value]` and `["r", key, value]`,
-    /// where `null` means that nothing was written yet.
+    /// Checks transactions that write and read registers: micro-ops `["w", key, value]` and
+    /// `["r", key, value]`, where `null` means that nothing was written yet.
     ///
-    /// A read names its writer. But the order of writes shows only where a transaction read one version and wrote the
-    /// next. All levels are decided within the budget by searching an order of snapshots and commits. Only parallel
-    /// snapshot isolation may stay *unknown*, where neither a cycle nor such an order is found.
+    /// A read names its writer. But the order of writes shows only where a transaction read one version and
+    /// wrote the next. All levels are decided within the budget by searching an order of snapshots and
+    /// commits. Only parallel snapshot isolation may stay *unknown*, where neither a cycle nor such an order
+    /// is found.
     pub fn registers() -> Isolated {
         Isolated::new(ObjectKind::Register)
     }
@@ -96,8 +98,8 @@ impl Checker for Isolated {
 
 /// Checks transactions while they are read.
 ///
-/// Reads are compared with the versions that are known and then dropped. So memory grows with the number of transactions
-/// and writes, and not with the length of the lists that are read.
+/// Reads are compared with the versions that are known and then dropped. So memory grows with the number of
+/// transactions and writes, and not with the length of the lists that are read.
 struct TransactionStream<O> {
     checker: Isolated,
     interner: Interner,

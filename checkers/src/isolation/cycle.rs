@@ -22,8 +22,8 @@ impl Cycle {
         self
     }
 
-    /// Splits a closed path that may visit a vertex twice into simple cycles. Auxiliary vertices are left out: the
-    /// edge that leads to them continues to the next transaction.
+    /// Splits a closed path that may visit a vertex twice into simple cycles. Auxiliary vertices are left
+    /// out: the edge that leads to them continues to the next transaction.
     pub(crate) fn simple_cycles(graph: &Graph, path: &[Step]) -> Vec<Cycle> {
         let mut cycles = Vec::new();
         let mut open: Vec<Step> = Vec::new();
@@ -95,17 +95,17 @@ impl Cycle {
 
     /// The levels that it violates.
     ///
-    /// The levels of Cerone, Bernardi and Gotsman forbid exactly the cycles that contradict their axioms. Visibility
-    /// (VIS) contains at least wr, session order and real time. Where concurrent writers are forbidden, it also
-    /// contains ww.
+    /// The levels of Cerone, Bernardi and Gotsman forbid exactly the cycles that contradict their axioms.
+    /// Visibility (VIS) contains at least wr, session order and real time. Where concurrent writers are
+    /// forbidden, it also contains ww.
     ///
     /// - Read atomic forbids one rw after one edge of VIS.
     /// - Causal consistency forbids one rw after any number of such edges.
     /// - Consistent view and parallel snapshot isolation forbid one rw after any number of edges without rw.
-    /// - Prefix consistency and snapshot isolation give each transaction a snapshot point and a later commit point.
-    ///   An rw edge leads from a snapshot to a commit, and a wr edge from a commit to a snapshot. A ww edge leads
-    ///   from a commit to a commit (prefix) or to a snapshot (snapshot isolation). The points form a cycle exactly if
-    ///   no rw follows an edge that leads to a commit.
+    /// - Prefix consistency and snapshot isolation give each transaction a snapshot point and a later commit
+    ///   point. An rw edge leads from a snapshot to a commit, and a wr edge from a commit to a snapshot. A ww
+    ///   edge leads from a commit to a commit (prefix) or to a snapshot (snapshot isolation). The points form
+    ///   a cycle exactly if no rw follows an edge that leads to a commit.
     pub(crate) fn violates(&self) -> Levels {
         let [rw, wr, ww] = [EdgeKinds::RW, EdgeKinds::WR, EdgeKinds::WW].map(|kind| self.count(kind));
         let others = self.0.len() - rw;
@@ -208,8 +208,8 @@ impl Reason {
     }
 }
 
-/// Names for the transactions in the explanation of a cycle. Its members are T1, T2, and so on. Higher numbers are
-/// for other transactions, whose reads show the order of writes.
+/// Names for the transactions in the explanation of a cycle. Its members are T1, T2, and so on. Higher
+/// numbers are for other transactions, whose reads show the order of writes.
 #[derive(Debug)]
 pub(crate) struct Names<'a> {
     transactions: &'a Transactions,

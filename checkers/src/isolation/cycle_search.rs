@@ -30,11 +30,11 @@ const WW: EdgeKinds = EdgeKinds::WW;
 const RW: EdgeKinds = EdgeKinds::RW;
 const ALL: EdgeKinds = WW.with(WR).with(RW);
 
-/// The cycles that violate each isolation level: a rule, the kinds of edges that they may use besides session order and
-/// real time, and those of which they must have one.
+/// The cycles that violate each isolation level: a rule, the kinds of edges that they may use besides session
+/// order and real time, and those of which they must have one.
 ///
-/// The order matters. A query is skipped if a cycle of the same component violates its level already. So the cycle
-/// that a query finds has the name that belongs to its place in this list.
+/// The order matters. A query is skipped if a cycle of the same component violates its level already. So the
+/// cycle that a query finds has the name that belongs to its place in this list.
 const QUERIES: [(Isolation, RwRule, EdgeKinds, EdgeKinds); 9] = [
     (Isolation::ReadUncommitted, RwRule::Any, WW, WW),
     (Isolation::ReadCommitted, RwRule::Any, WW.with(WR), WR),
@@ -43,7 +43,8 @@ const QUERIES: [(Isolation, RwRule, EdgeKinds, EdgeKinds); 9] = [
     (Isolation::Serializable, RwRule::Any, ALL, RW),
     (Isolation::Prefix, RwRule::NotAfterWrite, ALL, RW),
     (Isolation::Causal, RwRule::One, WR.with(RW), RW),
-    // Read atomic forbids two kinds of cycles: one rw with session order or real time, and one rw with one wr.
+    // Read atomic forbids two kinds of cycles: one rw with session order or real time, and one rw with one
+    // wr.
     (Isolation::ReadAtomic, RwRule::One, RW, RW),
     (Isolation::ReadAtomic, RwRule::Fractured, ALL, RW),
 ];
@@ -100,8 +101,8 @@ pub(crate) fn find_cycles(graph: &Graph, budget: &Budget<'_>) -> FoundCycles {
     found
 }
 
-/// Searches one component: first without session order and real time, then with the one, then with both. With fewer
-/// edges, the component may fall apart into several.
+/// Searches one component: first without session order and real time, then with the one, then with both. With
+/// fewer edges, the component may fall apart into several.
 fn search_component(component: &Graph, budget: &Budget<'_>) -> FoundCycles {
     let mut is_exhausted = false;
     let mut cycles: Vec<(Cycle, Levels)> = Vec::new();
@@ -122,8 +123,8 @@ fn search_component(component: &Graph, budget: &Budget<'_>) -> FoundCycles {
     FoundCycles { list: cycles.into_iter().map(|(cycle, _)| cycle).collect(), components: 1, is_exhausted }
 }
 
-/// The cycles of a component that violate more levels than are violated already, and whether the search came to its
-/// end.
+/// The cycles of a component that violate more levels than are violated already, and whether the search came
+/// to its end.
 fn run_queries(
     graph: &Graph,
     order: Order,
@@ -175,7 +176,8 @@ mod tests {
         built.unwrap()
     }
 
-    /// The number of cycles found, and whether the budget ran out, when the budget expires after this many checks.
+    /// The number of cycles found, and whether the budget ran out, when the budget expires after this many
+    /// checks.
     fn search(checks: usize, graph: &Graph) -> (usize, bool) {
         let left = Cell::new(checks);
         let expired = || left.replace(left.get().saturating_sub(1)) == 0;

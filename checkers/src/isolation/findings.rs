@@ -9,7 +9,8 @@ use super::level::{Isolation, Level, Levels, Order};
 use super::micro_ops::Verb;
 use super::transactions::Transactions;
 
-/// This many anomalies with the same name and the same levels are reported in full. The others are only counted.
+/// This many anomalies with the same name and the same levels are reported in full. The others are only
+/// counted.
 const MAX_REPORTED: usize = 8;
 
 /// All anomalies of a history.
@@ -77,7 +78,8 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
-    /// The anomaly for the verdict, with the events of its transactions and the weakest levels that it violates.
+    /// The anomaly for the verdict, with the events of its transactions and the weakest levels that it
+    /// violates.
     pub(crate) fn to_anomaly(&self, transactions: &Transactions) -> Anomaly {
         let mut events = Vec::new();
         for transaction in &self.transactions {
@@ -151,8 +153,8 @@ impl Mark {
 
 /// The levels that an anomaly violates, if it is not a cycle.
 ///
-/// - A value that no transaction wrote, or a list that contains one append twice, is not a version of anything. No
-///   level allows it, nor versions without an order.
+/// - A value that no transaction wrote, or a list that contains one append twice, is not a version of
+///   anything. No level allows it, nor versions without an order.
 /// - Reads of values that were not committed, or not as the final value, are G1 or imply it.
 /// - Read committed allows a transaction to repeat a read with another result. Read atomic does not.
 /// - Levels that forbid concurrent writers forbid two transactions to read one version and both replace it.

@@ -58,9 +58,9 @@ impl EdgeKinds {
 
 /// A directed graph, as compressed sparse rows.
 ///
-/// The first `transactions` vertices are transactions. The others are auxiliary: a few of them replace many edges,
-/// such as those of real time, or those from many readers to many writers. Auxiliary vertices do not add to the
-/// length of a path.
+/// The first `transactions` vertices are transactions. The others are auxiliary: a few of them replace many
+/// edges, such as those of real time, or those from many readers to many writers. Auxiliary vertices do not
+/// add to the length of a path.
 #[derive(Debug, Default)]
 pub(crate) struct Graph {
     transactions: u32,
@@ -86,8 +86,8 @@ impl From<TooManyEdges> for Undecided {
 impl Graph {
     /// The graph of this many transactions, with the edges that `add_edges` adds.
     ///
-    /// `add_edges` runs twice and must add the same edges both times. The first run counts them and the second stores
-    /// them, so that no edge is stored twice.
+    /// `add_edges` runs twice and must add the same edges both times. The first run counts them and the
+    /// second stores them, so that no edge is stored twice.
     pub(crate) fn build(
         transactions: u32,
         add_edges: impl Fn(&mut GraphBuilder),
@@ -205,10 +205,11 @@ impl GraphBuilder {
         *position += 1;
     }
 
-    /// Adds an edge from every reader to every other writer, in linear space. Writers must differ from each other.
+    /// Adds an edge from every reader to every other writer, in linear space. Writers must differ from each
+    /// other.
     ///
-    /// Two chains of auxiliary vertices lead to the writers, one in each direction. A reader that also writes must
-    /// not reach itself, so it enters each chain next to its own position.
+    /// Two chains of auxiliary vertices lead to the writers, one in each direction. A reader that also writes
+    /// must not reach itself, so it enters each chain next to its own position.
     pub(crate) fn all_pairs(&mut self, readers: &[u32], writers: &[u32], kind: EdgeKinds) {
         if readers.len().saturating_mul(writers.len()) <= 2 * (readers.len() + writers.len()) {
             for reader in readers {

@@ -9,14 +9,16 @@ use std::sync::LazyLock;
 use crate::named_enum;
 
 named_enum! {
-    /// What transactions may see of each other, from the weakest level to the strongest. Some cannot be compared.
+    /// What transactions may see of each other, from the weakest level to the strongest. Some cannot be
+    /// compared.
     ///
-    /// Read uncommitted (PL-1), read committed (PL-2), repeatable read (PL-2.99) and serializable (PL-3) are defined as
-    /// in Adya's thesis (1999). The other levels are defined as in Cerone, Bernardi and Gotsman (CONCUR 2015), by a
-    /// visibility and an arbitration relation.
+    /// Read uncommitted (PL-1), read committed (PL-2), repeatable read (PL-2.99) and serializable (PL-3) are
+    /// defined as in Adya's thesis (1999). The other levels are defined as in Cerone, Bernardi and Gotsman
+    /// (CONCUR 2015), by a visibility and an arbitration relation.
     ///
-    /// The levels after serializable are Elle's other consistency models. They have no row in the table of levels. Each holds
-    /// if a level that implies it holds, is violated by the anomalies that it is known to forbid, and is unknown otherwise.
+    /// The levels after serializable are Elle's other consistency models. They have no row in the table of
+    /// levels. Each holds if a level that implies it holds, is violated by the anomalies that it is known to
+    /// forbid, and is unknown otherwise.
     pub enum Isolation: "an isolation" {
         ReadUncommitted = "read-uncommitted", "The writes of transactions do not interleave: no G0.";
         ReadCommitted = "read-committed",
@@ -50,8 +52,8 @@ named_enum! {
 }
 
 named_enum! {
-    /// Which order of transactions an isolation level respects in addition, from the weakest to the strongest: a column
-    /// of the table of levels.
+    /// Which order of transactions an isolation level respects in addition, from the weakest to the
+    /// strongest: a column of the table of levels.
     pub enum Order: "an order" {
         Plain = "plain", "None.";
         Session = "session", "Session order: a transaction sees the earlier transactions of its process.";
@@ -72,8 +74,8 @@ pub struct Level {
 static IMPLIED: LazyLock<[u32; Isolation::ALL.len()]> =
     LazyLock::new(|| Isolation::ALL.map(Isolation::implied));
 
-/// Other names of levels, in Adya's thesis and in Elle. A history shows only what transactions read, so the kinds of
-/// serializability are the same here.
+/// Other names of levels, in Adya's thesis and in Elle. A history shows only what transactions read, so the
+/// kinds of serializability are the same here.
 const ALIASES: [(&str, Isolation); 15] = [
     ("pl-1", Isolation::ReadUncommitted),
     ("pl-2", Isolation::ReadCommitted),
@@ -186,8 +188,8 @@ impl Level {
         others.map(|isolation| Level { isolation, order: isolation.own_order() })
     }
 
-    /// Whether it is one of the two kinds of snapshot isolation. They forbid concurrent transactions to write the
-    /// same key, so they may depend on an order of writes that no read shows.
+    /// Whether it is one of the two kinds of snapshot isolation. They forbid concurrent transactions to write
+    /// the same key, so they may depend on an order of writes that no read shows.
     pub(super) fn forbids_concurrent_writers(self) -> bool {
         matches!(self.isolation, Isolation::ParallelSnapshot | Isolation::Snapshot)
     }
@@ -245,8 +247,8 @@ impl FromStr for Level {
 pub(crate) struct Levels(u128);
 
 impl Levels {
-    /// All levels that imply one of these isolations and respect at least this order. They are violated by an anomaly
-    /// that these isolations forbid.
+    /// All levels that imply one of these isolations and respect at least this order. They are violated by an
+    /// anomaly that these isolations forbid.
     pub(super) fn implying(isolations: &[Isolation], order: Order) -> Levels {
         let weakest = |isolation: &Isolation| Level { isolation: *isolation, order };
         let implying = Level::all()

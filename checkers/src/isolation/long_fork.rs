@@ -13,22 +13,22 @@ use crate::describe::returned;
 use crate::undecided::Undecided;
 use crate::values::{ValueId, ValueTable};
 
-/// Finds long forks, in the terms of Jepsen's `long-fork`. Parallel snapshot isolation allows this anomaly, and
-/// snapshot isolation forbids it.
+/// Finds long forks, in the terms of Jepsen's `long-fork`. Parallel snapshot isolation allows this anomaly,
+/// and snapshot isolation forbids it.
 ///
-/// Operations, with any `f`: a write `[["w", key, value]]` of a key that is written once; a read of several keys
-/// `[["r", key, value], ...]`, where nil means that the key was not written yet. A read that shows one key and not
-/// another puts the write of the first before that of the second. Jepsen compares pairs of reads of the same keys.
-/// This checker finds any reads that put writes in a cycle, so groups of keys may overlap.
+/// Operations, with any `f`: a write `[["w", key, value]]` of a key that is written once; a read of several
+/// keys `[["r", key, value], ...]`, where nil means that the key was not written yet. A read that shows one
+/// key and not another puts the write of the first before that of the second. Jepsen compares pairs of reads
+/// of the same keys. This checker finds any reads that put writes in a cycle, so groups of keys may overlap.
 ///
 /// - *long-fork*: reads show the writes in contradictory orders;
 /// - *G1a*: a read shows a write that failed;
 /// - *future-read*: a read shows a write that began only after the read had ended;
 /// - *garbage-read*: a read shows a value that is not the one written to the key.
 ///
-/// Each of them is *invalid*. A write that ended `info` may or may not be seen. A read that ended `info` is ignored.
-/// *Unknown* if a key is written twice, or read with two values and never written, as the order of writes is unclear
-/// then. *Unknown* also if no read shows some of its keys and not others.
+/// Each of them is *invalid*. A write that ended `info` may or may not be seen. A read that ended `info` is
+/// ignored. *Unknown* if a key is written twice, or read with two values and never written, as the order of
+/// writes is unclear then. *Unknown* also if no read shows some of its keys and not others.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LongFork;
 
@@ -44,8 +44,8 @@ struct KeyGroup<'h> {
     values: ValueTable,
     writes: BTreeMap<ValueId, (ValueId, Pair<'h>)>,
     reads: Vec<(Pair<'h>, KeyValues)>,
-    /// Pairs of keys, where the write of the first came before that of the second. Each has the first read that shows
-    /// it.
+    /// Pairs of keys, where the write of the first came before that of the second. Each has the first read
+    /// that shows it.
     precedence: BTreeMap<(ValueId, ValueId), Pair<'h>>,
 }
 
@@ -162,8 +162,8 @@ impl<'h> KeyGroup<'h> {
         anomaly("long-fork", because, reads, details)
     }
 
-    /// The cycle through writes and reads, if all writes are in the history. Each write comes before the read that
-    /// shows it, and that read before the write that it does not show.
+    /// The cycle through writes and reads, if all writes are in the history. Each write comes before the read
+    /// that shows it, and that read before the write that it does not show.
     fn details(&self, cycle: &[ValueId], reads: &[Pair<'_>]) -> Option<Map<String, Value>> {
         let (mut nodes, mut edges) = (Vec::new(), Vec::new());
         for (index, (key, read)) in cycle.iter().zip(reads).enumerate() {

@@ -207,7 +207,8 @@ pub(crate) struct Renumbering {
 }
 
 impl Renumbering {
-    /// Adds the keys and values that `from` has interned since the last call. `to` interns those that are new to it.
+    /// Adds the keys and values that `from` has interned since the last call. `to` interns those that are new
+    /// to it.
     pub(crate) fn update(&mut self, from: &Interner, to: &mut Interner) {
         to.keys.merge(&from.keys, &mut self.keys);
         to.others.merge(&from.others, &mut self.others);

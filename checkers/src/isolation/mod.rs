@@ -1,22 +1,23 @@
 //! Isolation levels: which of them a history of transactions satisfies.
 //!
-//! A transaction is a list of micro-ops: `["append", key, value]` or `["w", key, value]`, and `["r", key, value]`.
-//! What transactions read gives the edges of Adya's direct serialization graph. One transaction comes before another
-//! if it wrote the previous version (ww), wrote what the other read (wr), or read the previous version (rw). The
-//! history itself adds two kinds: the same process ran it earlier (process), or it ended before the other began
-//! (realtime).
+//! A transaction is a list of micro-ops: `["append", key, value]` or `["w", key, value]`, and
+//! `["r", key, value]`. What transactions read gives the edges of Adya's direct serialization graph. One
+//! transaction comes before another if it wrote the previous version (ww), wrote what the other read (wr), or
+//! read the previous version (rw). The history itself adds two kinds: the same process ran it earlier
+//! (process), or it ended before the other began (realtime).
 //!
-//! A cycle of such edges is an anomaly. The kinds of its edges give its name, and decide which levels it violates.
+//! A cycle of such edges is an anomaly. The kinds of its edges give its name, and decide which levels it
+//! violates.
 //!
 //! - [`Isolated::lists`]: transactions over lists, where a read shows the order of all appends before it.
 //! - [`Isolated::registers`]: transactions over registers, where reads show only part of the order of writes.
 //! - [`Level`]: an isolation level. [`table`] prints which levels hold, are violated, or are unknown.
 //!
-//! [`sessions`] checks what each session of a register saw. [`bank`], [`long_fork`], [`causal`], [`causal_reverse`] and
-//! [`adya`] look for single anomalies, in workloads that are made for them.
+//! [`sessions`] checks what each session of a register saw. [`bank`], [`long_fork`], [`causal`],
+//! [`causal_reverse`] and [`adya`] look for single anomalies, in workloads that are made for them.
 //!
-//! Invariant: unless the budget runs out, a reported cycle is a shortest one of its kind in its strongly connected
-//! component. The search takes polynomial time and has no timeout of its own.
+//! Invariant: unless the budget runs out, a reported cycle is a shortest one of its kind in its strongly
+//! connected component. The search takes polynomial time and has no timeout of its own.
 
 mod level;
 

@@ -1,8 +1,8 @@
 //! From the events of a history to micro-ops.
 //!
-//! There are two ways. [`Parser::parse_text`] reads the usual spelling of an event in JSON or EDN straight from its
-//! text. It returns `None` for any other spelling; the event then becomes a [`Value`], which [`Parser::parse_value`]
-//! reads. So the fast way changes only the speed.
+//! There are two ways. [`Parser::parse_text`] reads the usual spelling of an event in JSON or EDN straight
+//! from its text. It returns `None` for any other spelling; the event then becomes a [`Value`], which
+//! [`Parser::parse_value`] reads. So the fast way changes only the speed.
 
 use rashomon_core::{Kind, Value};
 
@@ -75,8 +75,8 @@ impl Parser {
         }
     }
 
-    /// Parses the line of an event and adds its micro-ops. Returns `None`, and adds nothing, if its spelling is
-    /// unusual, or if it has no index though it needs one.
+    /// Parses the line of an event and adds its micro-ops. Returns `None`, and adds nothing, if its spelling
+    /// is unusual, or if it has no index though it needs one.
     pub(super) fn parse_text<'t>(
         &mut self,
         line: &'t [u8],

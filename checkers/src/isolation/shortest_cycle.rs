@@ -1,5 +1,5 @@
-//! Strongly connected components and shortest cycles of a graph, where a rule restricts which edges may follow each
-//! other.
+//! Strongly connected components and shortest cycles of a graph, where a rule restricts which edges may
+//! follow each other.
 
 use std::collections::VecDeque;
 
@@ -23,9 +23,9 @@ pub(crate) enum RwRule {
 
 /// A graph restricted to paths that follow a rule.
 ///
-/// The rule is a small automaton. A state is a vertex with a layer, 0 or 1, which says what the last edges of the
-/// path were. Its number is twice that of the vertex, plus the layer. If the rule allows any edge, there are no layers:
-/// then the number of a state is that of its vertex.
+/// The rule is a small automaton. A state is a vertex with a layer, 0 or 1, which says what the last edges of
+/// the path were. Its number is twice that of the vertex, plus the layer. If the rule allows any edge, there
+/// are no layers: then the number of a state is that of its vertex.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RestrictedGraph<'g> {
     pub(crate) graph: &'g Graph,
@@ -77,9 +77,9 @@ impl RestrictedGraph<'_> {
         self.next_layer(state & bits, kind).map(|layer| (target << bits) | layer)
     }
 
-    /// The strongly connected components with more than one state, by Tarjan's algorithm without recursion. Also
-    /// returns for each state the number of its component. No edge leads to a lower number. As far as possible, these
-    /// numbers follow those of the vertices.
+    /// The strongly connected components with more than one state, by Tarjan's algorithm without recursion.
+    /// Also returns for each state the number of its component. No edge leads to a lower number. As far as
+    /// possible, these numbers follow those of the vertices.
     fn state_components(&self) -> (Vec<Vec<u32>>, Vec<u32>) {
         const UNVISITED: u32 = 0;
         let bits = self.layer_bits();
@@ -131,8 +131,8 @@ impl RestrictedGraph<'_> {
         (components, numbers)
     }
 
-    /// The strongly connected components with more than one vertex, for a rule that allows any edge. Vertices are
-    /// sorted, so transactions come first.
+    /// The strongly connected components with more than one vertex, for a rule that allows any edge. Vertices
+    /// are sorted, so transactions come first.
     pub(crate) fn components(&self) -> Vec<Vec<u32>> {
         let (mut components, _) = self.state_components();
         for members in &mut components {
@@ -142,8 +142,8 @@ impl RestrictedGraph<'_> {
         components
     }
 
-    /// All vertices in an order in which every edge leads forward, for a rule that allows any edge. Returns `None` if
-    /// there is a cycle.
+    /// All vertices in an order in which every edge leads forward, for a rule that allows any edge. Returns
+    /// `None` if there is a cycle.
     pub(crate) fn topological_order(&self) -> Option<Vec<u32>> {
         let (components, numbers) = self.state_components();
         let mut order = vec![0; numbers.len()];
@@ -155,20 +155,21 @@ impl RestrictedGraph<'_> {
         components.is_empty().then_some(order)
     }
 
-    /// A shortest cycle that starts with an edge of one of these kinds. It may pass a vertex twice. If the budget
-    /// runs out, it is the shortest that was found until then.
+    /// A shortest cycle that starts with an edge of one of these kinds. It may pass a vertex twice. If the
+    /// budget runs out, it is the shortest that was found until then.
     ///
-    /// Each start gets a 0-1 breadth-first search that goes no deeper than the best cycle so far. All starts are
-    /// searched to a small depth first, and then to greater ones, so a short cycle anywhere is found before a deep
-    /// search begins.
+    /// Each start gets a 0-1 breadth-first search that goes no deeper than the best cycle so far. All starts
+    /// are searched to a small depth first, and then to greater ones, so a short cycle anywhere is found
+    /// before a deep search begins.
     pub(crate) fn shortest_cycle(
         &self,
         first: EdgeKinds,
         budget: &Budget<'_>,
     ) -> Result<Option<Vec<Step>>, BudgetExhausted> {
-        // A cycle with one rw edge visits no vertex that ranks higher than the one at which that edge starts, if no
-        // other edge leads to a lower rank. Most edges lead a little forwards in the order of invocations. So few
-        // vertices remain to be visited, even if one component holds nearly all of them and has no such cycle.
+        // A cycle with one rw edge visits no vertex that ranks higher than the one at which that edge starts,
+        // if no other edge leads to a lower rank. Most edges lead a little forwards in the order of
+        // invocations. So few vertices remain to be visited, even if one component holds nearly all of them
+        // and has no such cycle.
         let without_rw =
             RestrictedGraph { rule: RwRule::Any, kinds: self.kinds.without(EdgeKinds::RW), ..*self };
         let ranks = if self.rule == RwRule::One { without_rw.state_components().1 } else { Vec::new() };
@@ -203,10 +204,12 @@ impl RestrictedGraph<'_> {
         }
     }
 
-    /// The transactions at which a cycle can start: those with an edge of these kinds inside of their component.
+    /// The transactions at which a cycle can start: those with an edge of these kinds inside of their
+    /// component.
     fn starts(&self, first: EdgeKinds, ranks: &[u32]) -> Vec<u32> {
         let within = match self.rule {
-            // A component does not show whether a cycle has exactly one rw, so any number of them will do here.
+            // A component does not show whether a cycle has exactly one rw, so any number of them will do
+            // here.
             RwRule::One | RwRule::Fractured => RestrictedGraph { rule: RwRule::Any, ..*self },
             RwRule::Any | RwRule::NotAdjacent | RwRule::NotAfterWrite => *self,
         };
@@ -343,7 +346,8 @@ mod tests {
 
     const KINDS: [EdgeKinds; 4] = [EdgeKinds::WW, EdgeKinds::WR, EdgeKinds::RW, EdgeKinds::AUXILIARY];
 
-    /// The length of a shortest cycle with exactly one rw edge, from the distances between all pairs of vertices.
+    /// The length of a shortest cycle with exactly one rw edge, from the distances between all pairs of
+    /// vertices.
     fn shortest_by_all_pairs(graph: &Graph, kinds: EdgeKinds) -> Option<usize> {
         let vertices = graph.vertices();
         let mut distances = vec![vec![None; vertices]; vertices];
@@ -379,7 +383,8 @@ mod tests {
         fn a_shortest_cycle_with_one_rw_edge_is_found(
             arrows in proptest::collection::vec((0..9_u32, 0..9_u32, 0..4_usize), 0..24),
         ) {
-            // Vertices from 7 on are auxiliary. Vertices below 4 lead to them, and they lead to vertices from 4 on.
+            // Vertices from 7 on are auxiliary. Vertices below 4 lead to them, and they lead to vertices from
+            // 4 on.
             let graph = Graph::build(7, |graph| {
                 let auxiliary = [graph.auxiliary_vertex(), graph.auxiliary_vertex()];
                 graph.edge(auxiliary[0], auxiliary[1], EdgeKinds::AUXILIARY);

@@ -76,8 +76,9 @@ impl Transactions {
         Transactions { has_real_time, list: Vec::new(), indices: FxHashMap::default(), processes: Vec::new() }
     }
 
-    /// Reserves room for this many transactions. The operating system provides the memory only when it is first written
-    /// to, so an estimate that is too high costs nothing. If there is no such room, the list grows as usual.
+    /// Reserves room for this many transactions. The operating system provides the memory only when it is
+    /// first written to, so an estimate that is too high costs nothing. If there is no such room, the list
+    /// grows as usual.
     pub(crate) fn reserve(&mut self, transactions: usize) {
         let _ = self.list.try_reserve_exact(transactions);
     }
@@ -128,8 +129,8 @@ impl Transactions {
         self.numbers().filter(|transaction| self.outcome(*transaction) == outcome).count()
     }
 
-    /// Adds an event. Returns the number of its transaction, and whether an ok completion has the micro-ops of the
-    /// invocation. The error says why the event cannot follow those before it.
+    /// Adds an event. Returns the number of its transaction, and whether an ok completion has the micro-ops
+    /// of the invocation. The error says why the event cannot follow those before it.
     pub(crate) fn add(
         &mut self,
         process: u64,
@@ -193,12 +194,12 @@ impl Transactions {
         predecessors
     }
 
-    /// Adds the edges of process order and of real time between some of the transactions. A vertex is an index into
-    /// `selected`, which is sorted.
+    /// Adds the edges of process order and of real time between some of the transactions. A vertex is an
+    /// index into `selected`, which is sorted.
     ///
-    /// A transaction that ended comes before all that were invoked later: those from some index on. A chain of
-    /// auxiliary vertices, one for each such index, replaces these edges. So the number of edges is linear, whatever
-    /// the number of clients.
+    /// A transaction that ended comes before all that were invoked later: those from some index on. A chain
+    /// of auxiliary vertices, one for each such index, replaces these edges. So the number of edges is
+    /// linear, whatever the number of clients.
     pub(crate) fn add_order_edges(&self, selected: &[u32], graph: &mut GraphBuilder) {
         let record = |transaction: &u32| self.list[*transaction as usize];
         let mut last: FxHashMap<u32, u32> = FxHashMap::default();
@@ -254,7 +255,8 @@ impl Transactions {
     }
 }
 
-/// Whether a transaction completed with the micro-ops that it was invoked with, apart from what its reads returned.
+/// Whether a transaction completed with the micro-ops that it was invoked with, apart from what its reads
+/// returned.
 fn matches(invoked: &[MicroOp], completed: &[MicroOp]) -> bool {
     let same = |(invoked, completed): (&MicroOp, &MicroOp)| {
         (invoked.verb, invoked.key) == (completed.verb, completed.key)

@@ -21,8 +21,8 @@ pub(super) struct LevelTable {
 }
 
 impl LevelTable {
-    /// The table with these violated levels, where each other level holds if `holds` says so or if a level that holds
-    /// implies it.
+    /// The table with these violated levels, where each other level holds if `holds` says so or if a level
+    /// that holds implies it.
     pub(super) fn new(violated: Levels, holds: impl Fn(Level) -> bool) -> LevelTable {
         let mut implied = Levels::default();
         for level in Level::all().filter(|level| !violated.contains(*level) && holds(*level)) {
@@ -104,7 +104,8 @@ pub(super) struct Results<'a> {
 }
 
 impl Results<'_> {
-    /// The verdict on a database that promised this level. Only anomalies that violate the level make it invalid.
+    /// The verdict on a database that promised this level. Only anomalies that violate the level make it
+    /// invalid.
     pub(super) fn verdict(mut self, checker: &str, promised: Level) -> Verdict {
         self.findings.list.order_by(|finding| Reverse(finding.violates.count()));
         let (violations, allowed) = (self.counts(promised, true), self.counts(promised, false));

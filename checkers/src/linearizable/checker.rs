@@ -25,9 +25,10 @@ const NAMED: usize = 8;
 /// Checks whether a history is linearizable for a model.
 ///
 /// - *Valid*: every key has an order, which was replayed step by step.
-/// - *Invalid*: one key has no order. Two searches with different fingerprints confirmed that, or a monitor and a
-///   search. The anomaly's events are a minimal core: no order explains them, even if all other operations may take
-///   effect at any time or never. Its reason names them, and its details contain what a diagram needs.
+/// - *Invalid*: one key has no order. Two searches with different fingerprints confirmed that, or a monitor
+///   and a search. The anomaly's events are a minimal core: no order explains them, even if all other
+///   operations may take effect at any time or never. Its reason names them, and its details contain what a
+///   diagram needs.
 /// - *Unknown*: the budget ran out, the model does not support an operation, or no operation succeeded.
 #[derive(Clone, Debug)]
 pub struct Linearizable<M> {
@@ -68,8 +69,8 @@ impl<M: DataType> Checker for Linearizable<M> {
     }
 }
 
-/// Checks the keys of a history, whose operations can be read again from the archive. Does not depend on the type of the
-/// model, so it is compiled only once.
+/// Checks the keys of a history, whose operations can be read again from the archive. Does not depend on the
+/// type of the model, so it is compiled only once.
 pub(super) fn check(
     name: &'static str,
     use_monitors: bool,
@@ -164,8 +165,8 @@ impl KeyChecker<'_> {
         })
     }
 
-    /// The verdict when some keys are undecided. Describes the one where the fewest operations could come next: how far the
-    /// search came, and which operations these are.
+    /// The verdict when some keys are undecided. Describes the one where the fewest operations could come
+    /// next: how far the search came, and which operations these are.
     fn unknown(
         &self,
         keys: &[KeyHistory],

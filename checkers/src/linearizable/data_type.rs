@@ -10,10 +10,10 @@ use crate::values::ValueId;
 
 /// A sequential data type: what each operation does and returns when operations run one at a time.
 ///
-/// [`Model`](crate::Model) is the short way to describe one. This trait is for histories in files, and for speed. It needs
-/// `initial`, `action`,
-/// `step` and `show`. The other methods make checking faster, but a wrong one makes verdicts wrong: leave them out
-/// when in doubt. Operations on different keys are checked separately, each key with its own state.
+/// [`Model`](crate::Model) is the short way to describe one. This trait is for histories in files, and for
+/// speed. It needs `initial`, `action`, `step` and `show`. The other methods make checking faster, but a
+/// wrong one makes verdicts wrong: leave them out when in doubt. Operations on different keys are checked
+/// separately, each key with its own state.
 ///
 /// A model is cloned before each use, so `action` may store what it learns, such as a table of values.
 ///
@@ -84,7 +84,8 @@ pub trait DataType: Clone + Send + Sync + 'static {
 
     /// What the operation did, or `None` when it constrains nothing, such as a read without a response.
     ///
-    /// Called for `ok` and `info` operations only. The error says why the model does not support the operation.
+    /// Called for `ok` and `info` operations only. The error says why the model does not support the
+    /// operation.
     fn action(&mut self, pair: &Pair<'_>) -> Result<Option<Self::Action>, String>;
 
     /// Reserves memory for about this many operations.
@@ -93,7 +94,8 @@ pub trait DataType: Clone + Send + Sync + 'static {
     /// The state after the action, or `None` when the action is impossible in this state.
     fn step(&self, state: &Self::State, action: &Self::Action) -> Option<Self::State>;
 
-    /// Applies the action in place. Returns false when it is impossible; the state must not be used after that.
+    /// Applies the action in place. Returns false when it is impossible; the state must not be used after
+    /// that.
     ///
     /// Must agree with `step`. Worth implementing where states are large.
     fn apply(&self, state: &mut Self::State, action: &Self::Action) -> bool {
@@ -110,14 +112,14 @@ pub trait DataType: Clone + Send + Sync + 'static {
         CollectionOp::Unsupported
     }
 
-    /// The elements that a [`CollectionOp::ReadAll`] returned: of a set in the order of their numbers, of a list in its
-    /// order.
+    /// The elements that a [`CollectionOp::ReadAll`] returned: of a set in the order of their numbers, of a
+    /// list in its order.
     fn elements<'a>(&'a self, _action: &'a Self::Action) -> &'a [ValueId] {
         &[]
     }
 
-    /// The priority of a value in an [`ObjectType::PriorityQueue`]: the greatest leaves first. Must be unique per
-    /// value.
+    /// The priority of a value in an [`ObjectType::PriorityQueue`]: the greatest leaves first. Must be unique
+    /// per value.
     fn priority(&self, _value: ValueId) -> i64 {
         0
     }
@@ -141,7 +143,8 @@ pub trait DataType: Clone + Send + Sync + 'static {
         None
     }
 
-    /// Whether a violation is reduced to a minimal core. Without known effects, that tries every update in every state.
+    /// Whether a violation is reduced to a minimal core. Without known effects, that tries every update in
+    /// every state.
     fn reduces_cores(&self) -> bool {
         true
     }

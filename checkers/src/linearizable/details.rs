@@ -20,8 +20,8 @@ const IMPOSSIBLE: usize = 8;
 const ELEMENTS: usize = 16;
 const CHARACTERS: usize = 120;
 
-/// Operations outside the core that lead to states that it requires. Their timing does not matter, but without them a
-/// diagram would show values of unknown origin.
+/// Operations outside the core that lead to states that it requires. Their timing does not matter, but
+/// without them a diagram would show values of unknown origin.
 pub(super) fn context(history: &KeyHistory, core: &Core) -> Vec<usize> {
     if core.since.is_some() {
         return Vec::new();
@@ -45,22 +45,24 @@ pub(super) fn longest_order(history: &mut KeyHistory, core: &Core) -> FarthestCo
 /// The details of an anomaly:
 ///
 /// - `model`, `initial`: the name of the model and its initial state;
-/// - `ops`: each operation of the core with `process`, `node`, `f`, `value` (as invoked), `result` (as returned),
-///   `outcome`, the indices `invoke` and `completion`, and the times `invoked` and `completed` in nanoseconds. For an
-///   operation without a completion, `completion`, `completed` and `result` are null;
-/// - `context`: operations outside the core that wrote what it read, in the same form. Their timing does not matter;
-/// - `order`, `state`, `stuck`: the longest order of the core and its context (as indices of invocations), the state
-///   after it, and the operation that cannot follow;
-/// - `states`: the state after each operation of `order`; long states are shortened. Empty if only the end of the order
-///   is known;
-/// - `impossible`: the operations that could come next in real time but are impossible, each with `invoke` and
-///   `because`;
-/// - `longest`: the same for the shortest prefix of the whole key that has no order: the number of operations `placed`,
-///   the `last` of them, the `state` after them, and the `next` ones, all impossible. Null if a long key was checked by
-///   a monitor;
+/// - `ops`: each operation of the core with `process`, `node`, `f`, `value` (as invoked), `result` (as
+///   returned), `outcome`, the indices `invoke` and `completion`, and the times `invoked` and `completed` in
+///   nanoseconds. For an operation without a completion, `completion`, `completed` and `result` are null;
+/// - `context`: operations outside the core that wrote what it read, in the same form. Their timing does not
+///   matter;
+/// - `order`, `state`, `stuck`: the longest order of the core and its context (as indices of invocations),
+///   the state after it, and the operation that cannot follow;
+/// - `states`: the state after each operation of `order`; long states are shortened. Empty if only the end of
+///   the order is known;
+/// - `impossible`: the operations that could come next in real time but are impossible, each with `invoke`
+///   and `because`;
+/// - `longest`: the same for the shortest prefix of the whole key that has no order: the number of operations
+///   `placed`, the `last` of them, the `state` after them, and the `next` ones, all impossible. Null if a
+///   long key was checked by a monitor;
 /// - `minimal`: whether the core is known to be minimal;
 /// - `left_out`: how many operations of a core are not in `ops`, because it is large;
-/// - `since`: null, or the event before which the state does not matter: `initial` is then one possible state.
+/// - `since`: null, or the event before which the state does not matter: `initial` is then one possible
+///   state.
 pub(super) fn details(
     excerpt: &Excerpt,
     history: &mut KeyHistory,

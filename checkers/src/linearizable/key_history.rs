@@ -20,8 +20,8 @@ pub(crate) const NO_OP: u32 = u32::MAX;
 pub(crate) struct Operation {
     /// The index of its invocation, which also identifies it.
     pub(crate) call: u32,
-    /// The index of its completion, or [`NEVER`] if it is pending: then it may take effect at any time after its call,
-    /// or not at all.
+    /// The index of its completion, or [`NEVER`] if it is pending: then it may take effect at any time after
+    /// its call, or not at all.
     pub(crate) ret: u32,
     /// Its effect, where states are numbers.
     pub(crate) effect: Effect<u32>,
@@ -133,11 +133,11 @@ impl KeyHistory {
         seen.filter(|(op, effect)| op.ret != NEVER || !effect.is_read_only()).map(|(op, _)| op).collect()
     }
 
-    /// The operations in `keep`, which is sorted, with all others *relaxed*: relaxed reads are dropped, and relaxed
-    /// updates may take effect at any time or never.
+    /// The operations in `keep`, which is sorted, with all others *relaxed*: relaxed reads are dropped, and
+    /// relaxed updates may take effect at any time or never.
     ///
-    /// An order that explains all operations also explains this. So if nothing explains this, nothing explains all.
-    /// Only the operations in `relevant` are considered.
+    /// An order that explains all operations also explains this. So if nothing explains this, nothing
+    /// explains all. Only the operations in `relevant` are considered.
     pub(crate) fn relaxed(&self, relevant: impl Iterator<Item = usize>, keep: &[usize]) -> Vec<SearchOp> {
         let relax = |index: usize| {
             let Operation { call, ret, effect } = self.operations[index];
@@ -153,8 +153,8 @@ impl KeyHistory {
         ops
     }
 
-    /// The operations that can matter when all but some of `ops` are relaxed, in order: `ops` themselves, and the
-    /// updates that may help to explain them.
+    /// The operations that can matter when all but some of `ops` are relaxed, in order: `ops` themselves, and
+    /// the updates that may help to explain them.
     pub(crate) fn relevant_to(&self, ops: &[usize]) -> Vec<usize> {
         let effect = |op: usize| self.operations[op].effect;
         let with_updates = |matters: &dyn Fn(usize) -> bool| {
@@ -172,8 +172,8 @@ impl KeyHistory {
         if !knows_all_effects || ops.iter().any(|op| effect(*op) == Effect::ReadOnly) {
             return with_updates(&|_| true);
         }
-        // Only an operation that leads to a required state can help, directly or through others. `last` and `previous`
-        // list the operations that lead to each state.
+        // Only an operation that leads to a required state can help, directly or through others. `last` and
+        // `previous` list the operations that lead to each state.
         let mut last = vec![NEVER; self.object.state_count()];
         let mut previous = vec![NEVER; self.operations.len()];
         for (operation, op) in self.operations.iter().zip(0..) {
@@ -195,7 +195,8 @@ impl KeyHistory {
         sorted(relevant)
     }
 
-    /// The history of the same key with only these operations, which are in order, and the states that they name.
+    /// The history of the same key with only these operations, which are in order, and the states that they
+    /// name.
     pub(crate) fn excerpt(&self, ops: &[usize]) -> KeyHistory {
         let (mut states, mut numbers) = (Vec::new(), FxHashMap::default());
         let mut number = |state: u32| {

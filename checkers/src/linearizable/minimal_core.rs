@@ -1,13 +1,14 @@
 //! The proof that a history is not linearizable: a minimal core.
 //!
-//! To *relax* an operation is to forget when it happened and whether it happened. A relaxed read disappears, and a
-//! relaxed update may take effect at any time or never. An order that explains a history also explains it with some
-//! operations relaxed. So if no order explains the rest, none explains the whole. Deleting operations would not do: the
-//! reads of a deleted write would have no explanation, although the system did nothing wrong.
+//! To *relax* an operation is to forget when it happened and whether it happened. A relaxed read disappears,
+//! and a relaxed update may take effect at any time or never. An order that explains a history also explains
+//! it with some operations relaxed. So if no order explains the rest, none explains the whole. Deleting
+//! operations would not do: the reads of a deleted write would have no explanation, although the system did
+//! nothing wrong.
 //!
-//! A *core* is a set of operations that no order explains when all others are relaxed. It is minimal if relaxing any
-//! one of its operations too makes an order possible. (A core alone, with the others deleted, has no order either,
-//! since an update that may or may not take effect can only help.)
+//! A *core* is a set of operations that no order explains when all others are relaxed. It is minimal if
+//! relaxing any one of its operations too makes an order possible. (A core alone, with the others deleted,
+//! has no order either, since an update that may or may not take effect can only help.)
 
 use super::key_history::{KeyHistory, NEVER, SearchOp, sorted};
 use super::monitors::Conflict;
@@ -17,28 +18,30 @@ use crate::Budget;
 use crate::linearizable::Effect;
 use crate::sort::OrderBy;
 
-/// The steps that one search of the reduction may take, and all of them together. A core that is not minimal but
-/// available soon is more useful than a minimal one much later.
+/// The steps that one search of the reduction may take, and all of them together. A core that is not minimal
+/// but available soon is more useful than a minimal one much later.
 const STEPS_PER_SEARCH: u64 = 1_000_000;
 const STEPS: u64 = 10_000_000;
 
-/// The operations on the state where the search got stuck are tried for a core first, if there are at most this many.
+/// The operations on the state where the search got stuck are tried for a core first, if there are at most
+/// this many.
 const RELATED: usize = 64;
 
-/// A conflict found by a monitor is confirmed by a search if neither it nor what is relevant to it has more than this many
-/// operations.
+/// A conflict found by a monitor is confirmed by a search if neither it nor what is relevant to it has more
+/// than this many operations.
 const CONFIRMED: usize = 1_000;
 
-/// The reduction relaxes operations in groups. At first there are this many groups, and after each pass they are this
-/// many times smaller. About a third of the operations belong to the core in the end, so larger groups would rarely
-/// succeed.
+/// The reduction relaxes operations in groups. At first there are this many groups, and after each pass they
+/// are this many times smaller. About a third of the operations belong to the core in the end, so larger
+/// groups would rarely succeed.
 const GROUPS: usize = 6;
 const SHRINK: usize = 4;
 
 /// Up to this many operations are relaxed one by one.
 const ONE_BY_ONE: usize = 32;
 
-/// For keys checked by a monitor, a search for the longest order runs if there are at most this many operations.
+/// For keys checked by a monitor, a search for the longest order runs if there are at most this many
+/// operations.
 const ATTEMPTED: usize = 10_000;
 
 /// A larger core is replaced by a recent one, if there is one.
@@ -56,7 +59,8 @@ pub(crate) struct Core {
     pub(crate) left_out: usize,
     /// For a *recent* core, the event before which the state does not matter.
     pub(crate) since: Option<u32>,
-    /// Whether relaxing any one operation makes an order possible. False if the budget ran out before that was known.
+    /// Whether relaxing any one operation makes an order possible. False if the budget ran out before that
+    /// was known.
     pub(crate) is_minimal: bool,
     /// Where an attempt to order the shortest prefix without an order got stuck, if there was one.
     pub(crate) farthest: Option<FarthestConfiguration>,
@@ -145,8 +149,8 @@ impl Core {
 
 /// The event just after the first return at which no order is left, or `None` if the whole history has one.
 ///
-/// If a prefix has no order, no longer one has. So bisection finds the shortest one, starting where the first search got
-/// stuck.
+/// If a prefix has no order, no longer one has. So bisection finds the shortest one, starting where the first
+/// search got stuck.
 fn shortest_prefix(
     history: &mut KeyHistory,
     farthest: &FarthestConfiguration,
@@ -186,8 +190,9 @@ fn shortest_prefix(
     Ok(Some(returns[high] + 1))
 }
 
-/// A core among the operations near the end of a prefix and those on the same states as the operations that got stuck
-/// there. `None` if more than `most` operations near the end are needed. Without a limit, it may be all operations.
+/// A core among the operations near the end of a prefix and those on the same states as the operations that
+/// got stuck there. `None` if more than `most` operations near the end are needed. Without a limit, it may be
+/// all operations.
 fn neighbourhood(
     history: &KeyHistory,
     end: u32,
@@ -229,10 +234,11 @@ fn neighbourhood(
 
 /// A core that does not depend on the state before some event, with that event.
 ///
-/// Where few values are written again and again, each write of a value may explain any read of it. So an ordinary core
-/// contains most writes of the history. But soon before the end of the shortest prefix without an order, there is an event
-/// after which the operations have no order *whatever* the state was then. Operations that returned before it do not matter,
-/// and the others that were called before it may have taken effect already.
+/// Where few values are written again and again, each write of a value may explain any read of it. So an
+/// ordinary core contains most writes of the history. But soon before the end of the shortest prefix without
+/// an order, there is an event after which the operations have no order *whatever* the state was then.
+/// Operations that returned before it do not matter, and the others that were called before it may have taken
+/// effect already.
 fn recent(history: &KeyHistory, end: u32, most: usize, budget: &Budget<'_>) -> Option<(Reduced, u32)> {
     let operations = &history.operations;
     let called = operations.partition_point(|operation| operation.call < end);
@@ -260,8 +266,8 @@ fn recent(history: &KeyHistory, end: u32, most: usize, budget: &Budget<'_>) -> O
     None
 }
 
-/// Whether the last few operations before the event `end` have no order, whatever the state was before them. A search of the
-/// whole history would try all orders of the operations before.
+/// Whether the last few operations before the event `end` have no order, whatever the state was before them.
+/// A search of the whole history would try all orders of the operations before.
 pub(crate) fn has_recent_core(history: &KeyHistory, end: u32, budget: &Budget<'_>) -> bool {
     history.knows_all_effects() && recent(history, end, RELATED, budget).is_some()
 }
@@ -318,7 +324,8 @@ impl<'a> Reducer<'a> {
         }
     }
 
-    /// A core among `ops`, indices in the whole history. `None` if these have an order when all others are relaxed.
+    /// A core among `ops`, indices in the whole history. `None` if these have an order when all others are
+    /// relaxed.
     fn core(&mut self, ops: &[usize]) -> Result<Option<Reduced>, OutOfBudget> {
         let mut core: Vec<usize> = ops.iter().filter_map(|op| self.relevant.binary_search(op).ok()).collect();
         if !self.is_contradiction(&mut core, &[])? {
@@ -330,8 +337,8 @@ impl<'a> Reducer<'a> {
 
     /// Removes as many operations from a core as possible. Returns whether the rest is minimal.
     ///
-    /// Reads are removed first. So where a read or an update would do, the core has the update: "9 was written" is
-    /// simpler evidence than "9 was read".
+    /// Reads are removed first. So where a read or an update would do, the core has the update: "9 was
+    /// written" is simpler evidence than "9 was read".
     fn reduce(&mut self, core: &mut Vec<usize>) -> bool {
         let stage_of = |effect| match effect {
             Effect::ReadOnly => 0,
@@ -370,15 +377,15 @@ impl<'a> Reducer<'a> {
                 }
             }
             part = kept.split_off(rest.len());
-            // Relaxing more allows more. So an operation that was needed once is still needed later, and one pass over
-            // single operations is enough.
+            // Relaxing more allows more. So an operation that was needed once is still needed later, and one
+            // pass over single operations is enough.
             group = if group == 1 || !is_minimal { 0 } else { group.div_ceil(SHRINK) };
         }
         (part, is_minimal)
     }
 
-    /// Whether there is no order when all but `open` and `kept` is relaxed. If there is none, also removes operations from
-    /// `open` that did not block the search.
+    /// Whether there is no order when all but `open` and `kept` is relaxed. If there is none, also removes
+    /// operations from `open` that did not block the search.
     fn is_contradiction(&mut self, open: &mut Vec<usize>, kept: &[usize]) -> Result<bool, OutOfBudget> {
         let with_kept = |open: &[usize]| [open, kept].concat();
         self.search.record_blockers();

@@ -1,15 +1,16 @@
 //! Linearizability: whether one order of the operations, consistent with real time, explains all results.
 //!
-//! An operation takes effect at one instant between its call and its return (Herlihy and Wing 1990). An operation that
-//! ended `info` may take effect at any time after its call, or never. One that ended `fail` did not happen. Keys are
-//! independent objects, and a history is linearizable if each of its objects is, so each key is checked separately.
+//! An operation takes effect at one instant between its call and its return (Herlihy and Wing 1990). An
+//! operation that ended `info` may take effect at any time after its call, or never. One that ended `fail`
+//! did not happen. Keys are independent objects, and a history is linearizable if each of its objects is, so
+//! each key is checked separately.
 //!
 //! A history passes through these steps:
 //!
-//! 1. `recording` keeps its operations while it is read, and splits them by key. Operations that constrain nothing are
-//!    dropped. What remains is a `key_history`.
-//! 2. `monitors` check the keys that meet their conditions, and `search` looks for an order of the others; `solver`
-//!    schedules both.
+//! 1. `recording` keeps its operations while it is read, and splits them by key. Operations that constrain
+//!    nothing are dropped. What remains is a `key_history`.
+//! 2. `monitors` check the keys that meet their conditions, and `search` looks for an order of the others;
+//!    `solver` schedules both.
 //! 3. `witness` replays the orders found, with code that shares nothing with the monitors and the search.
 //! 4. For a key without an order, `minimal_core` finds the few operations that exclude one.
 //! 5. `explain` says in words why they do, and `details` has the data for a diagram.

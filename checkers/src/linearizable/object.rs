@@ -1,7 +1,7 @@
 //! The object that the operations on one key work on.
 //!
-//! Only its model understands its actions and its states. All other code refers to both by their numbers, so that only
-//! this module is compiled for each model.
+//! Only its model understands its actions and its states. All other code refers to both by their numbers, so
+//! that only this module is compiled for each model.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The operations of a history, recorded once while it is read: for the search, and to replay the orders that are found.
+//! The operations of a history, recorded once while it is read: for the search, and to replay the orders that
+//! are found.
 
 use std::sync::Arc;
 
@@ -53,8 +54,8 @@ impl<M: DataType> Recording<M> {
         Recording { name, use_monitors, model, operations, keys, by_key, unsupported: None, state_bytes: 0 }
     }
 
-    /// Splits the operations by key, and drops those that constrain nothing. The keys are in the order in which they first
-    /// occurred. The error names the first operation that the model does not support.
+    /// Splits the operations by key, and drops those that constrain nothing. The keys are in the order in
+    /// which they first occurred. The error names the first operation that the model does not support.
     fn split(self: &Arc<Self>) -> Result<Vec<KeyHistory>, String> {
         if let Some((call, reason)) = &self.unsupported {
             return Err(format!("op {call}: {reason}"));

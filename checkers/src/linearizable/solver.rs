@@ -20,7 +20,8 @@ const KEYS_AT_ONCE: usize = 64;
 /// The steps between two checks of the budget, when one key is searched and when several are.
 const STEPS_ALONE: u64 = 256;
 const STEPS_TOGETHER: u64 = 1024;
-/// After so many steps, and each time it has doubled them, a search is stopped if a few operations show that there is no order.
+/// After so many steps, and each time it has doubled them, a search is stopped if a few operations show that
+/// there is no order.
 const FIRST_LOOK: u64 = 4096;
 /// The steps that [`farthest_attempt`] may take.
 const ATTEMPT_STEPS: u64 = 2_000;
@@ -67,11 +68,11 @@ pub(crate) struct Solution {
 
 /// Checks all keys, and stops when one has no order.
 ///
-/// If `use_monitors` is set, a monitor decides each key that meets its conditions. The others are searched. Small keys
-/// come first, and time slices grow, so that a hard key does not delay an easy one.
+/// If `use_monitors` is set, a monitor decides each key that meets its conditions. The others are searched.
+/// Small keys come first, and time slices grow, so that a hard key does not delay an easy one.
 ///
-/// The workers of the budget check several keys at the same time. Which keys, and for how many steps, does not depend
-/// on the workers. So the verdict depends only on the history and on when the budget ran out.
+/// The workers of the budget check several keys at the same time. Which keys, and for how many steps, does
+/// not depend on the workers. So the verdict depends only on the history and on when the budget ran out.
 pub(crate) fn solve(keys: &mut [KeyHistory], use_monitors: bool, budget: &Budget<'_>) -> Solution {
     let reason = if use_monitors { "not started" } else { "requested" };
     let solver = |history| KeySolver {
@@ -134,7 +135,8 @@ impl KeySolver<'_> {
         };
     }
 
-    /// Now and then, examines the operations at which the search is stuck: they may have no order by themselves.
+    /// Now and then, examines the operations at which the search is stuck: they may have no order by
+    /// themselves.
     fn examine(&mut self, budget: &Budget<'_>) {
         let Some(search) = self.search.as_mut().filter(|search| search.effort().steps >= self.next_look)
         else {
@@ -164,8 +166,8 @@ impl KeySolver<'_> {
     }
 }
 
-/// Solves the keys in time slices until all are decided, one has no order, or the budget runs out. Returns which part of
-/// the budget ran out.
+/// Solves the keys in time slices until all are decided, one has no order, or the budget runs out. Returns
+/// which part of the budget ran out.
 fn solve_all(keys: &mut [&mut KeySolver<'_>], budget: &Budget<'_>) -> Option<OutOfBudget> {
     if keys.iter().any(|key| key.use_monitors && monitors::bytes(key.history) > budget.bytes) {
         return Some(OutOfBudget::Memory);
@@ -204,8 +206,8 @@ fn solve_all(keys: &mut [&mut KeySolver<'_>], budget: &Budget<'_>) -> Option<Out
     None
 }
 
-/// Decides whether `ops` have an order, within the budget and a number of steps. Reuses the memory of `search`, which
-/// uses the second seed. Also returns how many steps it took.
+/// Decides whether `ops` have an order, within the budget and a number of steps. Reuses the memory of
+/// `search`, which uses the second seed. Also returns how many steps it took.
 pub(crate) fn has_order(
     history: &mut KeyHistory,
     search: &mut Search,

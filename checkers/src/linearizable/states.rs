@@ -9,8 +9,8 @@ use crate::linearizable::DataType;
 /// Marks an unused entry of the table.
 const UNUSED: u32 = u32::MAX;
 
-/// The table may have this many entries per state, and always this many in total. One key may have few of the states
-/// that the model numbers.
+/// The table may have this many entries per state, and always this many in total. One key may have few of the
+/// states that the model numbers.
 const TABLE_ENTRIES_PER_STATE: usize = 4;
 const TABLE_ENTRIES_MIN: usize = 64;
 

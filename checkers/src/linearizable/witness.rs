@@ -1,5 +1,5 @@
-//! The verification of the orders that were found. It shares no code with the search or the monitors, so that a mistake
-//! there cannot hide here.
+//! The verification of the orders that were found. It shares no code with the search or the monitors, so that
+//! a mistake there cannot hide here.
 
 use super::key_history::{NEVER, NO_OP};
 use super::recording::{RecordedOp, Recording};
@@ -10,8 +10,9 @@ pub(super) type Replay<'r> = dyn Fn(&[(Option<&str>, Vec<u32>)]) -> Result<(), S
 
 /// Replays an order for each key, given by the calls of its operations: one step of the model per operation.
 ///
-/// The orders must contain all operations that succeeded, except those that constrain nothing according to the model. They
-/// may contain others that did not fail. Each operation must come before all that were called after its return.
+/// The orders must contain all operations that succeeded, except those that constrain nothing according to
+/// the model. They may contain others that did not fail. Each operation must come before all that were called
+/// after its return.
 pub(super) fn replay<M: DataType>(
     recording: &Recording<M>,
     orders: &[(Option<&str>, Vec<u32>)],

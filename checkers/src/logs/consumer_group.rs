@@ -1,4 +1,5 @@
-//! Whether a consumer group processes every message once, and a new process of a producer fences the earlier ones.
+//! Whether a consumer group processes every message once, and a new process of a producer fences the earlier
+//! ones.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +15,11 @@ use crate::undecided::Undecided;
 ///
 /// Operations:
 ///
-/// - `init` with the name of a producer, which returns `[name, epoch]`. The epoch is that of the process from then on;
+/// - `init` with the name of a producer, which returns `[name, epoch]`. The epoch is that of the process from
+///   then on;
 /// - `send` and `poll` as for [`Kafka`](crate::logs::kafka::Kafka), with one micro-op each;
-/// - `commit` with `{"generation": g, "offsets": {log: [first, last]}}`: the messages that a member has processed since its
-///   last commit. What it did with them takes effect if the commit succeeds;
+/// - `commit` with `{"generation": g, "offsets": {log: [first, last]}}`: the messages that a member has
+///   processed since its last commit. What it did with them takes effect if the commit succeeds;
 /// - `subscribe`, which is not checked.
 ///
 /// Anomalies:
@@ -26,8 +28,8 @@ use crate::undecided::Undecided;
 /// - *processed-twice*: two successful commits include the same offset;
 /// - *fenced-message*: a message of a producer's process follows one of a later process with the same name.
 ///
-/// A commit of unknown outcome may have included its messages, so it excuses a gap and never counts as the second one.
-/// *Unknown* is a history in which no message was processed.
+/// A commit of unknown outcome may have included its messages, so it excuses a gap and never counts as the
+/// second one. *Unknown* is a history in which no message was processed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ConsumerGroup;
 
@@ -145,7 +147,8 @@ impl<'h> Log<'h> {
         furthest
     }
 
-    /// Finds messages that are in no commit, although the group has gone on. Returns the number of those that are in one.
+    /// Finds messages that are in no commit, although the group has gone on. Returns the number of those that
+    /// are in one.
     fn find_unprocessed(&self, name: &str, furthest: Commit<'h>, anomalies: &mut Anomalies) -> usize {
         let (mut commits, mut covered, mut processed) = (self.commits.iter().peekable(), None, 0);
         for (offset, (message, shown_by)) in self.messages.range(..=furthest.last) {

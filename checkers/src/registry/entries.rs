@@ -83,7 +83,8 @@ const fn model(
     }
 }
 
-/// All checkers. A static and not a constant, since other crates would compile all checkers again for a constant.
+/// All checkers. A static and not a constant, since other crates would compile all checkers again for a
+/// constant.
 pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         can_begin_with: |_| true,

@@ -13,7 +13,8 @@ use crate::linearizable::models::Register;
 use crate::linearizable::{DataType, Linearizable};
 use crate::{CheckError, Checker};
 
-/// The page that describes all checkers. The file is a link into the book, which `cargo package` replaces by a copy.
+/// The page that describes all checkers. The file is a link into the book, which `cargo package` replaces by
+/// a copy.
 const PAGE: &str = include_str!("../../checkers.md");
 
 /// A checker from outside this workspace.
@@ -87,7 +88,8 @@ pub(crate) struct Setup<'a> {
     pub(crate) format: Format,
     /// Whether a read that answered null may have read anything.
     pub(crate) nil_reads_anything: bool,
-    /// Whether the history is one of our workload `bank`, whose transfers have ids and whose banks all begin alike.
+    /// Whether the history is one of our workload `bank`, whose transfers have ids and whose banks all begin
+    /// alike.
     pub(crate) has_transfer_ids: bool,
 }
 
@@ -160,7 +162,8 @@ impl CheckerEntry {
         }
     }
 
-    /// The checker for histories that our own workloads record. Without a promised isolation level, it is the strongest.
+    /// The checker for histories that our own workloads record. Without a promised isolation level, it is the
+    /// strongest.
     pub fn checker(&self, isolation: Option<Level>) -> Box<dyn Checker> {
         (self.build)(&Setup { name: self.name, isolation, ..Setup::RUN })
     }

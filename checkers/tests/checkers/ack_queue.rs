@@ -50,8 +50,9 @@ fn a_received_element_was_enqueued() {
 /// The name, the outcome and the element of an operation.
 type Operation = (&'static str, &'static str, u8);
 
-/// Whether some execution of operations that run one after the other leaves no element visible. A state has a bit for
-/// each element that was enqueued, and for each that was removed or is hidden for good. Any element may be delivered again.
+/// Whether some execution of operations that run one after the other leaves no element visible. A state has a
+/// bit for each element that was enqueued, and for each that was removed or is hidden for good. Any element
+/// may be delivered again.
 fn can_be_empty(operations: &[Operation], first_final: usize) -> bool {
     let mut states = BTreeSet::from([(0_u8, 0_u8)]);
     for (position, (f, outcome, element)) in operations.iter().copied().enumerate() {

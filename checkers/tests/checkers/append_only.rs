@@ -97,8 +97,9 @@ struct Append {
     offset: Option<usize>,
 }
 
-/// Whether one writer can have left this file before the moment `at`: every value begins before that, none comes before one that was
-/// flushed before it began, and those that were flushed before `at` are in their places.
+/// Whether one writer can have left this file before the moment `at`: every value begins before that, none
+/// comes before one that was flushed before it began, and those that were flushed before `at` are in their
+/// places.
 fn is_possible(file: &[usize], appends: &[Append], at: usize) -> bool {
     let in_order = |place: usize| {
         let this = appends[file[place]];

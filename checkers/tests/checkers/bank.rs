@@ -25,7 +25,8 @@ fn strict(text: &str) -> Verdict {
     Linearizable::new(models::Bank::new(FIRST_BALANCES)).check(&history(text), &Budget::unlimited())
 }
 
-/// `process` moves `amount` from account 0 to 1, as transfer `id`. The operation completes with the kind `end`.
+/// `process` moves `amount` from account 0 to 1, as transfer `id`. The operation completes with the kind
+/// `end`.
 fn transfer(process: u64, id: u64, amount: u64, end: &str) -> String {
     let value = format!(r#"{{"id":{id},"from":0,"to":1,"amount":{amount}}}"#);
     format!("{process} invoke transfer {value}\n{process} {end} transfer {value}\n")

@@ -1,4 +1,5 @@
-//! The checkers of banks against their definitions, read literally, and against an oracle that tries every order.
+//! The checkers of banks against their definitions, read literally, and against an oracle that tries every
+//! order.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -27,7 +28,8 @@ fn result(accounts: &Accounts) -> Value {
     Value::Object(accounts.iter().enumerate().map(line).collect())
 }
 
-/// The result of a read from a bank with a bug: the state at the call, with something left out, added, or miscounted.
+/// The result of a read from a bank with a bug: the state at the call, with something left out, added, or
+/// miscounted.
 fn wrong_result(accounts: &Accounts, one: u8, two: u8) -> Value {
     let mut accounts = accounts.clone();
     let place = usize::from(one) % accounts.len();
@@ -233,7 +235,8 @@ proptest! {
     #[test]
     fn a_linearizable_history_is_valid_for_the_weaker_checkers(choices in choices(16)) {
         let history = history(16, &choices);
-        // Most cases have no order. The budget suffices to find an order, but not to explain why there is none.
+        // Most cases have no order. The budget suffices to find an order, but not to explain why there is
+        // none.
         let checks = Cell::new(0);
         let expired = || checks.replace(checks.get() + 1) >= BUDGET_CHECKS;
         let check = |checker: &dyn Checker, budget: &Budget<'_>| checker.check(&history, budget).valid;

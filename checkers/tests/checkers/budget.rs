@@ -112,7 +112,8 @@ fn a_core_that_was_not_reduced_in_time_is_not_called_minimal() {
     assert_eq!(minimal(high), (Validity::Invalid, Some(false.into())));
 }
 
-/// A register that four clients read and write, with the values 0 to 4, as in Jepsen. The last tenth of the reads is wrong.
+/// A register that four clients read and write, with the values 0 to 4, as in Jepsen. The last tenth of the
+/// reads is wrong.
 fn few_values(events: usize) -> History {
     let (mut lines, mut value, mut random) = (Vec::new(), 0, 1_u64);
     let mut open = [None; 4];
@@ -148,7 +149,8 @@ fn an_impossible_read_of_a_value_that_is_written_often_has_a_small_core() {
         assert!(anomaly.because.starts_with("read -> "), "{}", anomaly.because);
         let end = *anomaly.events.last().unwrap();
         assert_eq!(history.op(end).unwrap().f, "read");
-        // The operations since that event have no order, whatever the value was then. Writes that were open may have happened.
+        // The operations since that event have no order, whatever the value was then. Writes that were open
+        // may have happened.
         let since = anomaly.details["since"].as_u64().unwrap();
         let (mut before, mut after) = (Vec::new(), Vec::new());
         for pair in history.pairs().filter(|pair| pair.invoke.index <= end) {

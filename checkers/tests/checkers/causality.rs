@@ -119,7 +119,8 @@ fn causal_reverse() {
     );
     assert_eq!(verdict.stats["unexplained"], 1);
     assert_can_be_drawn(&history(&text("[2,77]")), &verdict.anomalies[0]);
-    // If the outcome of the first write is unknown, it need not show. If that of the second is, it needs the first.
+    // If the outcome of the first write is unknown, it need not show. If that of the second is, it needs the
+    // first.
     assert_unknown(REVERSE, &text("[2]").replace("ok write 1", "info write 1"), "vacuous");
     let second = text("[2]").replace("ok write 2", "info write 2");
     assert_invalid(REVERSE, &second, &[("causal-reverse", &[0, 1, 2, 3, 4, 5])]);

@@ -1,4 +1,5 @@
-//! The checker of consensus against its definition, read literally: is there one value that explains every answer?
+//! The checker of consensus against its definition, read literally: is there one value that explains every
+//! answer?
 
 use std::collections::BTreeMap;
 

@@ -89,7 +89,8 @@ proptest! {
         epochs in prop::collection::vec(0..3_u8, 1..6),
         commits in prop::collection::vec((0..6_u8, 0..3_u8, 0..5_u8), 0..5),
     ) {
-        // A message of each epoch, and commits that succeed or may have. The processes have the numbers of the epochs.
+        // A message of each epoch, and commits that succeed or may have. The processes have the numbers of
+        // the epochs.
         let mut text: String = (0..3).map(|epoch| init(epoch, epoch)).collect();
         for (epoch, offset) in epochs.iter().zip(0..) {
             text += &send(*epoch, offset, offset + 10);

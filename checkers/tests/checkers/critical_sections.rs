@@ -1,4 +1,5 @@
-//! For each anomaly of critical sections and locks a bad history written by hand, and valid ones that resemble it.
+//! For each anomaly of critical sections and locks a bad history written by hand, and valid ones that
+//! resemble it.
 
 use rashomon_checkers::coordination::critical_sections::CriticalSections;
 use rashomon_checkers::linearizable::Linearizable;
@@ -20,7 +21,8 @@ fn two_sections(journal: &str) -> Verdict {
     ))
 }
 
-/// Two concurrent sections without a known outcome, a third that is acknowledged, and then a read of the journal.
+/// Two concurrent sections without a known outcome, a third that is acknowledged, and then a read of the
+/// journal.
 fn two_pending_sections(journal: &str) -> Verdict {
     check(&format!(
         "0 invoke work 1\n1 invoke work 2\n0 info work 1\n1 info work 2\n\

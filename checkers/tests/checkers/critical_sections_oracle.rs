@@ -71,8 +71,8 @@ fn explains(order: &Order, works: &BTreeMap<u64, Pair<'_>>, reads: &[Pair<'_>]) 
             Some(token) => (last, unknown) = (token, 0),
         }
     }
-    // Every effect has a moment: in this order, during its section, before the end of the reads that show it, and after
-    // the beginning of those that do not.
+    // Every effect has a moment: in this order, during its section, before the end of the reads that show it,
+    // and after the beginning of those that do not.
     let mut now = 0;
     for (place, (work, ..)) in journal.iter().enumerate() {
         let length = |read: &&Pair<'_>| read.completion.unwrap().value.as_array().unwrap().len();
@@ -109,7 +109,8 @@ enum Stage {
     Reading { snapshot: Option<Value> },
 }
 
-/// A history of sections at a resource, mostly correct, with a few wrong results, and a final read of the journal.
+/// A history of sections at a resource, mostly correct, with a few wrong results, and a final read of the
+/// journal.
 fn history(choices: &[(u8, u8, u8)], tokens: bool) -> History {
     let mut events: Vec<Op> = Vec::new();
     let mut push = |kind, process, f: &str, value| events.push(op(kind, process, f, value));

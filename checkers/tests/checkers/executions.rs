@@ -1,7 +1,8 @@
 //! An oracle for isolation levels: it tries every execution of a small history.
 //!
-//! An execution is an order of the committed transactions (arbitration), and says for each of them which earlier ones
-//! it sees (visibility). The levels are axioms on these two relations (Cerone, Bernardi and Gotsman 2015).
+//! An execution is an order of the committed transactions (arbitration), and says for each of them which
+//! earlier ones it sees (visibility). The levels are axioms on these two relations (Cerone, Bernardi and
+//! Gotsman 2015).
 
 use std::fmt::Debug;
 
@@ -29,8 +30,8 @@ pub(crate) trait OracleMicroOp: Sized {
     /// Whether it writes this key.
     fn writes(&self, key: usize) -> bool;
 
-    /// Whether each read returns what the last visible writer left, followed by the transaction's own writes so far.
-    /// `visible` has for each transaction the earlier ones that it sees, as bits.
+    /// Whether each read returns what the last visible writer left, followed by the transaction's own writes
+    /// so far. `visible` has for each transaction the earlier ones that it sees, as bits.
     fn reads_match_visibility(order: &[&Transaction<Self>], visible: &[u32]) -> bool;
 
     /// Whether each read returns what some earlier transaction left, or an own write of its transaction.
@@ -134,7 +135,8 @@ fn explains_at_level<M: OracleMicroOp>(
     })
 }
 
-/// Whether some execution explains the history at this level. Each transaction of unknown outcome may be part of it.
+/// Whether some execution explains the history at this level. Each transaction of unknown outcome may be part
+/// of it.
 pub(crate) fn is_explained<M: OracleMicroOp>(transactions: &[Transaction<M>], level: Level) -> bool {
     let of = |kind: Kind| transactions.iter().filter(move |one| one.kind == kind);
     let open: Vec<&Transaction<M>> = of(Kind::Info).collect();
@@ -161,7 +163,8 @@ fn permutations<'a, M>(
     })
 }
 
-/// Compares the verdict on every level with the oracle. A level may be unknown only if `may_be_unknown` says so.
+/// Compares the verdict on every level with the oracle. A level may be unknown only if `may_be_unknown` says
+/// so.
 pub(crate) fn compare<M: OracleMicroOp + Debug>(
     verdict: &Verdict,
     history: &History,

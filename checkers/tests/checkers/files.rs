@@ -1,4 +1,5 @@
-//! Files of a distributed file system: hand-written histories, and an oracle that tries every order of the writes.
+//! Files of a distributed file system: hand-written histories, and an oracle that tries every order of the
+//! writes.
 
 use std::collections::BTreeSet;
 
@@ -120,8 +121,8 @@ fn orders(left: &mut Vec<usize>, order: &mut Vec<usize>, found: &mut impl FnMut(
     })
 }
 
-/// Whether some order of the writes, in which each comes after those that had ended before it began, ends with `last`. Those of
-/// unknown outcome never end, and may be missing.
+/// Whether some order of the writes, in which each comes after those that had ended before it began, ends
+/// with `last`. Those of unknown outcome never end, and may be missing.
 fn can_be_last(writes: &[Write], last: usize) -> bool {
     let is_before = |one: &Write, other: &Write| one.is_ok && one.ends < other.begins;
     let mut needed: Vec<usize> =

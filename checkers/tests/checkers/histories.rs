@@ -27,10 +27,12 @@ pub(crate) fn op(kind: Kind, process: u64, f: &str, value: Value) -> Op {
     Op::new(Process::Client(process), kind, f, value)
 }
 
-/// A history of one object that works, with a few wrong results. Each operation takes effect between its call and its
-/// return: `apply` updates `state` and returns the result. Now and then the history has the result of `act` instead.
+/// A history of one object that works, with a few wrong results. Each operation takes effect between its call
+/// and its return: `apply` updates `state` and returns the result. Now and then the history has the result of
+/// `act` instead.
 ///
-/// Purely random results are impossible after a few operations. These histories are valid, or nearly, to the end.
+/// Purely random results are impossible after a few operations. These histories are valid, or nearly, to the
+/// end.
 pub(crate) fn observe<S>(
     processes: u64,
     ops: usize,
@@ -42,8 +44,8 @@ pub(crate) fn observe<S>(
     generate(processes, ops, choices, state, act, |state, f, argument| Some(apply(state, f, argument)))
 }
 
-/// A history of at most `ops` operations by `processes` clients, with random results. `act` turns three bytes into `f`,
-/// the value invoked and the value returned.
+/// A history of at most `ops` operations by `processes` clients, with random results. `act` turns three bytes
+/// into `f`, the value invoked and the value returned.
 pub(crate) fn random_results(
     processes: u64,
     ops: usize,

@@ -1,4 +1,5 @@
-//! Every anomaly of transactions over lists: hand-written histories that show it, and similar ones that do not.
+//! Every anomaly of transactions over lists: hand-written histories that show it, and similar ones that do
+//! not.
 
 use rashomon_checkers::formats::{Format, read};
 use rashomon_checkers::isolation::{Isolated, Level, table};
@@ -25,8 +26,8 @@ fn names(verdict: &Verdict) -> Vec<&str> {
     names
 }
 
-/// The history has exactly these anomalies. The level `holds` holds, if one is given, and the level `violated` is
-/// violated.
+/// The history has exactly these anomalies. The level `holds` holds, if one is given, and the level
+/// `violated` is violated.
 fn assert_anomalies(anomalies: &[&str], holds: &str, violated: &str, text: &str) -> Verdict {
     let verdict = check(text);
     assert_eq!(names(&verdict), anomalies, "{text}\n{verdict:#?}");
@@ -441,7 +442,8 @@ fn an_exhausted_budget_is_unknown() {
 
 #[test]
 fn jepsen_histories_are_read_unchanged() {
-    // Write skew as people write it for Elle: without time and `f`, with keywords, and nil for the empty list.
+    // Write skew as people write it for Elle: without time and `f`, with keywords, and nil for the empty
+    // list.
     let text = "
         {:index 0 :type :invoke :process 0 :value [[:r 8 nil] [:append 9 1]]}
         {:index 1 :type :invoke :process 1 :value [[:r 9 nil] [:append 8 1]]}

@@ -30,8 +30,8 @@ fn list(order: &[&Transaction<MicroOp>], key: usize, through: Option<usize>) -> 
     order[..count].iter().flat_map(|transaction| appends(transaction, key)).collect()
 }
 
-/// Whether `is_right` accepts every read of a transaction. It gets the key, the list, and the own appends before the
-/// read.
+/// Whether `is_right` accepts every read of a transaction. It gets the key, the list, and the own appends
+/// before the read.
 fn all_reads(
     transaction: &Transaction<MicroOp>,
     mut is_right: impl FnMut(usize, &[i64], &[i64]) -> bool,
@@ -69,7 +69,8 @@ impl OracleMicroOp for MicroOp {
             all_reads(order[place], |key, shown, own| {
                 let seen = |other: &usize| visible[place] >> other & 1 == 1 && order[*other].writes(key);
                 let writer = (0..place).rev().find(seen);
-                // After an own append, it sees the version that it installs, which contains all earlier appends.
+                // After an own append, it sees the version that it installs, which contains all earlier
+                // appends.
                 let installed = (0..place).rev().find(|other| order[*other].writes(key));
                 (own.is_empty() || writer == installed)
                     && shown == [&list(order, key, writer)[..], own].concat()
@@ -128,8 +129,8 @@ fn the_oracle_checks_well_known_histories() {
 
 type Choice = (u8, u8, u8);
 
-/// A history of a database with many kinds of errors: snapshots may be old, reads may be older or newer than the
-/// snapshot, and appends may be inserted before others.
+/// A history of a database with many kinds of errors: snapshots may be old, reads may be older or newer than
+/// the snapshot, and appends may be inserted before others.
 fn history(choices: &[Choice]) -> History {
     let mut choices = choices.iter().copied();
     let mut next_choice = move || choices.next().unwrap_or_default();

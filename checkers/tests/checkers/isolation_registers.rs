@@ -96,7 +96,8 @@ fn a_transaction_that_sees_two_writers_shows_their_order() {
 
 #[test]
 fn causal_consistency_includes_what_others_saw() {
-    // Process 3 saw the write of 2, because it read from process 2. Process 4 read from process 3, and then read 1.
+    // Process 3 saw the write of 2, because it read from process 2. Process 4 read from process 3, and then
+    // read 1.
     let text = "0 ok x:=1\n1 ok x:=2\n2 ok x==2 y:=1\n3 ok y==1 z:=1\n4 ok z==1 x==1\n5 ok x==1 u:=1\n6 ok u==1 x==2";
     let verdict = check(text);
     let [anomaly] = &verdict.anomalies[..] else { panic!("{verdict:#?}") };
@@ -185,8 +186,8 @@ fn snapshot_isolation_holds_where_transactions_are_not_serializable() {
     assert_eq!(verdict.stats["levels"]["serializable"]["plain"], "violated");
 }
 
-/// A database where each transaction reads two keys from a snapshot, and writes a third if it did not change since.
-/// With `forks`, some read one key from the snapshot and the other later.
+/// A database where each transaction reads two keys from a snapshot, and writes a third if it did not change
+/// since. With `forks`, some read one key from the snapshot and the other later.
 fn snapshot_database(forks: bool) -> History {
     let mut random = 7_u64;
     let mut below = |limit: u64| {

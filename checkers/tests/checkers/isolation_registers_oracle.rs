@@ -26,8 +26,8 @@ fn last_write(transaction: &Transaction<MicroOp>, key: usize) -> Option<i64> {
     })
 }
 
-/// Whether `is_right` accepts every read of a transaction that ended ok. It gets the key, the value, and the own
-/// writes before the read.
+/// Whether `is_right` accepts every read of a transaction that ended ok. It gets the key, the value, and the
+/// own writes before the read.
 fn all_reads(
     transaction: &Transaction<MicroOp>,
     mut is_right: impl FnMut(usize, Option<i64>, &[i64]) -> bool,
@@ -81,8 +81,8 @@ impl OracleMicroOp for MicroOp {
         })
     }
 
-    /// Registers do not show the order of writes, so each value only has to be written by some transaction. And the
-    /// versions need an order in which those of a transaction follow the ones that it read before.
+    /// Registers do not show the order of writes, so each value only has to be written by some transaction.
+    /// And the versions need an order in which those of a transaction follow the ones that it read before.
     fn reads_are_written(order: &[&Transaction<MicroOp>], all: &[Transaction<MicroOp>]) -> bool {
         let written = |key: usize, value: i64| {
             all.iter().flat_map(|one| &one.micro_ops).any(
@@ -214,7 +214,8 @@ fn compare(history: &History) -> Result<(), TestCaseError> {
     crate::executions::compare::<MicroOp>(&verdict, history, |level| is_open(level.isolation))
 }
 
-/// The same history, but each value that is a multiple of 3 is another one. So some keys have repeated values.
+/// The same history, but each value that is a multiple of 3 is another one. So some keys have repeated
+/// values.
 fn with_repeated_values(history: &History) -> History {
     let repeated = |value: &Value| match value.as_i64() {
         Some(number) if number % 3 == 0 => json!(number - 2),

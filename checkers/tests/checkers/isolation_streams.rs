@@ -1,4 +1,5 @@
-//! Files of transactions that are checked while they are read, compared with the verdict on the whole history.
+//! Files of transactions that are checked while they are read, compared with the verdict on the whole
+//! history.
 
 use proptest::prelude::*;
 use rashomon_checkers::formats::{Format, Preview, read, write_edn};

@@ -8,8 +8,8 @@ use rashomon_checkers::{Budget, Checker};
 use rashomon_core::{History, Kind, Op, Validity};
 use serde_json::json;
 
-/// Below this number of operations the oracle tries every order, even if it leads to a configuration that was visited
-/// before.
+/// Below this number of operations the oracle tries every order, even if it leads to a configuration that was
+/// visited before.
 const FEW: usize = 7;
 
 /// An operation as the oracle sees it.
@@ -20,8 +20,9 @@ struct Operation<A> {
     ret: Option<u64>,
 }
 
-/// Whether some order of the operations on one key explains them. Tries every order that real time allows, with every
-/// subset of the pending operations. All operations are relaxed except those whose invocations are in `keep`, if given.
+/// Whether some order of the operations on one key explains them. Tries every order that real time allows,
+/// with every subset of the pending operations. All operations are relaxed except those whose invocations are
+/// in `keep`, if given.
 fn has_order<M: DataType>(mut model: M, history: &History, keep: Option<&[u64]>) -> bool {
     let mut operations = Vec::new();
     for pair in history.pairs().filter(|pair| pair.outcome() != Kind::Fail) {
@@ -70,8 +71,8 @@ fn search<M: DataType>(
     false
 }
 
-/// Asserts that the checker agrees with the oracle, and that a core is minimal: with all other operations relaxed there
-/// is no order, and with any one operation of the core relaxed too there is one.
+/// Asserts that the checker agrees with the oracle, and that a core is minimal: with all other operations
+/// relaxed there is no order, and with any one operation of the core relaxed too there is one.
 pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
     checker: &Linearizable<M>,
     model: &M,

@@ -185,7 +185,8 @@ fn most_explained(taken: &[(u64, Value)], enqueues: &mut Vec<(u64, Value)>) -> u
     best
 }
 
-/// Whether some operation found the queue empty although more elements are missing than pending dequeues explain.
+/// Whether some operation found the queue empty although more elements are missing than pending dequeues
+/// explain.
 fn lost(history: &History) -> bool {
     let taken = taken(history);
     // The elements that `act` may enqueue.
@@ -251,7 +252,8 @@ proptest! {
         let acknowledged = history.pairs().any(|pair| pair.invoke.f == "enqueue" && pair.outcome() == Kind::Ok);
         prop_assert!(acknowledged || verdict.valid != Validity::Valid);
         if verdict.valid == Validity::Valid {
-            // All acknowledged elements were dequeued, except for as many as dequeues without an answer may have taken.
+            // All acknowledged elements were dequeued, except for as many as dequeues without an answer may
+            // have taken.
             let is = |pair: &Pair<'_>, f: &str, outcome| pair.invoke.f == f && pair.outcome() == outcome;
             let missing = history.pairs().filter(|pair| {
                 is(pair, "enqueue", Kind::Ok) && !taken.iter().any(|(_, value)| *value == pair.invoke.value)

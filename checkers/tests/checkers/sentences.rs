@@ -1,5 +1,5 @@
-//! The explanations of violations of collections: for each kind of minimal core a history written by hand, and valid
-//! histories that resemble it.
+//! The explanations of violations of collections: for each kind of minimal core a history written by hand,
+//! and valid histories that resemble it.
 
 use rashomon_checkers::linearizable::models::{
     Counter, ElementSet, GrowOnlyList, GrowOnlySet, MultiRegister, PriorityQueue, Queue, Stack,

@@ -126,7 +126,8 @@ fn what_cannot_be_checked_is_unknown() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases(1000)))]
 
-    /// A right output gets a few changes. A client reads its beginning before the last record is sent, and then all of it.
+    /// A right output gets a few changes. A client reads its beginning before the last record is sent, and
+    /// then all of it.
     #[test]
     fn it_agrees_with_a_comparison_of_all_entries(
         records in prop::collection::vec((0..300_u64, 0..6_usize, any::<bool>()), 1..5),

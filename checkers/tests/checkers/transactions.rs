@@ -6,11 +6,11 @@ use serde_json::json;
 
 /// The history that the text describes: a transaction a line, `process outcome micro-op...`.
 ///
-/// `x+1` appends 1 to x, `x=1,2` reads [1, 2] from x, and `x=` reads the empty list. `x:=1` writes a register, and
-/// `x==1` or `x==nil` reads one.
+/// `x+1` appends 1 to x, `x=1,2` reads [1, 2] from x, and `x=` reads the empty list. `x:=1` writes a
+/// register, and `x==1` or `x==nil` reads one.
 ///
-/// Transactions are concurrent. A line `--` separates those that end before it from those that begin after it.
-/// Transactions with the outcome `ok~` end last of all.
+/// Transactions are concurrent. A line `--` separates those that end before it from those that begin after
+/// it. Transactions with the outcome `ok~` end last of all.
 pub(crate) fn transactions(text: &str) -> History {
     let mut ops: Vec<Op> = Vec::new();
     let mut last = Vec::new();
@@ -58,8 +58,8 @@ fn micro_op(word: &str) -> Value {
     }
 }
 
-/// A generated history of transactions over lists. If `stale` is not 0, one of so many transactions reads each key, to
-/// which it does not append, without its last element.
+/// A generated history of transactions over lists. If `stale` is not 0, one of so many transactions reads
+/// each key, to which it does not append, without its last element.
 pub(crate) fn generated_lists(operations: u64, clients: u64, open_per_mille: u64, stale: u64) -> History {
     let config = HistoryConfig { operations, clients, open_per_mille, seed: Seed(2) };
     let mut ops: Vec<Op> = HistoryKind::ListAppend.generate(config, None).collect();

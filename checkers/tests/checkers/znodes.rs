@@ -190,8 +190,8 @@ const PATHS: [&str; 2] = ["/a", "/b"];
 /// The value, version and last change of each node.
 type Tree = BTreeMap<&'static str, (i64, u64, u64)>;
 
-/// One step of an execution: its client, what it does and where, how old the state is that it reads, and whether the answer
-/// is lost.
+/// One step of an execution: its client, what it does and where, how old the state is that it reads, and
+/// whether the answer is lost.
 type Step = (u64, u8, usize, u64, bool);
 
 /// An answer: the operation, the path, the state, and the rest.
@@ -209,7 +209,8 @@ struct Event {
     announced: BTreeSet<&'static str>,
 }
 
-/// Executes the steps on a correct tree without ephemeral nodes. Writes that are impossible there are left out.
+/// Executes the steps on a correct tree without ephemeral nodes. Writes that are impossible there are left
+/// out.
 fn execute(steps: &[Step]) -> Vec<Event> {
     let mut states = vec![Tree::new()];
     // For each session the state that it has seen, and its watches.
@@ -283,8 +284,8 @@ fn history(events: &[Event]) -> History {
     History::new(ops).unwrap()
 }
 
-/// Whether a correct tree can give these answers, if all writes have one: replays them in the order of their zxids, and
-/// compares every answer with the state that it names.
+/// Whether a correct tree can give these answers, if all writes have one: replays them in the order of their
+/// zxids, and compares every answer with the state that it names.
 fn is_explained(events: &[Event]) -> bool {
     let writes: Vec<&Event> = events.iter().filter(|event| event.f != "get").collect();
     // They do not overlap, so their order is that of time.

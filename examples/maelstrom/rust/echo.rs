@@ -1,5 +1,5 @@
-//! Workload echo. The bug `late` repeats the request before this one, `chatter` writes more than messages to standard output,
-//! and `crash` ends the program at its first request.
+//! Workload echo. The bug `late` repeats the request before this one, `chatter` writes more than messages to
+//! standard output, and `crash` ends the program at its first request.
 
 use serde_json::{Value, json};
 

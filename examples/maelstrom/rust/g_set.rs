@@ -1,4 +1,5 @@
-//! Workload g-set: nodes send each other their sets. The bug `replace` takes over a set instead of merging it.
+//! Workload g-set: nodes send each other their sets. The bug `replace` takes over a set instead of merging
+//! it.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! Small programs for `rashomon maelstrom test`: one for each workload, each with a bug on request.
 //!
-//! The first argument names the program, and the second one the bug that it makes, if any. Without Rashomon's own crates,
-//! they are what a user would write.
+//! The first argument names the program, and the second one the bug that it makes, if any. Without Rashomon's
+//! own crates, they are what a user would write.
 
 #![expect(unreachable_pub, reason = "the words `pub(crate)` would only distract in a small program")]
 

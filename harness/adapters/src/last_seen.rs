@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The number of the last change that each client has seen, by its `session`. The clients of all nodes share it: a client that
-/// asks another node must not go back in time.
+/// The number of the last change that each client has seen, by its `session`. The clients of all nodes share
+/// it: a client that asks another node must not go back in time.
 #[derive(Clone, Debug, Default)]
 pub struct LastSeen(Arc<Mutex<BTreeMap<u64, i64>>>);
 

@@ -8,7 +8,8 @@ use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError};
 use crate::template::Template;
 
-/// The fields that every request has, whatever its type. Together they are the same for every attempt of one operation.
+/// The fields that every request has, whatever its type. Together they are the same for every attempt of one
+/// operation.
 const COMMON: [&str; 2] = ["session", "sequence"];
 
 /// In the example of a reply, this field says that the system file chooses the fields.

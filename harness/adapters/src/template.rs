@@ -102,7 +102,8 @@ impl Template {
     }
 }
 
-/// A JSON value with placeholders in its strings. A string that is nothing but one placeholder stands for the JSON value itself.
+/// A JSON value with placeholders in its strings. A string that is nothing but one placeholder stands for the
+/// JSON value itself.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum JsonTemplate {
     /// A value without placeholders.

@@ -1,7 +1,8 @@
-//! A message broker for the workload `ack-queue`, which answers every fifth request with an error after carrying it out.
+//! A message broker for the workload `ack-queue`, which answers every fifth request with an error after
+//! carrying it out.
 //!
-//! `broker correct ADDRESS` serves requests over HTTP, and `broker lossy ADDRESS` also drops every 20th message.
-//! `broker client ADDRESS` is a client for `[client.command]`.
+//! `broker correct ADDRESS` serves requests over HTTP, and `broker lossy ADDRESS` also drops every 20th
+//! message. `broker client ADDRESS` is a client for `[client.command]`.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
@@ -23,7 +24,8 @@ struct Broker {
 }
 
 impl Broker {
-    /// Carries out `/enqueue/KEY/VALUE`, `/receive/KEY` or `/ack/KEY/RECEIPT`. Returns the reply, unless it is an error.
+    /// Carries out `/enqueue/KEY/VALUE`, `/receive/KEY` or `/ack/KEY/RECEIPT`. Returns the reply, unless it
+    /// is an error.
     fn handle(&mut self, path: &str) -> Option<Value> {
         let mut parts = path.split('/').skip(1);
         let (kind, queue) = (parts.next()?, self.queues.entry(parts.next()?.to_owned()).or_default());

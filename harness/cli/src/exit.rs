@@ -7,7 +7,8 @@ use rashomon_run::{PlanError, RunError};
 
 /// How the program ends, from good to bad: of several runs the worst decides.
 ///
-/// No other code reaches the shell. A panic's 101, clap's 2 and a returned error's 1 could be mistaken for verdicts.
+/// No other code reaches the shell. A panic's 101, clap's 2 and a returned error's 1 could be mistaken for
+/// verdicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Exit {
     /// Everything is valid, or a command without a verdict succeeded.

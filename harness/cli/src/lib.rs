@@ -1,6 +1,7 @@
 //! The `rashomon` program: runs a distributed system under faults and checks what its clients saw.
 //!
-//! It is a library, so that another program can have all its commands for its own systems, workloads and checkers:
+//! It is a library, so that another program can have all its commands for its own systems, workloads and
+//! checkers:
 //!
 //! ```no_run
 //! # use rashomon_systems::echo::Echo as Mine;

@@ -1,15 +1,20 @@
 //! The outcome rules: how the attempts of an op decide what its outcome is.
 //!
-//! An op has a deadline. Until then it makes attempts on one node after the other, all with the same session and sequence.
+//! An op has a deadline. Until then it makes attempts on one node after the other, all with the same session
+//! and sequence.
 //!
 //! - The op is `ok` if an attempt succeeds.
 //! - It is a *mismatch* if a node answers that its precondition does not hold, as for a compare-and-set.
-//! - It is `fail` only if *every* attempt definitely failed. After one indeterminate attempt it is `info`, whatever later attempts
-//!   return. The exception is a system that remembers sessions: there, a later attempt may still *answer* the request.
-//! - An attempt definitely failed if the connection was refused, or if an error code promises that nothing was started.
-//! - An attempt is indeterminate after a reset, an end of stream, a timeout after connecting, or a reply that cannot be parsed.
+//! - It is `fail` only if *every* attempt definitely failed. After one indeterminate attempt it is `info`,
+//!   whatever later attempts return. The exception is a system that remembers sessions: there, a later
+//!   attempt may still *answer* the request.
+//! - An attempt definitely failed if the connection was refused, or if an error code promises that nothing
+//!   was started.
+//! - An attempt is indeterminate after a reset, an end of stream, a timeout after connecting, or a reply that
+//!   cannot be parsed.
 //! - An indeterminate read is `fail`, because it has no effect.
-//! - A complete reply that claims success and has impossible content is *malformed*. It ends the op, and is a violation.
+//! - A complete reply that claims success and has impossible content is *malformed*. It ends the op, and is a
+//!   violation.
 //!
 //! [`Attempts`] implements these rules as a state machine without sockets or clocks.
 
@@ -28,7 +33,8 @@ pub struct Policy {
     pub attempt: Duration,
     /// The pause after every node has refused, before they are tried again.
     pub pause: Duration,
-    /// Whether the system remembers its answer to each (session, sequence) and returns it for a repeated request.
+    /// Whether the system remembers its answer to each (session, sequence) and returns it for a repeated
+    /// request.
     pub sessions: bool,
 }
 

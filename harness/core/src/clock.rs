@@ -1,8 +1,9 @@
 //! The clocks of a node's machine, and how they can be wrong.
 //!
-//! A machine has two clocks. The *wall clock* shows the time of day. It can be set, so it can jump in both directions. The
-//! *monotonic clock* shows how much time has passed. It cannot be set, but it may run fast or slow, and then the wall clock does
-//! too. Timers follow the monotonic clock. So a jump fires no timer, and a drift affects every timer.
+//! A machine has two clocks. The *wall clock* shows the time of day. It can be set, so it can jump in both
+//! directions. The *monotonic clock* shows how much time has passed. It cannot be set, but it may run fast or
+//! slow, and then the wall clock does too. Timers follow the monotonic clock. So a jump fires no timer, and a
+//! drift affects every timer.
 //!
 //! Both are functions of the run's time, which every world knows. Nothing here reads a clock.
 

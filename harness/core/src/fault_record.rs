@@ -1,11 +1,11 @@
 //! Tracks the active faults and their effects.
 //!
-//! Every world keeps one [`FaultRecord`] and implements [`FaultActions`]. The record decides which actions a disruption
-//! needs, and when the last fault of a node is healed. The world only carries the actions out.
+//! Every world keeps one [`FaultRecord`] and implements [`FaultActions`]. The record decides which actions a
+//! disruption needs, and when the last fault of a node is healed. The world only carries the actions out.
 //!
-//! A fault *took effect* when something depended on what it broke: it changed a message, a request or message needed a
-//! process that was dead or paused, a sync took longer, or a node used a wrong clock. Worlds count these events for each
-//! node, and the record compares the counts from before and after the fault.
+//! A fault *took effect* when something depended on what it broke: it changed a message, a request or message
+//! needed a process that was dead or paused, a sync took longer, or a node used a wrong clock. Worlds count
+//! these events for each node, and the record compares the counts from before and after the fault.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,8 +42,8 @@ pub trait FaultActions: World {
     /// Sets the added delay of each sync of a node; `None` removes the delay.
     fn set_disk(&mut self, node: NodeId, delay: Option<DurationRange>);
 
-    /// Leaves no space on a node's disk but the last block, or frees it again. Returns whether the node has used up that block
-    /// in the meantime.
+    /// Leaves no space on a node's disk but the last block, or frees it again. Returns whether the node has
+    /// used up that block in the meantime.
     fn fill_disk(&mut self, node: NodeId, _full: bool) -> Result<bool, WorldError> {
         Err(WorldError::Node { node, reason: "it has no disk that can be full".to_owned() })
     }
@@ -229,7 +229,8 @@ impl FaultRecord {
         !self.active.is_empty()
     }
 
-    /// Whether an active fault may keep the cluster from working. A restart does not, once its node runs again.
+    /// Whether an active fault may keep the cluster from working. A restart does not, once its node runs
+    /// again.
     pub fn is_disruptive(&self) -> bool {
         self.active().any(|(_, kind)| !matches!(kind.spec().downtime, Downtime::Restart | Downtime::Rolling))
     }
@@ -380,7 +381,8 @@ impl ActiveFault {
                 Impact::new(kind, [(Counter::Messages, messages), (Counter::Processes, processes)])
             }
             Disruption::Kill { nodes } | Disruption::PowerOff { nodes } | Disruption::Wipe { nodes } => {
-                // Measured before the nodes start: how much they miss until they are ready depends on the machine.
+                // Measured before the nodes start: how much they miss until they are ready depends on the
+                // machine.
                 let impact = self.impact_of_downtime(world);
                 for node in nodes {
                     if !world.faults().keeps_dead(*node) {

@@ -1,8 +1,8 @@
 //! Histories: the file format, and which completion belongs to which invocation.
 //!
-//! A history file consists of JSON lines. The first is the [`HEADER`], and every other is an [`Op`]. The file is written during
-//! the run. So a run that was killed leaves a prefix, and its last line may be incomplete. [`History::read`] then drops that
-//! line, and [`History::torn`] returns true.
+//! A history file consists of JSON lines. The first is the [`HEADER`], and every other is an [`Op`]. The file
+//! is written during the run. So a run that was killed leaves a prefix, and its last line may be incomplete.
+//! [`History::read`] then drops that line, and [`History::torn`] returns true.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;

@@ -7,8 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::ParseError;
 
-/// A node of the system under test, written `n1`, or [`NodeId::CLIENTS`]. Nodes are numbered from 1, except that programs for
-/// Maelstrom may expect to be numbered from 0.
+/// A node of the system under test, written `n1`, or [`NodeId::CLIENTS`]. Nodes are numbered from 1, except
+/// that programs for Maelstrom may expect to be numbered from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u16);
 
@@ -99,8 +99,8 @@ impl fmt::Display for Link {
 
 /// Performs ops: a client process, or the nemesis.
 ///
-/// A client process has one op at a time. After an `info` its op may still be running, so the process retires and its thread
-/// continues as a new process. In JSON it is an integer, or the string `"nemesis"`.
+/// A client process has one op at a time. After an `info` its op may still be running, so the process retires
+/// and its thread continues as a new process. In JSON it is an integer, or the string `"nemesis"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Process {
     /// A logical single-threaded client.

@@ -26,8 +26,9 @@ enum Check<P> {
 
 /// A predicate over the probes of all nodes, checked after each of them.
 ///
-/// A missing probe must never violate it: a process that dies may lose its last probes. The probes of one node come in
-/// the order it emitted them, those of different nodes in any order, so only their times may be compared.
+/// A missing probe must never violate it: a process that dies may lose its last probes. The probes of one
+/// node come in the order it emitted them, those of different nodes in any order, so only their times may be
+/// compared.
 ///
 /// An invariant that holds [once the system has recovered](Invariant::once_recovered) is a predicate over the
 /// status of all nodes.
@@ -47,7 +48,8 @@ impl<P> Invariant<P> {
         Invariant { name, promise, needs_timely_nodes: false, check }
     }
 
-    /// An invariant whose `check` sees each probe with its time and node, and returns an error that says what is wrong.
+    /// An invariant whose `check` sees each probe with its time and node, and returns an error that says what
+    /// is wrong.
     pub fn new(
         name: &'static str,
         promise: &'static str,
@@ -59,8 +61,8 @@ impl<P> Invariant<P> {
     /// An invariant that faults may break temporarily, but that must hold after the last fault. It detects a
     /// system that works but has lost its fault tolerance, for example because a replica never caught up.
     ///
-    /// `check` sees the [status](crate::Node::status) of every node that reports one. A violation counts if it lasts. Only
-    /// simulations can check this, since the status of a process is in its memory.
+    /// `check` sees the [status](crate::Node::status) of every node that reports one. A violation counts if
+    /// it lasts. Only simulations can check this, since the status of a process is in its memory.
     pub fn once_recovered(
         name: &'static str,
         promise: &'static str,

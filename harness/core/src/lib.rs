@@ -1,11 +1,12 @@
 //! The vocabulary of Rashomon.
 //!
-//! All other crates use these types: what a client did ([`Op`], [`History`]), what a node is ([`Node`], [`Protocol`],
-//! [`System`]), what can go wrong ([`Fault`], [`switch`]), what happens next ([`Generator`]), where it happens ([`World`]), and
-//! the result of a check ([`Verdict`]).
+//! All other crates use these types: what a client did ([`Op`], [`History`]), what a node is ([`Node`],
+//! [`Protocol`], [`System`]), what can go wrong ([`Fault`], [`switch`]), what happens next ([`Generator`]),
+//! where it happens ([`World`]), and the result of a check ([`Verdict`]).
 //!
-//! Invariant: nothing in this crate reads a clock, opens a socket or a file, or starts a thread. Time is an argument, and all
-//! random numbers descend from the run's [`Seed`]. So the same code works with real processes and in virtual time.
+//! Invariant: nothing in this crate reads a clock, opens a socket or a file, or starts a thread. Time is an
+//! argument, and all random numbers descend from the run's [`Seed`]. So the same code works with real
+//! processes and in virtual time.
 
 mod id;
 mod seed;

@@ -6,8 +6,8 @@
 /// Types that only wrap a value.
 const WRAPPERS: [&str; 6] = ["Some", "String", "Number", "Bool", "Array", "Object"];
 
-/// Removes Rust's notation from the values in a text: `Vote { term: Term(3), for: Some(n2) }` becomes `Vote (term: 3, for: n2)`.
-/// Other words and quoted strings stay as they are.
+/// Removes Rust's notation from the values in a text: `Vote { term: Term(3), for: Some(n2) }` becomes
+/// `Vote (term: 3, for: n2)`. Other words and quoted strings stay as they are.
 pub fn plain(mut rest: &str) -> String {
     let mut text = String::new();
     // The closing text for each open bracket.

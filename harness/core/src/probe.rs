@@ -1,10 +1,11 @@
 //! Probes: reports of a node about its own state. Only the harness reads them, never another node.
 //!
-//! The probes of a system are one enum with named fields, so an invariant matches on types and a renamed field does not
-//! compile. The rest of the harness does not know that enum: it carries an [`AnyProbe`], and reads it as a
-//! [`ProbeRecord`] where a plan, a file or a drawing names probes by text.
+//! The probes of a system are one enum with named fields, so an invariant matches on types and a renamed
+//! field does not compile. The rest of the harness does not know that enum: it carries an [`AnyProbe`], and
+//! reads it as a [`ProbeRecord`] where a plan, a file or a drawing names probes by text.
 //!
-//! A program has no such enum. Its probes are *events*: records that it reports itself, or that the harness observes from outside.
+//! A program has no such enum. Its probes are *events*: records that it reports itself, or that the harness
+//! observes from outside.
 
 use std::any::Any;
 use std::fmt::{self, Debug};
@@ -89,7 +90,8 @@ impl<P: Probe> ErasedProbe for P {
 #[derive(Debug)]
 struct Event {
     record: ProbeRecord,
-    /// Set if the harness has found a new leader. A program may have an event `leader` too, with terms of its own.
+    /// Set if the harness has found a new leader. A program may have an event `leader` too, with terms of its
+    /// own.
     term: Option<u64>,
 }
 
@@ -201,7 +203,8 @@ impl ProbeKind {
         let mut kinds: Vec<ProbeKind> = Vec::new();
         let mut variant = 0;
         loop {
-            // Deserialising names the variants and, for the chosen one, its fields. It then stops with an error.
+            // Deserialising names the variants and, for the chosen one, its fields. It then stops with an
+            // error.
             let _ = P::deserialize(Schema { variant, kinds: &mut kinds });
             variant += 1;
             if variant >= kinds.len() {

@@ -3,10 +3,10 @@
 //! # The law of effects
 //!
 //! A node's effects happen in the order in which it emits them. A [`persist`](Context::persist) or
-//! [`checkpoint`](Context::checkpoint) holds back every message, reply and probe emitted after it, in that step *and in
-//! later steps*, until the record is durable. So safety reads as line order: when the power fails before a `persist` is
-//! durable, nothing below that line has happened. Timers are the node's own memory and visible to no one else; they
-//! act at once.
+//! [`checkpoint`](Context::checkpoint) holds back every message, reply and probe emitted after it, in that
+//! step *and in later steps*, until the record is durable. So safety reads as line order: when the power
+//! fails before a `persist` is durable, nothing below that line has happened. Timers are the node's own
+//! memory and visible to no one else; they act at once.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -19,9 +19,9 @@ use crate::{BugInfo, NodeId, Probe, Rng, Time};
 
 /// The types that the nodes of one system exchange.
 ///
-/// Messages and records are JSON on the wire and on disk, so that people can read a message journal and a log. An
-/// encoded message must stay below 8 KiB: a default socket buffer silently drops what is larger than a few packets. A
-/// protocol therefore sends large state in chunks.
+/// Messages and records are JSON on the wire and on disk, so that people can read a message journal and a
+/// log. An encoded message must stay below 8 KiB: a default socket buffer silently drops what is larger than
+/// a few packets. A protocol therefore sends large state in chunks.
 pub trait Protocol: Sized + 'static {
     /// A message between nodes. It may be lost, duplicated, delayed and reordered.
     type Message: Clone + Debug + Serialize + DeserializeOwned + Send;
@@ -129,7 +129,8 @@ impl<'a, P: Protocol> Context<'a, P> {
         effects
     }
 
-    /// A step that never ends crashes its node. Otherwise it would fill the memory, and a simulation would have no verdict.
+    /// A step that never ends crashes its node. Otherwise it would fill the memory, and a simulation would
+    /// have no verdict.
     fn emit(&mut self, effect: Effect<P>) {
         const MAX_EFFECTS: usize = 1_000_000;
         assert!(self.effects.len() < MAX_EFFECTS, "an endless loop: {MAX_EFFECTS} effects in one step");
@@ -165,7 +166,8 @@ impl<'a, P: Protocol> Context<'a, P> {
         self.emit(Effect::Reply(ticket, Ok(reply)));
     }
 
-    /// Answers a request with an error. A definite code promises that the request has no effect, now or later.
+    /// Answers a request with an error. A definite code promises that the request has no effect, now or
+    /// later.
     pub fn refuse(&mut self, ticket: Ticket, error: RpcError) {
         self.emit(Effect::Reply(ticket, Err(error)));
     }
@@ -175,7 +177,8 @@ impl<'a, P: Protocol> Context<'a, P> {
         self.emit(Effect::SetTimer(timer, after));
     }
 
-    /// Sets a timer that stands for a computation, such as a task. It takes longer if it begins on a slow node.
+    /// Sets a timer that stands for a computation, such as a task. It takes longer if it begins on a slow
+    /// node.
     pub fn work(&mut self, timer: P::Timer, usually: Duration) {
         self.set_timer(timer, usually * self.slowdown.into());
     }
@@ -203,8 +206,8 @@ pub trait Node<P: Protocol>: Send {
     fn status(&self) -> Option<P::Probe> {
         None
     }
-    /// A client sends a request. The node answers the ticket at most once, now or later. In a simulation, a second answer
-    /// is a crash.
+    /// A client sends a request. The node answers the ticket at most once, now or later. In a simulation, a
+    /// second answer is a crash.
     fn on_request(&mut self, ticket: Ticket, _request: P::Request, cx: &mut Context<'_, P>) {
         cx.refuse(ticket, RpcError::wrong_role());
     }

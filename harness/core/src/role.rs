@@ -8,7 +8,8 @@ use crate::{BootError, FaultKind, NodeId};
 
 /// A part that some nodes of a system play: `lock-server`, `coordinator`, `participant`.
 ///
-/// Nodes are assigned in order: the first role takes as many as it may, and leaves enough for the roles after it.
+/// Nodes are assigned in order: the first role takes as many as it may, and leaves enough for the roles after
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct RoleInfo {
     /// The name that plans use.

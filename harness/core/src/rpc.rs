@@ -1,8 +1,9 @@
 //! Requests and replies between clients and nodes: JSON with Maelstrom's conventions.
 //!
-//! Each is one JSON object with a `type`. A request has a number, `msg_id`, which its reply repeats as `in_reply_to`. A request
-//! may also have `session` and `sequence`, which are the same for every attempt of one op. A system that remembers the last
-//! reply of each session can answer a repeated request without executing it twice.
+//! Each is one JSON object with a `type`. A request has a number, `msg_id`, which its reply repeats as
+//! `in_reply_to`. A request may also have `session` and `sequence`, which are the same for every attempt of
+//! one op. A system that remembers the last reply of each session can answer a repeated request without
+//! executing it twice.
 
 use std::fmt;
 

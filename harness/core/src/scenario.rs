@@ -16,8 +16,8 @@ pub struct Recovery {
     /// Whether `timeout` is only a default, which grows if the first start is slow.
     #[serde(skip)]
     pub is_adaptive: bool,
-    /// How often each key is read through each node. If nodes differ, one pass can be explained by a write of unknown outcome
-    /// that takes effect between two reads.
+    /// How often each key is read through each node. If nodes differ, one pass can be explained by a write of
+    /// unknown outcome that takes effect between two reads.
     pub passes: usize,
 }
 
@@ -32,8 +32,8 @@ impl Recovery {
 
 /// Faults with an expectation. A scenario follows the faults of the plan, and has its own row in the verdict.
 ///
-/// A system lists its scenarios in [`SystemInfo::scenarios`](crate::SystemInfo::scenarios). [`Scenario::summary`] says what
-/// each expects.
+/// A system lists its scenarios in [`SystemInfo::scenarios`](crate::SystemInfo::scenarios).
+/// [`Scenario::summary`] says what each expects.
 #[derive(Clone, Copy, Debug)]
 pub enum Scenario {
     /// Supported by every system.

@@ -10,15 +10,16 @@ pub type Rng = rand_chacha::ChaCha8Rng;
 
 /// The number from which all random numbers of a run descend.
 ///
-/// Each component has a seed of its own, which is split off by name. So an additional draw in one component never changes the
-/// draws of another.
+/// Each component has a seed of its own, which is split off by name. So an additional draw in one component
+/// never changes the draws of another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seed(pub u64);
 
 impl Seed {
     /// The seed of a component of the run.
     pub fn split(self, component: &str) -> Seed {
-        // FNV-1a over the name, then the finaliser of SplitMix64. Unlike the hasher of `std`, they never change.
+        // FNV-1a over the name, then the finaliser of SplitMix64. Unlike the hasher of `std`, they never
+        // change.
         let name = component.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
         });

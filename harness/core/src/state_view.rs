@@ -24,13 +24,15 @@ const LEAST_PARTS: u32 = 50;
 pub enum LaneState {
     /// A number that usually rises, such as an offset. It is drawn as a curve.
     Quantity(u64),
-    /// Anything else. If it begins with a name and a number, such as `n2` or `group 2`, it has the colour of this number.
+    /// Anything else. If it begins with a name and a number, such as `n2` or `group 2`, it has the colour of
+    /// this number.
     Text(String),
     /// The owners of the segments of a ring.
     Ring {
         /// The state in words: `ring 3: n1 n2 n4`.
         text: String,
-        /// The owners of equal parts, clockwise, separated by spaces: `n1 n1 n3+n4 -`. A part may have several owners, or none.
+        /// The owners of equal parts, clockwise, separated by spaces: `n1 n1 n3+n4 -`. A part may have
+        /// several owners, or none.
         owners: String,
     },
     /// An event, or several in close succession. It is drawn as a mark.

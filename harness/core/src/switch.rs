@@ -1,12 +1,12 @@
 //! Decides the fate of each message between nodes, and between clients and nodes.
 //!
-//! Every network, real or simulated, asks the same [`Switch`]. Its decision depends only on the seed, the rules, the link
-//! and how many messages the link carried before, and never on traffic elsewhere. So under the same rules, the nth message
-//! of a link always has the same fate.
+//! Every network, real or simulated, asks the same [`Switch`]. Its decision depends only on the seed, the
+//! rules, the link and how many messages the link carried before, and never on traffic elsewhere. So under
+//! the same rules, the nth message of a link always has the same fate.
 //!
-//! A limited [`bandwidth`](LinkRule::bandwidth) is the exception. How long a message waits, and whether the queue is full,
-//! also depends on when the messages before it entered the link and on their sizes. All else that happens to the message
-//! stays the same.
+//! A limited [`bandwidth`](LinkRule::bandwidth) is the exception. How long a message waits, and whether the
+//! queue is full, also depends on when the messages before it entered the link and on their sizes. All else
+//! that happens to the message stays the same.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -225,7 +225,8 @@ impl Switch {
                 *self.affected.entry(*id).or_default() += 1;
                 continue;
             }
-            // Each message and fault has its own stream of draws, so one rule never changes what another draws.
+            // Each message and fault has its own stream of draws, so one rule never changes what another
+            // draws.
             let mut rng =
                 self.seed.split_number(component).split_number(sequence).split_number(u64::from(id.0)).rng();
             let mut one_of = |percent: u8| rng.random_range(0..100_u8) < percent;

@@ -174,8 +174,8 @@ pub struct SystemInfo {
     pub workloads: &'static [&'static str],
     /// Whether the system answers a repeated (session, sequence) from memory instead of running it twice.
     pub sessions: bool,
-    /// Whether a node answers every request sooner or later, even a bad one, unless its process ends first. A simulation
-    /// checks this.
+    /// Whether a node answers every request sooner or later, even a bad one, unless its process ends first. A
+    /// simulation checks this.
     pub always_answers: bool,
     /// The supported scenarios, besides those that the other fields imply.
     pub scenarios: &'static [Scenario],
@@ -195,10 +195,12 @@ pub struct SystemInfo {
     pub membership: bool,
     /// Faults such as `slow-node` and `wipe` that are among its default faults, and that its sweeps draw.
     pub extra_faults: &'static [FaultKind],
-    /// How long an eventually consistent system needs to converge once all faults are healed. The final reads wait for it.
+    /// How long an eventually consistent system needs to converge once all faults are healed. The final reads
+    /// wait for it.
     #[serde(with = "humantime_serde")]
     pub settle: Duration,
-    /// The isolation level of its transactions, such as `snapshot-isolation`. `None` is strict serializability.
+    /// The isolation level of its transactions, such as `snapshot-isolation`. `None` is strict
+    /// serializability.
     pub isolation: Option<&'static str>,
     /// The options that a plan may set.
     pub options: &'static [OptionInfo],
@@ -254,8 +256,8 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// The setup of a cluster's first node. An error names the bug or option that the system does not have, or says
-    /// how many nodes it needs.
+    /// The setup of a cluster's first node. An error names the bug or option that the system does not have,
+    /// or says how many nodes it needs.
     pub fn new(
         info: &SystemInfo,
         nodes: Vec<NodeId>,

@@ -42,7 +42,8 @@ pub enum TraceEvent {
         process: u64,
         /// The receiver.
         node: NodeId,
-        /// The number of this attempt among those of all clients. A request that arrives twice has two events.
+        /// The number of this attempt among those of all clients. A request that arrives twice has two
+        /// events.
         attempt: u64,
         /// When the request arrives; `None` if the network dropped it or the node refused the connection.
         arrives: Option<Time>,

@@ -110,8 +110,8 @@ pub enum Event {
         /// How the process ended, and the last lines of its log.
         report: String,
     },
-    /// A program ended although no fault killed it. It stays down until [`World::revive`], unless it was asked to end
-    /// or its system file restarts it.
+    /// A program ended although no fault killed it. It stays down until [`World::revive`], unless it was
+    /// asked to end or its system file restarts it.
     Exit {
         /// The details of the exit.
         exit: Box<ProcessExit>,
@@ -176,7 +176,8 @@ pub enum WorldError {
     NotHealed(String),
 }
 
-/// A cluster that accepts requests and faults, and reports events. One interpreter drives every implementation.
+/// A cluster that accepts requests and faults, and reports events. One interpreter drives every
+/// implementation.
 pub trait World {
     /// The nodes, in order.
     fn nodes(&self) -> &[NodeId];
@@ -210,8 +211,8 @@ pub trait World {
     /// Checks that no fault is active any more: every node runs, every link is clear, every clock is right.
     fn verify_healed(&mut self) -> Result<(), WorldError>;
 
-    /// Starts a program again after an [`Event::Exit`], as an operator would. Returns false if it has refused to start
-    /// from a damaged file that cannot be restored.
+    /// Starts a program again after an [`Event::Exit`], as an operator would. Returns false if it has refused
+    /// to start from a damaged file that cannot be restored.
     fn revive(&mut self, _node: NodeId) -> bool {
         true
     }
@@ -249,13 +250,14 @@ pub trait World {
         Vec::new()
     }
 
-    /// The [status](crate::Node::status) of every node that runs and reports one. Empty if the world cannot ask.
+    /// The [status](crate::Node::status) of every node that runs and reports one. Empty if the world cannot
+    /// ask.
     fn status(&self) -> BTreeMap<NodeId, AnyProbe> {
         BTreeMap::new()
     }
 
-    /// The oldest request that a running node has not answered: when and where it arrived, and its text. `None` also if the
-    /// world cannot know.
+    /// The oldest request that a running node has not answered: when and where it arrived, and its text.
+    /// `None` also if the world cannot know.
     fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)> {
         None
     }
@@ -270,7 +272,8 @@ pub trait World {
         Usage::default()
     }
 
-    /// The last lines that a node and its client programs have printed, under headings. Empty if there are none.
+    /// The last lines that a node and its client programs have printed, under headings. Empty if there are
+    /// none.
     fn last_output(&self, _node: NodeId) -> String {
         String::new()
     }

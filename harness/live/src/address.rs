@@ -27,8 +27,8 @@ const TRIES: usize = 32;
 pub(crate) struct Addresses {
     prefix: [u8; 3],
     first_port: u16,
-    /// Bound as long as the run lasts. Another run that draws the same network cannot bind it and draws again. Machines with
-    /// networks of their own need no claim.
+    /// Bound as long as the run lasts. Another run that draws the same network cannot bind it and draws
+    /// again. Machines with networks of their own need no claim.
     claim: Option<UdpSocket>,
 }
 
@@ -69,8 +69,8 @@ impl Addresses {
         SocketAddrV4::new(self.host(node.0), self.first_port)
     }
 
-    /// The address at which the receiver of a link receives from its sender. Each link has its own, because the kernel
-    /// counts dropped messages per socket.
+    /// The address at which the receiver of a link receives from its sender. Each link has its own, because
+    /// the kernel counts dropped messages per socket.
     pub(crate) fn receive_address(&self, link: Link) -> SocketAddrV4 {
         SocketAddrV4::new(self.host(link.to.0), self.first_port + link.from.0)
     }

@@ -1,7 +1,7 @@
 //! The control protocol between the harness and a node: orders on standard input, reports on standard output.
 //!
-//! It has one JSON object per line. On standard output, a line with `record` comes from the state machine and a line with
-//! `report` from the driver.
+//! It has one JSON object per line. On standard output, a line with `record` comes from the state machine and
+//! a line with `report` from the driver.
 
 use std::io::{self, Write};
 use std::ops::AddAssign;

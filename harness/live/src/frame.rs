@@ -4,8 +4,9 @@
 //! "RSHM" | version u8 | from u16 | to u16 | incarnation u32 | run u64 | payload (JSON) | CRC-32C of all before, u32
 //! ```
 //!
-//! All numbers are big-endian. Because of the checksum, a damaged message is a lost one. The run id protects against
-//! datagrams of other runs. The incarnation lets a receiver drop messages from before a restart of the sender.
+//! All numbers are big-endian. Because of the checksum, a damaged message is a lost one. The run id protects
+//! against datagrams of other runs. The incarnation lets a receiver drop messages from before a restart of
+//! the sender.
 
 use rashomon_core::{NodeId, RunId};
 use thiserror::Error;

@@ -1,15 +1,16 @@
 //! The live world: every node is a process of its own, on this machine and without privileges.
 //!
 //! [`LiveWorld`] is the harness's side. It starts the nodes, forwards their messages through one
-//! [`Switch`](rashomon_core::switch::Switch), runs the clients, and carries out the faults that the nemesis injects.
-//! [`node::run`] is the side of a node process. It drives one state machine with a write-ahead log, UDP to the other nodes
-//! and TCP to clients.
+//! [`Switch`](rashomon_core::switch::Switch), runs the clients, and carries out the faults that the nemesis
+//! injects. [`node::run`] is the side of a node process. It drives one state machine with a write-ahead log,
+//! UDP to the other nodes and TCP to clients.
 //!
 //! # Invariants
 //!
 //! - No process outlives the harness, even when the harness is killed.
 //! - No effect that follows a record is visible before the record is durable.
-//! - Messages that the kernel dropped, or whose checksum was wrong, are counted. They are never reported as received.
+//! - Messages that the kernel dropped, or whose checksum was wrong, are counted. They are never reported as
+//!   received.
 
 mod clock;
 mod control;

@@ -1,7 +1,8 @@
 //! The machine of a node: a thread that runs jobs, and the threads that spawn the node's processes.
 //!
-//! Namespaces belong to a thread, and the threads and processes that it starts inherit them. So a job that enters a namespace
-//! or mounts a disk does it for all later jobs and processes of the machine, and for nothing else.
+//! Namespaces belong to a thread, and the threads and processes that it starts inherit them. So a job that
+//! enters a namespace or mounts a disk does it for all later jobs and processes of the machine, and for
+//! nothing else.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -131,7 +132,8 @@ impl Machine {
             }
             Err(error) => drop(answer.send(Err(error))),
         };
-        // The new thread inherits the namespaces of the machine's thread, and the machine can go on with other jobs.
+        // The new thread inherits the namespaces of the machine's thread, and the machine can go on with
+        // other jobs.
         let watcher = self.run(|| std::thread::Builder::new().name("watcher".to_owned()).spawn(watch))?;
         let (child, pidfd) = answered.recv().map_err(|_| ended())??;
         Ok(Spawned { child, pidfd, watcher })

@@ -9,7 +9,8 @@ use crate::control::{ProbeLine, Report};
 
 /// The sending end of the world's only channel.
 ///
-/// The channel is bounded. If the world does not keep up, the nodes slow down and the memory does not fill up.
+/// The channel is bounded. If the world does not keep up, the nodes slow down and the memory does not fill
+/// up.
 pub(crate) type Notices = Sender<Notice>;
 
 /// One report.

@@ -1,8 +1,9 @@
 //! Writes the packets that pass the harness to a file that Wireshark reads.
 //!
-//! The format is pcapng (draft-ietf-opsawg-pcapng): one interface for the clients and one for each node, and a block for each
-//! packet with its fate as a comment. Packets begin with their IP header. Times are those of the run's history: 1.5 seconds
-//! after the start of the run is 1.5 seconds after 1970 began, so `frame.time_epoch == 1.5` finds the packet.
+//! The format is pcapng (draft-ietf-opsawg-pcapng): one interface for the clients and one for each node, and
+//! a block for each packet with its fate as a comment. Packets begin with their IP header. Times are those of
+//! the run's history: 1.5 seconds after the start of the run is 1.5 seconds after 1970 began, so
+//! `frame.time_epoch == 1.5` finds the packet.
 //!
 //! ```text
 //! tshark -r packets.pcapng -T fields -e frame.time_epoch -e ip.src -e ip.dst -e frame.comment
@@ -117,7 +118,8 @@ impl PacketLog {
         Ok(PacketLog { shared, thread: Some(thread) })
     }
 
-    /// Adds a packet that `from` sent, a node or [`NodeId::CLIENTS`], with a comment. Never waits for the disk.
+    /// Adds a packet that `from` sent, a node or [`NodeId::CLIENTS`], with a comment. Never waits for the
+    /// disk.
     pub fn packet(&self, time: Time, from: NodeId, packet: &[u8], comment: &str) {
         let interface = if from == NodeId::CLIENTS { 0 } else { from.0 };
         let mut state = self.shared.state();
@@ -228,7 +230,8 @@ fn pad(out: &mut Vec<u8>) {
     out.resize(out.len().next_multiple_of(4), 0);
 }
 
-/// The fate of a packet that entered the switch at `now`, as a comment: `delivered`, `cut`, `duplicated, delayed 50ms`.
+/// The fate of a packet that entered the switch at `now`, as a comment: `delivered`, `cut`,
+/// `duplicated, delayed 50ms`.
 pub fn comment(now: Time, fate: &Fate) -> String {
     let mut words: Vec<String> =
         fate.applied.names().filter(|name| *name != "delayed").map(str::to_owned).collect();

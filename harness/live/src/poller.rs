@@ -1,7 +1,7 @@
 //! Waits for many descriptors at once: a thin, level-triggered layer over epoll.
 //!
-//! The relay and every node process run one loop each. At tens of thousands of small messages a second, passing work from
-//! thread to thread would cost more than the work itself.
+//! The relay and every node process run one loop each. At tens of thousands of small messages a second,
+//! passing work from thread to thread would cost more than the work itself.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -74,7 +74,8 @@ impl Poller {
         Ok(epoll::modify(&self.epoll, source, EventData::new_u64(token), interest.flags())?)
     }
 
-    /// Waits no longer than `timeout`, or without a limit, and replaces `ready` by the descriptors that are ready.
+    /// Waits no longer than `timeout`, or without a limit, and replaces `ready` by the descriptors that are
+    /// ready.
     pub(crate) fn wait(&self, timeout: Option<Duration>, ready: &mut Vec<Ready>) -> io::Result<()> {
         ready.clear();
         self.collect(ready)?;

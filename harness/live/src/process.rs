@@ -234,7 +234,8 @@ impl NodeProcess {
     }
 }
 
-/// A command with three pipes. It has a process group of its own, so Ctrl-C at the terminal reaches only the harness.
+/// A command with three pipes. It has a process group of its own, so Ctrl-C at the terminal reaches only the
+/// harness.
 pub(crate) fn piped(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
     command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -265,7 +266,8 @@ pub(crate) fn describe(status: ExitStatus) -> String {
     }
 }
 
-/// The signal that ended a process. Shells and the first process of a PID namespace report it as status 128 + N.
+/// The signal that ended a process. Shells and the first process of a PID namespace report it as status 128 +
+/// N.
 pub(crate) fn fatal_signal(status: ExitStatus) -> Option<i32> {
     status.signal().or(status.code().map(|code| code - 128).filter(|signal| (1..32).contains(signal)))
 }

@@ -55,7 +55,8 @@ pub fn ask(names: &[&str], isolation: Option<Level>, history: &History, limits: 
         .collect()
 }
 
-/// The check of durability, if the system promises it and one of the named checkers accepts stale final reads.
+/// The check of durability, if the system promises it and one of the named checkers accepts stale final
+/// reads.
 pub(crate) fn durability(names: &[&str], plan: &Plan, record: &Record) -> Option<Durability> {
     let is_needed = names.iter().any(|name| find(name).is_some_and(|entry| entry.accepts_stale_reads));
     let lagging_replica = match (plan.system.kind.is_program(), plan.system.settle.is_zero()) {
@@ -221,8 +222,8 @@ fn failed(checker: &str, panic: &(dyn Any + Send)) -> Verdict {
     Verdict::unknown(checker, format!("the checker failed: {reason}"))
 }
 
-/// The verdict of the system's invariants on the probes that its nodes emitted. `names` are the invariants that were
-/// checked.
+/// The verdict of the system's invariants on the probes that its nodes emitted. `names` are the invariants
+/// that were checked.
 pub fn invariants(names: &[&str], record: &Record) -> Verdict {
     if record.probes == 0 {
         return Verdict::vacuous(INVARIANTS, "no node emitted a probe");

@@ -128,8 +128,8 @@ impl Window {
         self.ops.extend(events.filter(|op| op.process != Process::Nemesis && is_known(key(op))));
     }
 
-    /// Forgets the keys without an event in the newer half, which have usually retired. Forgets all keys if that is not
-    /// enough.
+    /// Forgets the keys without an event in the newer half, which have usually retired. Forgets all keys if
+    /// that is not enough.
     fn forget_keys(&mut self) {
         let mut ops = std::mem::take(&mut self.ops);
         let recent: BTreeSet<Key> = ops[ops.len() / 2..].iter().map(key).collect();

@@ -1,10 +1,10 @@
 //! Runs a plan, from the first process to the verdict.
 //!
-//! [`plan`] turns flags and files into a validated [`Plan`]. [`registry`] finds systems, workloads and checkers by
-//! name. [`nemesis`] decides which faults to inject and when. [`interpreter`] runs clients and nemesis in a world and
-//! records the history. [`check`] runs the checkers on it. [`live`] does all of this against real processes,
-//! [`simulated`] in virtual time, and [`mod@sweep`] for many seeds. [`zoo`] searches for every seeded bug.
-//! [`regression`] says whether a bug is fixed, and which version introduced it.
+//! [`plan`] turns flags and files into a validated [`Plan`]. [`registry`] finds systems, workloads and
+//! checkers by name. [`nemesis`] decides which faults to inject and when. [`interpreter`] runs clients and
+//! nemesis in a world and records the history. [`check`] runs the checkers on it. [`live`] does all of this
+//! against real processes, [`simulated`] in virtual time, and [`mod@sweep`] for many seeds. [`zoo`] searches
+//! for every seeded bug. [`regression`] says whether a bug is fixed, and which version introduced it.
 //! [`mod@shrink`] reduces a failing run to a small [`Schedule`] that can be repeated.
 
 pub mod check;

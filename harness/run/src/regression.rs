@@ -133,7 +133,8 @@ impl Bisection {
     fn gains(&self) -> Vec<f64> {
         let entropy =
             |probability: f64| if probability > 0.0 { -probability * probability.ln() } else { 0.0 };
-        // Sums over the versions up to the one that runs, for a failure and for a valid run, and over those after it.
+        // Sums over the versions up to the one that runs, for a failure and for a valid run, and over those
+        // after it.
         let (mut failure, mut valid, mut after) = ([0.0; 2], [0.0; 2], [0.0; 2]);
         let add = |sums: &mut [f64; 2], probability: f64, sign: f64| {
             sums[0] += sign * probability;
@@ -155,7 +156,8 @@ impl Bisection {
         self.likelihood.iter().enumerate().map(gain).collect()
     }
 
-    /// The likeliest first bad version, with its probability. It is a range where versions between cannot be tested.
+    /// The likeliest first bad version, with its probability. It is a range where versions between cannot be
+    /// tested.
     pub fn suspects(&self) -> (std::ops::RangeInclusive<usize>, f64) {
         let mut best = (0..=0, -1.0);
         let mut start = 1;

@@ -13,8 +13,8 @@ use crate::plan::{self, Nemesis, PlanError, PlanFile, RecordedFault};
 
 /// The plan of a run, with the faults that were injected instead of those that were planned.
 ///
-/// Against real processes, a seed determines the plan and not the interleaving. Repeating the recorded faults comes
-/// closest to the same run.
+/// Against real processes, a seed determines the plan and not the interleaving. Repeating the recorded faults
+/// comes closest to the same run.
 pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     let wrong = |reason: String| PlanError { origin: run.display().to_string(), line: None, reason };
     let folder = RunFolder::open(run).map_err(|error| wrong(error.to_string()))?;
@@ -27,7 +27,8 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
         return Ok(file);
     }
     let mut faults = recorded(&schedule.entries);
-    // A plan counts from the moment at which clients begin. The schedule includes the time that the nodes took to start.
+    // A plan counts from the moment at which clients begin. The schedule includes the time that the nodes
+    // took to start.
     let totals = folder.verdict().ok().flatten().map(|verdict| verdict.totals);
     if let (Some(totals), Some(_)) = (totals, file.nemesis.as_ref().and_then(Nemesis::closed_loop)) {
         // A closed loop ends before its limit.

@@ -1,8 +1,8 @@
 //! Measures how much time other work on the machine takes away from a run.
 //!
-//! A correct system misses deadlines on a machine that is overloaded, swapping or suspended. A thread therefore sleeps
-//! again and again, and records how late it wakes up. The system under test can cause such delays itself, so each
-//! delay is reduced by the share of the CPUs that its nodes are using.
+//! A correct system misses deadlines on a machine that is overloaded, swapping or suspended. A thread
+//! therefore sleeps again and again, and records how late it wakes up. The system under test can cause such
+//! delays itself, so each delay is reduced by the share of the CPUs that its nodes are using.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -165,7 +165,8 @@ impl System {
         Some(Setup { me: *nodes.first()?, nodes, roles, bugs: Vec::new(), options: options.clone() })
     }
 
-    /// The longest interval or timeout, with these options. `None` for a system without options that are times.
+    /// The longest interval or timeout, with these options. `None` for a system without options that are
+    /// times.
     pub fn longest_timeout(&self, options: &Map<String, Value>) -> Option<Duration> {
         self.times(options).map(|(value, _)| value).max().map(Duration::from_millis)
     }
@@ -174,8 +175,8 @@ impl System {
     /// and so may a longer interval. So the delay shrinks by the factor by which each time differs from its
     /// default.
     ///
-    /// A count above its range can make a request pass more nodes, as more copies do in a pipeline. The delay shrinks by that
-    /// factor too, but no request passes more than all `nodes`.
+    /// A count above its range can make a request pass more nodes, as more copies do in a pipeline. The delay
+    /// shrinks by that factor too, but no request passes more than all `nodes`.
     pub fn delay_with(&self, delay: Duration, options: &Map<String, Value>, nodes: u16) -> Duration {
         let factor =
             |(value, default): (u64, u64)| value.min(default) as f64 / value.max(default).max(1) as f64;

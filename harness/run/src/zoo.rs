@@ -1,7 +1,7 @@
 //! The zoo: searches for every seeded bug, and for violations where none should be reported.
 //!
-//! A bug must be found. A correct system must show no violation, and allowed behaviour that looks like a bug must occur
-//! without being reported. So the zoo tests the systems and the checkers at once.
+//! A bug must be found. A correct system must show no violation, and allowed behaviour that looks like a bug
+//! must occur without being reported. So the zoo tests the systems and the checkers at once.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

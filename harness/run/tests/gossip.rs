@@ -1,5 +1,5 @@
-//! An eventually consistent system: numbers that spread by gossip, read as a set or as their sum. It is correct, so no run may
-//! call it invalid.
+//! An eventually consistent system: numbers that spread by gossip, read as a set or as their sum. It is
+//! correct, so no run may call it invalid.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -15,7 +15,8 @@ use rashomon_run::plan::{Faults, Plan, parse};
 use rashomon_run::registry::{Extensions, extend};
 use serde_json::json;
 
-/// What was added, by the node that accepted it and its number there. So an amount that arrives twice counts once.
+/// What was added, by the node that accepted it and its number there. So an amount that arrives twice counts
+/// once.
 type Added = Vec<((NodeId, u64), Value)>;
 
 struct Gossip<const SETTLES: bool>;

@@ -1,5 +1,5 @@
-//! The workloads that no reference system serves, each against a small server: whatever the faults, a correct one is valid,
-//! and a server that answers before its record is on disk is found out.
+//! The workloads that no reference system serves, each against a small server: whatever the faults, a correct
+//! one is valid, and a server that answers before its record is on disk is found out.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;

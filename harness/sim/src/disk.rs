@@ -14,8 +14,8 @@ pub(crate) enum Write<R> {
 
 /// A log that can lose unsynced writes.
 ///
-/// As in the live world, a sync covers every write that waits when it begins. Later writes are only in the memory of the
-/// process and are lost with it.
+/// As in the live world, a sync covers every write that waits when it begins. Later writes are only in the
+/// memory of the process and are lost with it.
 #[derive(Debug)]
 pub(crate) struct Disk<R> {
     /// The durable records.

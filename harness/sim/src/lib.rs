@@ -1,17 +1,18 @@
 //! The simulated world: the same nodes that run as processes, in virtual time.
 //!
-//! [`SimWorld`] is a queue of events in the order of virtual time. It starts each node from the records on its simulated
-//! disk, routes messages through the core's [`Switch`](rashomon_core::switch::Switch), runs the clients by the core's
-//! outcome rules, and carries out the faults that the nemesis injects. Effects, kills and power failures follow the same
-//! rules as in the live world.
+//! [`SimWorld`] is a queue of events in the order of virtual time. It starts each node from the records on
+//! its simulated disk, routes messages through the core's [`Switch`](rashomon_core::switch::Switch), runs the
+//! clients by the core's outcome rules, and carries out the faults that the nemesis injects. Effects, kills
+//! and power failures follow the same rules as in the live world.
 //!
 //! # Invariants
 //!
-//! - The same configuration and the same calls give the same events at the same times on any machine. Nothing here reads a
-//!   clock, depends on addresses or on the order of a hash map, or computes with floats.
-//! - Every random draw has a key that says what it is for, such as the nth message of a link or the nth sync of a node. So
-//!   two runs that differ in one place differ elsewhere only by the consequences.
-//! - A node that panics, breaks the protocol or loops forever is a crashed node. It never crashes the harness.
+//! - The same configuration and the same calls give the same events at the same times on any machine. Nothing
+//!   here reads a clock, depends on addresses or on the order of a hash map, or computes with floats.
+//! - Every random draw has a key that says what it is for, such as the nth message of a link or the nth sync
+//!   of a node. So two runs that differ in one place differ elsewhere only by the consequences.
+//! - A node that panics, breaks the protocol or loops forever is a crashed node. It never crashes the
+//!   harness.
 
 mod config;
 

@@ -17,8 +17,8 @@ pub(crate) struct Queue<T> {
     added: u64,
 }
 
-/// From the highest bits to the lowest: the time, the number of the event, its position in `events`. So one comparison
-/// orders two events.
+/// From the highest bits to the lowest: the time, the number of the event, its position in `events`. So one
+/// comparison orders two events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key(u128);
 

@@ -29,7 +29,8 @@ impl StaleDuplicates {
         StaleDuplicates { seed, names: 1 + seed.0 % 4, kept: BTreeMap::new() }
     }
 
-    /// Keeps a new message. If a copy is `wanted`, returns an older message of the same kind on the same link.
+    /// Keeps a new message. If a copy is `wanted`, returns an older message of the same kind on the same
+    /// link.
     pub(crate) fn exchange(&mut self, link: Link, new: &Envelope, wanted: bool) -> Option<Envelope> {
         let kind = kind(&new.message, self.names);
         let kept = self.kept.entry((link, kind)).or_default();
@@ -45,8 +46,8 @@ impl StaleDuplicates {
     }
 }
 
-/// A hash of the first names of types and variants in the debug output of a message. With several names, a message inside
-/// another has a kind of its own.
+/// A hash of the first names of types and variants in the debug output of a message. With several names, a
+/// message inside another has a kind of its own.
 fn kind(message: &impl Debug, names: u64) -> u64 {
     struct Names {
         hash: Seed,

@@ -1,8 +1,9 @@
 //! Reads a file into the batches of a streaming checker, with several workers.
 //!
-//! The file is cut into blocks of whole lines, and workers parse several blocks at the same time. The index of an event
-//! may depend on the lines before, so each block is parsed as if every line before it were an event. If that was wrong,
-//! the block is parsed again. So a verdict or an error does not depend on the size of blocks.
+//! The file is cut into blocks of whole lines, and workers parse several blocks at the same time. The index
+//! of an event may depend on the lines before, so each block is parsed as if every line before it were an
+//! event. If that was wrong, the block is parsed again. So a verdict or an error does not depend on the size
+//! of blocks.
 
 use std::io::BufRead;
 
@@ -97,7 +98,8 @@ pub struct BatchReader<'s> {
     buffers: Vec<Vec<u8>>,
     /// The position after the last accepted event.
     next: Position,
-    /// How many blocks are parsed at the same time: one after a block that had to be parsed again, and then more.
+    /// How many blocks are parsed at the same time: one after a block that had to be parsed again, and then
+    /// more.
     parallel: usize,
     /// What was counted so far.
     counts: EventCounts,
@@ -130,9 +132,9 @@ impl<'s> BatchReader<'s> {
         })
     }
 
-    /// What was counted, and access to the operations that were read; `None` if the file must be read as a whole, since an
-    /// event in one of Jepsen's formats depends on other lines than its own. `source` is the same file, and `pending` are
-    /// the invocations that are known to have no completion, in order.
+    /// What was counted, and access to the operations that were read; `None` if the file must be read as a
+    /// whole, since an event in one of Jepsen's formats depends on other lines than its own. `source` is the
+    /// same file, and `pending` are the invocations that are known to have no completion, in order.
     pub fn finish(
         self,
         source: &dyn HistorySource,
@@ -263,7 +265,8 @@ mod tests {
         ops.collect()
     }
 
-    /// A line of a file; `what` selects a usual or an odd one. The event has this index and a name of this length.
+    /// A line of a file; `what` selects a usual or an odd one. The event has this index and a name of this
+    /// length.
     fn line(format: Format, what: u8, index: &mut u64, length: usize) -> String {
         let here = *index;
         *index += u64::from(what > 4);

@@ -1,8 +1,8 @@
 //! The binary logs of Cobra, one for each session. A record is a letter and big-endian integers of 64 bits.
 //!
-//! `S id` begins a transaction, `C id` commits it and `A id` aborts it. `W write key value` and `R transaction write
-//! key value` are its accesses. The number of a write is unique and identifies its value. Two numbers stand for the
-//! value before the first write.
+//! `S id` begins a transaction, `C id` commits it and `A id` aborts it. `W write key value` and
+//! `R transaction write key value` are its accesses. The number of a write is unique and identifies its
+//! value. Two numbers stand for the value before the first write.
 
 use std::collections::BTreeSet;
 
@@ -29,8 +29,9 @@ pub fn is_cobra(bytes: &[u8]) -> bool {
 
 /// Reads the logs of all sessions of a history.
 ///
-/// Errors name the log, the byte at which a record begins, and the reason. A log is missing if others read from its
-/// transactions. That is an error, since these reads would look like reads of values that were never written.
+/// Errors name the log, the byte at which a record begins, and the reason. A log is missing if others read
+/// from its transactions. That is an error, since these reads would look like reads of values that were never
+/// written.
 pub(super) fn read(logs: &[CobraLog<'_>]) -> Result<Sessions, HistoryError> {
     let mut sessions = Sessions::new();
     let mut ids = BTreeSet::new();
@@ -71,8 +72,8 @@ impl RecordReader<'_> {
         bytes.map(i64::from_be_bytes).ok_or_else(|| self.wrong("the log ends in the middle of this record"))
     }
 
-    /// The transactions of the log. Adds their ids to `ids`, and the transactions that they read from to `sources`,
-    /// with the name of the log and the position.
+    /// The transactions of the log. Adds their ids to `ids`, and the transactions that they read from to
+    /// `sources`, with the name of the log and the position.
     fn session(
         &mut self,
         ids: &mut BTreeSet<i64>,

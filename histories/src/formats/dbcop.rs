@@ -1,13 +1,15 @@
 //! The histories of dbcop: sessions of transactions of events, in JSON or in binary.
 //!
 //! A file is an array of sessions, or an object with them as `data` or `sessions`. A session is an array of
-//! transactions, `{"events": [...], "committed": true}`, where older files say `success`. An event is one of `{"Write":
-//! {"variable": 0, "version": 1}}`, `["w", 0, 1]` and `{"write": true, "variable": 0, "value": 1, "success": true}`; a
-//! read of version `null`, or of 0 if no transaction writes that, returned the value before the first write.
+//! transactions, `{"events": [...], "committed": true}`, where older files say `success`. An event is one of
+//! `{"Write": {"variable": 0, "version": 1}}`, `["w", 0, 1]` and
+//! `{"write": true, "variable": 0, "value": 1, "success": true}`; a read of version `null`, or of 0 if no
+//! transaction writes that, returned the value before the first write.
 //!
-//! A binary file is that of the Rust library bincode, with little-endian integers of 64 bits: five numbers and three strings
-//! about the run, then the sessions. A list or a text begins with its length. An event is a byte (1 for a write), the
-//! variable, the value, and a byte for success; a transaction ends with such a byte.
+//! A binary file is that of the Rust library bincode, with little-endian integers of 64 bits: five numbers
+//! and three strings about the run, then the sessions. A list or a text begins with its length. An event is a
+//! byte (1 for a write), the variable, the value, and a byte for success; a transaction ends with such a
+//! byte.
 
 use std::io::BufRead;
 
@@ -151,8 +153,9 @@ impl<'a> Binary<'a> {
     }
 }
 
-/// Adds a transaction to its session, with each access and whether it succeeded. A failed write in a committed transaction
-/// becomes a failed transaction of its own, so that no read may return it. A failed read is left out.
+/// Adds a transaction to its session, with each access and whether it succeeded. A failed write in a
+/// committed transaction becomes a failed transaction of its own, so that no read may return it. A failed
+/// read is left out.
 fn add_transaction(events: Vec<(Value, bool)>, is_committed: bool, into: &mut Vec<Transaction>) {
     let (succeeded, failed): (Vec<_>, Vec<_>) = events.into_iter().partition(|(_, succeeded)| *succeeded);
     for (write, _) in failed.into_iter().filter(|(access, _)| is_write(access)) {

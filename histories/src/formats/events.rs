@@ -1,7 +1,7 @@
 //! Parses events from whole lines of a file, into a sink.
 //!
-//! A sink receives an op, or the text itself if the sink can parse that faster. In both cases the parser checks that
-//! indices grow, and counts operations.
+//! A sink receives an op, or the text itself if the sink can parse that faster. In both cases the parser
+//! checks that indices grow, and counts operations.
 
 use memchr::memchr_iter;
 use rashomon_core::{ErrorTally, History, HistoryError, Kind, Op, Process, Time};
@@ -11,7 +11,8 @@ use super::jepsen::{OpParser, OpReader};
 use crate::scan::{self, Notation};
 use crate::stream::EventSink;
 
-/// A position between two lines, from which a file can be read without the lines before. The default is its start.
+/// A position between two lines, from which a file can be read without the lines before. The default is its
+/// start.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Position {
     /// The number of bytes before it.
@@ -31,8 +32,8 @@ pub(super) struct Position {
 pub(super) enum LineError {
     /// The history is wrong.
     Wrong(HistoryError),
-    /// In one of Jepsen's formats, the meaning of this line depends on other lines. So the file must be read as a
-    /// whole.
+    /// In one of Jepsen's formats, the meaning of this line depends on other lines. So the file must be read
+    /// as a whole.
     NotAlone(usize),
 }
 
@@ -139,7 +140,8 @@ impl LineParser {
         if self.format == Format::JepsenEdn { Notation::Edn } else { Notation::Json }
     }
 
-    /// Parses an event of any spelling into `op`. Returns the index that it names, and whether it names a time.
+    /// Parses an event of any spelling into `op`. Returns the index that it names, and whether it names a
+    /// time.
     fn parse_unusual(&mut self, text: &[u8]) -> Result<(Option<u64>, bool), LineError> {
         let (line, notation) = (self.position.lines, self.notation());
         if self.format == Format::Jsonl {

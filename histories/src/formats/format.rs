@@ -45,7 +45,8 @@ impl Format {
         self.is_jepsen()
     }
 
-    /// Whether the order of its events is that of real time. If not, only the operations of one session have an order.
+    /// Whether the order of its events is that of real time. If not, only the operations of one session have
+    /// an order.
     pub fn is_timed(self) -> bool {
         !matches!(self, Format::Plume | Format::Dbcop | Format::Cobra)
     }

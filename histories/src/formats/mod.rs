@@ -1,13 +1,14 @@
 //! Files that contain histories: Rashomon's own and those of other tools.
 //!
-//! [`read_from`] reads a stream into a [`Recording`]: the history, and what its file says about how to check it. The
-//! format is detected by content. Files come from outside, so an error names the line and the reason, and nothing panics.
+//! [`read_from`] reads a stream into a [`Recording`]: the history, and what its file says about how to check
+//! it. The format is detected by content. Files come from outside, so an error names the line and the reason,
+//! and nothing panics.
 //!
-//! [`BatchReader`] reads a file in parallel and event by event, and keeps no history. [`read_cobra`] reads the files of one
-//! history of Cobra.
+//! [`BatchReader`] reads a file in parallel and event by event, and keeps no history. [`read_cobra`] reads
+//! the files of one history of Cobra.
 //!
-//! [`EventWriter`] writes a history event by event. [`convert`](convert()) writes a whole recording in another format,
-//! and returns what is lost on the way.
+//! [`EventWriter`] writes a history event by event. [`convert`](convert()) writes a whole recording in
+//! another format, and returns what is lost on the way.
 
 mod format;
 

@@ -1,7 +1,7 @@
 //! The text format of Plume and `PolySI`: one access a line, `r(key,value,session,transaction)` or `w(...)`.
 //!
-//! Value 0 stands for the value before the first write. Transaction -1 stands for all aborted transactions. Only their
-//! writes matter: no read may return them.
+//! Value 0 stands for the value before the first write. Transaction -1 stands for all aborted transactions.
+//! Only their writes matter: no read may return them.
 
 use std::io::{self, BufRead, Write};
 
@@ -95,8 +95,8 @@ struct NumericAccess {
 /// Writes a history in this format. Returns what the format cannot express. An error of kind
 /// [`InvalidData`](io::ErrorKind) names an op that it cannot express at all.
 ///
-/// A transaction of unknown outcome is written, without its reads, if another transaction read one of its writes.
-/// Otherwise it is left out.
+/// A transaction of unknown outcome is written, without its reads, if another transaction read one of its
+/// writes. Otherwise it is left out.
 pub(super) fn write(history: &History, sink: &mut impl Write) -> io::Result<Vec<String>> {
     let mut read = FxHashSet::default();
     for pair in history.pairs().filter(|pair| pair.outcome() == Kind::Ok) {

@@ -62,8 +62,8 @@ impl Recording {
         Recording { history, format, has_times, checker, notes, left_out }
     }
 
-    /// The history in the order of its times; `None` if that is the order of its lines. The error says why the times are no
-    /// order.
+    /// The history in the order of its times; `None` if that is the order of its lines. The error says why
+    /// the times are no order.
     pub fn in_time_order(&self) -> Result<Option<History>, TimeOrderError> {
         let clients = || self.history.ops().iter().filter(|op| op.process != Process::Nemesis);
         if !self.has_times {
@@ -149,7 +149,8 @@ pub fn preview(format: Format, start: &str) -> Option<Preview> {
     let is_sequence = lines.trim_start().starts_with(['[', '(']);
     let closed = [lines.to_owned(), format!("{}]", lines.trim_end().trim_end_matches(','))];
     let recording = closed[usize::from(is_sequence)..].iter().find_map(|text| read(format, text).ok())?;
-    // Only the whole file shows whether values are pairs with a key, or the processes of ops that do not name them.
+    // Only the whole file shows whether values are pairs with a key, or the processes of ops that do not name
+    // them.
     let is_keyed = recording.history.ops().iter().any(|op| op.key.is_some());
     let is_clear = recording.notes.is_empty() && (format == Format::Jsonl || !is_keyed);
     is_clear.then_some(Preview { format, checker: recording.checker })

@@ -1,6 +1,7 @@
 //! Sessions of transactions over registers without times: what Plume, dbcop and Cobra record.
 //!
-//! Only reads relate the transactions of two sessions. The history has no real time, and is checked without it.
+//! Only reads relate the transactions of two sessions. The history has no real time, and is checked without
+//! it.
 
 use std::collections::BTreeSet;
 
@@ -37,8 +38,8 @@ pub(super) fn is_write(micro_op: &Value) -> bool {
 /// The sessions of a file, in its order.
 pub(super) type Sessions = Vec<Vec<Transaction>>;
 
-/// Replaces reads of `initial` by reads of null, except for keys to which some transaction writes that value. In these
-/// formats it stands for the value before the first write.
+/// Replaces reads of `initial` by reads of null, except for keys to which some transaction writes that value.
+/// In these formats it stands for the value before the first write.
 pub(super) fn replace_initial(sessions: &mut Sessions, initial: &Value) {
     let all = || sessions.iter().flatten().flat_map(|transaction| &transaction.micro_ops);
     let written = all().filter(|one| is_write(one) && one[2] == *initial);
@@ -51,8 +52,8 @@ pub(super) fn replace_initial(sessions: &mut Sessions, initial: &Value) {
     }
 }
 
-/// The history of these sessions. Each session is a process. The first transactions of all sessions are concurrent,
-/// then the second ones, and so on.
+/// The history of these sessions. Each session is a process. The first transactions of all sessions are
+/// concurrent, then the second ones, and so on.
 pub(super) fn history(sessions: &Sessions) -> Result<History, HistoryError> {
     let rounds = sessions.iter().map(Vec::len).max().unwrap_or(0);
     if rounds == 0 {

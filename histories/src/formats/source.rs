@@ -13,7 +13,8 @@ pub trait HistorySource {
     /// Opens it.
     fn open(&self) -> io::Result<Box<dyn BufRead + Send + '_>>;
 
-    /// Opens it `offset` bytes after its start. The default reads those bytes; override it where a seek is possible.
+    /// Opens it `offset` bytes after its start. The default reads those bytes; override it where a seek is
+    /// possible.
     fn open_at(&self, offset: u64) -> io::Result<Box<dyn BufRead + Send + '_>> {
         let mut text = self.open()?;
         io::copy(&mut Read::take(&mut text, offset), &mut io::sink())?;
@@ -49,8 +50,8 @@ pub(super) fn read_text(mut source: impl BufRead) -> Result<String, HistoryError
     })
 }
 
-/// Appends the next lines of a source to `text`: `size` bytes, and the rest of the last line. Returns whether more
-/// follow. `before` is the number of lines before these.
+/// Appends the next lines of a source to `text`: `size` bytes, and the rest of the last line. Returns whether
+/// more follow. `before` is the number of lines before these.
 pub(super) fn read_lines(
     source: &mut dyn BufRead,
     size: u64,

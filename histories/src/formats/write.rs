@@ -65,10 +65,10 @@ impl<W: Write> EventWriter<W> {
 
 /// Writes a recording in another format. Returns what that format cannot express, in sentences.
 ///
-/// Ops keep their meaning. Where the formats differ in what an op claims, it is written as one that claims as much; the
-/// notes name those for which there is none. An op that the format cannot express at all is an error of kind
-/// [`InvalidData`](io::ErrorKind::InvalidData), and a format that cannot be written is one of kind
-/// [`Unsupported`](io::ErrorKind::Unsupported).
+/// Ops keep their meaning. Where the formats differ in what an op claims, it is written as one that claims as
+/// much; the notes name those for which there is none. An op that the format cannot express at all is an
+/// error of kind [`InvalidData`](io::ErrorKind::InvalidData), and a format that cannot be written is one of
+/// kind [`Unsupported`](io::ErrorKind::Unsupported).
 pub fn convert<W: Write>(recording: &Recording, to: Format, mut sink: W) -> io::Result<(W, Vec<String>)> {
     let left_out = recording.left_out.iter().map(|what| format!("left out: {what}"));
     let (sink, notes) = match to {

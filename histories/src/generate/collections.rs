@@ -21,9 +21,9 @@ pub(super) enum RemovalOrder {
 
 /// A collection with half insertions of unique values and half removals.
 ///
-/// A removal that stays open may have taken any value. Near-linear algorithms can check such histories only of a queue
-/// that is never found empty, and no search can check a long one otherwise. So in a stack or priority queue no removal
-/// stays open, and a queue with open removals is never emptied.
+/// A removal that stays open may have taken any value. Near-linear algorithms can check such histories only
+/// of a queue that is never found empty, and no search can check a long one otherwise. So in a stack or
+/// priority queue no removal stays open, and a queue with open removals is never emptied.
 pub(super) struct Collection {
     order: RemovalOrder,
     clients: u64,

@@ -56,8 +56,8 @@ named_enum! {
 }
 
 impl Violation {
-    /// Whether it may be no violation if some operations never return: an open removal may have taken the missing
-    /// value.
+    /// Whether it may be no violation if some operations never return: an open removal may have taken the
+    /// missing value.
     pub fn needs_complete_operations(self) -> bool {
         matches!(self, Violation::Reordered | Violation::FalseEmpty)
     }

@@ -56,8 +56,8 @@ pub(super) trait Object {
         self.apply(op);
     }
 
-    /// Applies an operation with an outcome that shows the violation, or that fails and prepares it. `None` if this
-    /// operation cannot do so, and then it is not applied.
+    /// Applies an operation with an outcome that shows the violation, or that fails and prepares it. `None`
+    /// if this operation cannot do so, and then it is not applied.
     fn violate(&mut self, _violation: Violation, _op: &Op) -> Option<Outcome> {
         None
     }
@@ -120,7 +120,8 @@ impl HistoryGenerator {
         History::new(self.collect()).expect("each client has one operation at a time")
     }
 
-    /// Whether the ops so far contain the violation, as often as requested. A history may be too short for it.
+    /// Whether the ops so far contain the violation, as often as requested. A history may be too short for
+    /// it.
     pub fn has_violation(&self) -> bool {
         self.shown >= self.times
     }

@@ -1,7 +1,8 @@
 //! Generates histories, with or without a violation, for tests and benchmarks.
 //!
-//! Each operation takes effect at a random moment between its call and its return. So a history is linearizable, except
-//! for the [`Violation`] that it is to contain. [`HistoryKind`] names the objects that clients can use.
+//! Each operation takes effect at a random moment between its call and its return. So a history is
+//! linearizable, except for the [`Violation`] that it is to contain. [`HistoryKind`] names the objects that
+//! clients can use.
 
 mod config;
 mod generator;

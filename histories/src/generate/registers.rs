@@ -16,8 +16,8 @@ fn stale_after(clients: u64) -> usize {
     60.max(clients as usize * 4)
 }
 
-/// A register with reads and writes of unique values, and perhaps cas. A cas expects the value at the time of its
-/// invocation.
+/// A register with reads and writes of unique values, and perhaps cas. A cas expects the value at the time of
+/// its invocation.
 pub(super) struct UniqueRegister {
     /// The last values, the newest at the back.
     log: VecDeque<Value>,

@@ -9,7 +9,8 @@ use super::config::{RandomNumbers, Violation};
 use super::generator::{Invocation, Object, Outcome};
 use super::registers::GARBAGE;
 
-/// The keys in use at a time, the micro-ops of a transaction, and the writes after which a new key replaces a key.
+/// The keys in use at a time, the micro-ops of a transaction, and the writes after which a new key replaces a
+/// key.
 const KEYS: u64 = 10;
 const MICRO_OPS: u64 = 4;
 const WRITES: u64 = 32;

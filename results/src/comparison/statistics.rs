@@ -1,4 +1,5 @@
-//! Medians with confidence intervals. They come from ranks, so they assume no distribution and work with lower bounds.
+//! Medians with confidence intervals. They come from ranks, so they assume no distribution and work with
+//! lower bounds.
 
 use crate::measurement::Reading;
 
@@ -58,7 +59,8 @@ impl Estimate {
     }
 }
 
-/// How many readings are beyond each end of the interval. The number of readings below the true median is binomial.
+/// How many readings are beyond each end of the interval. The number of readings below the true median is
+/// binomial.
 fn outside(count: usize) -> Option<usize> {
     // `term` is a logarithm, since the first terms are too small for a float.
     let (mut term, mut sum) = (-(count as f64), 0.0);

@@ -1,8 +1,8 @@
 //! The faults of a history that another tool recorded, from the operations of its nemesis.
 //!
-//! Jepsen's nemeses record each action twice, when it starts and when it is done. A fault consists of two actions: one
-//! starts it and one ends it. Their names only follow conventions, and this module knows the usual ones. An action
-//! without a known counterpart is a short fault, from its start until it is done.
+//! Jepsen's nemeses record each action twice, when it starts and when it is done. A fault consists of two
+//! actions: one starts it and one ends it. Their names only follow conventions, and this module knows the
+//! usual ones. An action without a known counterpart is a short fault, from its start until it is done.
 
 use rashomon_core::{FaultId, History, Kind, Op, Process};
 

@@ -1,7 +1,8 @@
 //! `index.html`: all runs of a folder on one page that works offline.
 //!
-//! The page is made from the files of the folder, after each run. Runs may end at the same moment, in one process or in
-//! several. So a lock is held from before the files are read until the page is written, and the last page has every run.
+//! The page is made from the files of the folder, after each run. Runs may end at the same moment, in one
+//! process or in several. So a lock is held from before the files are read until the page is written, and the
+//! last page has every run.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

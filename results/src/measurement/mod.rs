@@ -1,7 +1,7 @@
 //! How well a system serves its clients: outages, recoveries, latencies and costs.
 //!
-//! Reports, limits and comparisons all use these definitions. An outage is never cut at the border of a fault. A time whose end
-//! was not observed is a lower bound, and so is every statistic that depends on it.
+//! Reports, limits and comparisons all use these definitions. An outage is never cut at the border of a
+//! fault. A time whose end was not observed is a lower bound, and so is every statistic that depends on it.
 
 mod metric;
 mod observations;

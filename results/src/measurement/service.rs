@@ -69,7 +69,8 @@ impl Service {
         longest.map(|length| Reading { lower_bound, ..Reading::time(length) })
     }
 
-    /// The recovery from a fault that ended at `healed`. `None` if one of the `faults` was still active, or clients had stopped.
+    /// The recovery from a fault that ended at `healed`. `None` if one of the `faults` was still active, or
+    /// clients had stopped.
     pub(crate) fn recovery(&self, healed: Time, faults: &[(Time, Option<Time>)]) -> Option<Recovery> {
         let others = faults.iter().filter(|(_, to)| to.is_none_or(|to| to > healed));
         let until = others.map(|(from, _)| *from).fold(self.end, Time::min);

@@ -1,4 +1,5 @@
-//! The anomalies: the operations that show each of them, drawn and listed, and why their results are impossible.
+//! The anomalies: the operations that show each of them, drawn and listed, and why their results are
+//! impossible.
 
 use std::time::Duration;
 
@@ -169,7 +170,8 @@ fn ruled_out(anomaly: &Anomaly) -> Markup {
     }
 }
 
-/// The operations that are drawn: all if they are few, otherwise the last ones and those with impossible results.
+/// The operations that are drawn: all if they are few, otherwise the last ones and those with impossible
+/// results.
 fn shown<'a>(core: &[Pair<'a>], impossible: &[u64]) -> Vec<Pair<'a>> {
     let spare = core.len().saturating_sub(OPS);
     let is_kept =

@@ -1,8 +1,8 @@
 //! The report of a run: one page that works offline and without other files.
 //!
-//! The verdict comes first, then the anomaly with its few operations, then what happened in a simulated run, then
-//! everything around it. Text, tables and the drawings of anomalies are part of the page. Scripts draw the timeline and the
-//! curves from data in the page, so that they fit any width.
+//! The verdict comes first, then the anomaly with its few operations, then what happened in a simulated run,
+//! then everything around it. Text, tables and the drawings of anomalies are part of the page. Scripts draw
+//! the timeline and the curves from data in the page, so that they fit any width.
 //!
 //! Invariants: the page stays small, however long the run was (see `data`); it counts omitted items and lists
 //! missing files; untrusted text is always escaped.

@@ -29,8 +29,8 @@ pub(crate) struct Step {
 }
 
 impl LongestOrder {
-    /// The order that the checker attempted. `None` if it stops at another operation than the one that is shown as
-    /// impossible: the explanation would contradict the drawing.
+    /// The order that the checker attempted. `None` if it stops at another operation than the one that is
+    /// shown as impossible: the explanation would contradict the drawing.
     pub(crate) fn of(anomaly: &Anomaly, impossible: &[u64]) -> Option<LongestOrder> {
         let details = &anomaly.details;
         let stuck =

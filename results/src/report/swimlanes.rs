@@ -68,8 +68,8 @@ impl Columns {
         }
         let of: BTreeMap<u64, usize> =
             times.keys().enumerate().map(|(column, index)| (*index, column)).collect();
-        // The distance from each column to the next one, or to the right end. Only operations without a completion
-        // need the latter.
+        // The distance from each column to the next one, or to the right end. Only operations without a
+        // completion need the latter.
         let mut distances = vec![NARROWEST; of.len()];
         if let Some(last) = distances.last_mut().filter(|_| pairs.iter().all(|(_, end)| end.is_some())) {
             *last = 12.0;

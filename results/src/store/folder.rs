@@ -24,7 +24,8 @@ pub struct RunFolder {
 }
 
 impl RunFolder {
-    /// The name of a run that begins now, such as `raft-20261120T153324Z`. Names sort by time and need no quoting.
+    /// The name of a run that begins now, such as `raft-20261120T153324Z`. Names sort by time and need no
+    /// quoting.
     ///
     /// Two runs of one second get the same name, and [`RunFolder::create`] refuses the second; see
     /// [`RunFolder::create_fresh`].
@@ -48,7 +49,8 @@ impl RunFolder {
         Ok(RunFolder { path })
     }
 
-    /// Makes a folder for a run of `system` that begins now. Other runs of the same second get a number at the end.
+    /// Makes a folder for a run of `system` that begins now. Other runs of the same second get a number at
+    /// the end.
     pub fn create_fresh(out: &Path, system: &str) -> Result<RunFolder, StoreError> {
         let name = RunFolder::name(system, SystemTime::now());
         let mut id = name.clone();

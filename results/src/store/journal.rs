@@ -13,7 +13,8 @@ const BATCH: usize = 256 << 10;
 
 /// Writes complete JSON lines.
 ///
-/// After an error, such as a full disk, nothing more is written. So the file stays a readable prefix without gaps.
+/// After an error, such as a full disk, nothing more is written. So the file stays a readable prefix without
+/// gaps.
 #[derive(Debug)]
 pub(crate) struct Journal<W: Write> {
     file: PathBuf,

@@ -14,8 +14,8 @@
 //! | `original/` | the run that was shrunk, with all its files |
 //! | `nodes/<id>/` | the output and the log of each node |
 //!
-//! The journals grow by whole lines, so a run that is killed leaves a readable prefix. The other files are written as a
-//! whole. A reader rejects an unknown version, and names file, line and reason.
+//! The journals grow by whole lines, so a run that is killed leaves a readable prefix. The other files are
+//! written as a whole. A reader rejects an unknown version, and names file, line and reason.
 
 pub(crate) mod document;
 mod error;

@@ -20,7 +20,8 @@ pub struct Network {
     /// Messages that are not in the journal because it was full.
     #[serde(default)]
     pub unjournaled: u64,
-    /// Packets of each sender that the kernel dropped because the harness did not read them in time. They count for no link.
+    /// Packets of each sender that the kernel dropped because the harness did not read them in time. They
+    /// count for no link.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unsent: BTreeMap<NodeId, u64>,
 }

@@ -9,8 +9,8 @@ use super::document::VERSION;
 
 /// The identity of a failure: the checker, and the name of the anomaly that it found.
 ///
-/// Two runs fail in the same way if the same checker finds an anomaly of the same name in both. Keys, values, nodes and
-/// times may differ.
+/// Two runs fail in the same way if the same checker finds an anomaly of the same name in both. Keys, values,
+/// nodes and times may differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Finding {

@@ -1,8 +1,8 @@
 //! Text for the terminal: the verdict of a run, and tables.
 //!
-//! A verdict starts with `VALID`, `INVALID` or `UNKNOWN` and the subject of the run. Then follow a line for each checker, the
-//! few operations of each anomaly with an explanation, the effects of the faults, the totals, and the command that repeats
-//! the run.
+//! A verdict starts with `VALID`, `INVALID` or `UNKNOWN` and the subject of the run. Then follow a line for
+//! each checker, the few operations of each anomaly with an explanation, the effects of the faults, the
+//! totals, and the command that repeats the run.
 
 mod paint;
 mod table;

@@ -18,7 +18,8 @@ pub enum Align {
 
 /// A table with two spaces between its columns.
 ///
-/// The last column gets the remaining width, and its text is wrapped. If that takes many lines, the text goes below the row.
+/// The last column gets the remaining width, and its text is wrapped. If that takes many lines, the text goes
+/// below the row.
 #[derive(Clone, Debug)]
 pub struct Table {
     head: Vec<(String, Align)>,
@@ -135,7 +136,8 @@ impl Table {
     }
 }
 
-/// Wraps text into lines of at most `width` characters. A longer word gets a line of its own. Non-breaking spaces are kept.
+/// Wraps text into lines of at most `width` characters. A longer word gets a line of its own. Non-breaking
+/// spaces are kept.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let text = describe::clean(text, 2000);
     let mut lines: Vec<String> = Vec::new();

@@ -15,8 +15,8 @@ use crate::{ErrorCount, UntestedFault, describe};
 pub use coverage::Coverage;
 pub use totals::Totals;
 
-/// The verdict on a run: the worst of its checkers' verdicts, and no better than `unknown` if the run itself has
-/// problems. Stored as `verdict.json`.
+/// The verdict on a run: the worst of its checkers' verdicts, and no better than `unknown` if the run itself
+/// has problems. Stored as `verdict.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RunVerdict {
     /// The version of the format.
@@ -237,9 +237,9 @@ impl std::fmt::Display for Ended {
 impl RunVerdict {
     /// Combines the verdicts of the checkers with the problems of the run itself.
     ///
-    /// `coverage` lists every kind of fault that was *requested*, also those never injected. More problems follow from
-    /// the statistics: no operation succeeded, a requested fault never took effect, the run was interrupted, or there is no
-    /// checker. Any problem makes the verdict `unknown` at best.
+    /// `coverage` lists every kind of fault that was *requested*, also those never injected. More problems
+    /// follow from the statistics: no operation succeeded, a requested fault never took effect, the run was
+    /// interrupted, or there is no checker. Any problem makes the verdict `unknown` at best.
     pub fn new(
         checkers: Vec<Verdict>,
         coverage: Vec<Coverage>,

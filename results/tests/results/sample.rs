@@ -1,5 +1,5 @@
-//! An invented run: ten clients on a replicated register for fifteen seconds, with faults. It only depends on a seed, so
-//! that tests need no real run.
+//! An invented run: ten clients on a replicated register for fifteen seconds, with faults. It only depends on
+//! a seed, so that tests need no real run.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};

@@ -1,5 +1,5 @@
-//! A channel between two nodes that delivers messages once and in order, like a TCP connection, over a network that loses,
-//! repeats and reorders them.
+//! A channel between two nodes that delivers messages once and in order, like a TCP connection, over a
+//! network that loses, repeats and reorders them.
 //!
 //! Both sides must send something in every heartbeat interval: each message also confirms what has arrived.
 
@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 pub struct Frame<M> {
     /// The channel, a number that its opener chose.
     pub channel: u64,
-    /// A number that the other side chose; 0 as long as the opener does not know it. So copies of old messages never open a
-    /// channel and go on with it.
+    /// A number that the other side chose; 0 as long as the opener does not know it. So copies of old
+    /// messages never open a channel and go on with it.
     pub key: u64,
     /// Its place among the messages in its direction, from 1.
     pub number: u64,

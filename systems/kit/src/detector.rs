@@ -6,7 +6,8 @@ use rashomon_core::NodeId;
 
 /// The nodes that have sent a heartbeat recently.
 ///
-/// It counts ticks of a timer. So a jump of the wall clock, or a pause of the observer, does not make all nodes expire.
+/// It counts ticks of a timer. So a jump of the wall clock, or a pause of the observer, does not make all
+/// nodes expire.
 #[derive(Clone, Debug)]
 pub struct FailureDetector {
     timeout: u32,

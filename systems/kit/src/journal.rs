@@ -37,7 +37,8 @@ impl<S: Journaled> Journal<S> {
         journal
     }
 
-    /// Applies and persists a record. A checkpoint replaces the node's whole log, so a node has only one journal.
+    /// Applies and persists a record. A checkpoint replaces the node's whole log, so a node has only one
+    /// journal.
     pub fn append<P: Protocol<Record: From<S::Record>>>(
         &mut self,
         record: S::Record,

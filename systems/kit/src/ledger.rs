@@ -1,6 +1,7 @@
 //! A backend with a ledger, and the requests of the workload `effects`.
 //!
-//! A ledger lists every side effect of its backend. It removes no duplicates, so clients see exactly what was done.
+//! A ledger lists every side effect of its backend. It removes no duplicates, so clients see exactly what was
+//! done.
 
 use std::time::Duration;
 
@@ -52,7 +53,8 @@ pub struct Call {
 }
 
 impl Call {
-    /// The steps, each with the position of its service among `services`. The error is the answer to a bad call.
+    /// The steps, each with the position of its service among `services`. The error is the answer to a bad
+    /// call.
     pub fn resolve(&self, services: &[String]) -> Result<Vec<(usize, i32)>, RpcError> {
         if !(1..=MAX_STEPS).contains(&self.steps.len()) {
             return Err(malformed(format!("{} steps; a call has 1 to {MAX_STEPS}", self.steps.len())));
@@ -113,7 +115,8 @@ impl Ledger {
         cx.work(timer, usually);
     }
 
-    /// Adds an entry. The backend persists it in the same step, so that no read shows it before it is durable.
+    /// Adds an entry. The backend persists it in the same step, so that no read shows it before it is
+    /// durable.
     pub fn push(&mut self, entry: Entry) {
         self.0.push(entry);
     }

@@ -1,5 +1,5 @@
-//! What several chapters share: reliable channels, the timing of elections, a key-value store, and small tools for types,
-//! invariants and tests.
+//! What several chapters share: reliable channels, the timing of elections, a key-value store, and small
+//! tools for types, invariants and tests.
 
 mod attempts;
 mod channel;
@@ -66,7 +66,8 @@ pub fn names<'n>(nodes: impl IntoIterator<Item = &'n NodeId>) -> String {
     names.join(" ")
 }
 
-/// An error if two nodes report different values, for [invariants about recovery](rashomon_core::Invariant::once_recovered).
+/// An error if two nodes report different values, for [invariants about
+/// recovery](rashomon_core::Invariant::once_recovered).
 pub fn all_equal<T: PartialEq + std::fmt::Debug>(
     mut values: impl Iterator<Item = (NodeId, T)>,
 ) -> Result<(), String> {
@@ -77,12 +78,13 @@ pub fn all_equal<T: PartialEq + std::fmt::Debug>(
     }
 }
 
-/// What nodes count about others, such as "n2 has this entry", until a later probe of the other node shows whether it was
-/// true.
+/// What nodes count about others, such as "n2 has this entry", until a later probe of the other node shows
+/// whether it was true.
 ///
-/// A node reports what it has on disk before it sends an acknowledgement. So when a claim is made, the node has emitted the
-/// probe that confirms it. That probe may arrive later, but before any other one that the node emits after the claim. Only a
-/// process that dies can lose it; then the next probe is that of its start.
+/// A node reports what it has on disk before it sends an acknowledgement. So when a claim is made, the node
+/// has emitted the probe that confirms it. That probe may arrive later, but before any other one that the
+/// node emits after the claim. Only a process that dies can lose it; then the next probe is that of its
+/// start.
 #[derive(Debug)]
 pub struct Claims<C>(BTreeMap<NodeId, Vec<(Time, C)>>);
 

@@ -56,7 +56,8 @@ impl Timing {
         Ok(timing)
     }
 
-    /// A random election timeout, so that nodes rarely start elections at the same time. `factor` stretches the range.
+    /// A random election timeout, so that nodes rarely start elections at the same time. `factor` stretches
+    /// the range.
     pub fn election_timeout(&self, factor: u64, rng: &mut Rng) -> Duration {
         let shortest = self.election_min.as_nanos() as u64;
         let longest = (self.election_max.as_nanos() as u64).saturating_mul(factor);

@@ -74,8 +74,8 @@ impl Journal {
 /// The most replicas that a heartbeat names.
 const REPORTED_AT_ONCE: usize = 64;
 
-/// The replicas that the next heartbeat names. `reported` is the last one before them. After the last replica of all, the next
-/// heartbeat begins again.
+/// The replicas that the next heartbeat names. `reported` is the last one before them. After the last replica
+/// of all, the next heartbeat begins again.
 pub(crate) fn next_report<K: Copy + Ord, R, S>(
     replicas: &BTreeMap<K, R>,
     reported: &mut Option<K>,

@@ -104,7 +104,8 @@ impl Batch {
             },
             Phase::Succeeded => self.read(job.id),
             Phase::Overdue | Phase::Ended => status(job.id, "overdue".into()),
-            // Some requests look for partial output, for results that change, and for a submit that is not idempotent.
+            // Some requests look for partial output, for results that change, and for a submit that is not
+            // idempotent.
             Phase::Running => match (rng.random_range(0..16), latest(&self.succeeded, 8).choose(rng)) {
                 (0, _) if self.text.is_empty() => self.read(job.id),
                 (1, Some(ended)) if self.text.is_empty() => self.read(*ended),
@@ -231,7 +232,8 @@ impl Workload for Batch {
         true
     }
 
-    /// A schedule does not wait for jobs or for the end of faults, so none of its operations is a closing one.
+    /// A schedule does not wait for jobs or for the end of faults, so none of its operations is a closing
+    /// one.
     fn repeat(&mut self, _thread: usize, mut invocation: Invocation) -> Invocation {
         match &mut invocation.value {
             Value::Object(fields) => drop(fields.remove("closing")),

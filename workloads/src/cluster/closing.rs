@@ -1,4 +1,5 @@
-//! The closing phase: each step applies some apps, and reads the cluster in rounds until it shows the goal or time is up.
+//! The closing phase: each step applies some apps, and reads the cluster in rounds until it shows the goal or
+//! time is up.
 //!
 //! This decides only when to go on. The checker examines the same rounds by itself.
 

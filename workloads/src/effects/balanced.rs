@@ -84,7 +84,8 @@ impl Balanced {
         }
     }
 
-    /// Plans the closing phase. Known weights are not set again, which could repair what a fault has left behind.
+    /// Plans the closing phase. Known weights are not set again, which could repair what a fault has left
+    /// behind.
     pub(super) fn close(&mut self, cluster: &mut Cluster) {
         let backends = cluster.backends.len();
         for (balancer, first) in cluster.balancers.clone().into_iter().zip((0..).step_by(backends)) {

@@ -21,7 +21,8 @@ const CLOSING_SAGAS: usize = 3;
 pub(super) struct Sagas {
     /// The sagas to poll, each with its time.
     pending: VecDeque<(u64, Time)>,
-    /// Sagas that the system did not know. Their calls may still arrive, so the closing phase polls them again.
+    /// Sagas that the system did not know. Their calls may still arrive, so the closing phase polls them
+    /// again.
     unknown: Vec<u64>,
     /// The saga that each thread asks about, unless that is the last poll.
     open: BTreeMap<usize, u64>,
@@ -47,7 +48,8 @@ impl Sagas {
             return invocation("outcome", json!({"id": id}), None);
         }
         let longest = cluster.backends.len() + 1;
-        // Half of the sagas have all steps. They take a little more than they deliver, so stock and money run out.
+        // Half of the sagas have all steps. They take a little more than they deliver, so stock and money run
+        // out.
         cluster.saga(context.rng.random_range(2..2 * longest - 1).min(longest), || {
             context.rng.random_range(-7..=9)
         })

@@ -18,9 +18,9 @@ use measurement::Measurement;
 use rival::{Limits, Rival};
 use rows::{Row, Table};
 
-/// `rashomon check --json` reports its own time and memory. A rival is another checker, behind a program that you write. It is
-/// called with the kind of history and a file, and its last line of output is a JSON object such as
-/// `{"valid": "valid", "seconds": {"reading": 0.2, "checking": 1.5}}`.
+/// `rashomon check --json` reports its own time and memory. A rival is another checker, behind a program that
+/// you write. It is called with the kind of history and a file, and its last line of output is a JSON object
+/// such as `{"valid": "valid", "seconds": {"reading": 0.2, "checking": 1.5}}`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The longest history, in operations or transactions.
@@ -30,8 +30,9 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     runs: usize,
     /// Another checker to measure on the same histories: porcupine=COMMAND, elle=COMMAND, awdit=COMMAND or
-    /// veristrong=COMMAND. It is called with the kind of history and a file: JSON lines or a recorded file for porcupine,
-    /// Jepsen's EDN for elle, Plume's text for awdit and veristrong. May be given several times.
+    /// veristrong=COMMAND. It is called with the kind of history and a file: JSON lines or a recorded file
+    /// for porcupine, Jepsen's EDN for elle, Plume's text for awdit and veristrong. May be given several
+    /// times.
     #[arg(long = "rival", value_name = "NAME=COMMAND")]
     rivals: Vec<Rival>,
     /// The limit of a rival for one file, in CPU time.
@@ -43,8 +44,8 @@ pub(crate) struct Arguments {
     /// Only the tables whose title contains this word.
     #[arg(long, value_name = "WORD")]
     only: Option<String>,
-    /// A folder that contains `porcupine`, with its recorded histories, or `sessions`, with folders of transaction histories
-    /// in the formats of dbcop and Cobra.
+    /// A folder that contains `porcupine`, with its recorded histories, or `sessions`, with folders of
+    /// transaction histories in the formats of dbcop and Cobra.
     #[arg(long, value_name = "DIR")]
     histories: Option<PathBuf>,
 }

@@ -223,8 +223,8 @@ impl RivalResult {
         matches!(self.outcome, Outcome::TimedOut(_) | Outcome::OutOfMemory(_))
     }
 
-    /// Verdict, times and memory. The last numbers are the ratios of its times to `ours`: the seconds that Rashomon needed,
-    /// and those of CPU time.
+    /// Verdict, times and memory. The last numbers are the ratios of its times to `ours`: the seconds that
+    /// Rashomon needed, and those of CPU time.
     pub(super) fn describe(&self, ours: [f64; 2]) -> String {
         let memory = format!("{:.0} MB", self.memory / 1e6);
         match &self.outcome {

@@ -12,8 +12,8 @@ use serde_json::Value;
 use super::Files;
 use super::mutate::Mutated;
 
-/// The name of the binary, and the version of the copied packages: other names than usual, so that both builds share a
-/// target folder with all their dependencies.
+/// The name of the binary, and the version of the copied packages: other names than usual, so that both
+/// builds share a target folder with all their dependencies.
 const NAME: &str = "mutants";
 
 /// The copy, below `target`.
@@ -153,8 +153,8 @@ impl CompileError {
             .filter(|error| !error.places.is_empty())
     }
 
-    /// The mutants that cause the error: the smallest ones around its places. If there are none, then a jump is left out
-    /// between them.
+    /// The mutants that cause the error: the smallest ones around its places. If there are none, then a jump
+    /// is left out between them.
     fn culprits(&self, files: &[(String, Mutated)]) -> Vec<usize> {
         let mutated = |path: &String| files.iter().find(|(file, _)| file == path).map(|(_, mutated)| mutated);
         let around = self.places.iter().filter_map(|(path, bytes)| mutated(path)?.around(bytes));

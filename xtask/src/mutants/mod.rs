@@ -27,7 +27,8 @@ use source::{Effects, Mutant};
 /// The key-value store is shared code. It counts as a part of the protocols of these systems.
 const KV: (&str, [&str; 3]) = ("systems/kit/src/kv", ["raft", "paxos", "primary_backup"]);
 
-/// Systems that share their code with another. A mutant that is not found in the first is tried in the second.
+/// Systems that share their code with another. A mutant that is not found in the first is tried in the
+/// second.
 const VARIANTS: [(&str, &str); 3] =
     [("consistent_hashing", "dynamo"), ("lock", "redlock"), ("raft", "sharding")];
 
@@ -233,8 +234,8 @@ fn plan(root: &Path, subject: &Subject, files: &mut Files) -> Result<()> {
     Ok(())
 }
 
-/// The first mutants of a system in an order that depends on their names and the seed, and on nothing else. Each comes with
-/// the number of its switch.
+/// The first mutants of a system in an order that depends on their names and the seed, and on nothing else.
+/// Each comes with the number of its switch.
 fn draw(subject: &Subject, files: &Files, arguments: &Arguments) -> Vec<(usize, String)> {
     let mutants = subject.files.iter().filter_map(|file| files.get(file)).flatten();
     let mut drawn: Vec<(usize, String)> =

@@ -1,5 +1,5 @@
-//! `mutants SYSTEM SEEDS` runs the seeds of a sweep until clients see that something is wrong, and prints a line of JSON for
-//! each. The nodes run the mutant whose number is in `RASHOMON_MUTANT`.
+//! `mutants SYSTEM SEEDS` runs the seeds of a sweep until clients see that something is wrong, and prints a
+//! line of JSON for each. The nodes run the mutant whose number is in `RASHOMON_MUTANT`.
 
 use std::process::ExitCode;
 use std::sync::atomic::AtomicBool;
@@ -16,8 +16,9 @@ use serde_json::json;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Redlock is known to fail if processes pause or crash, or messages are late. It gets only the faults that it is meant for: lost
-/// messages in even seeds, and in odd seeds a network to its servers that repeats and reorders them.
+/// Redlock is known to fail if processes pause or crash, or messages are late. It gets only the faults that
+/// it is meant for: lost messages in even seeds, and in odd seeds a network to its servers that repeats and
+/// reorders them.
 const REDLOCK: [&str; 2] = [
     r#"{"kinds": ["loss", "isolate"]}"#,
     r#"{"script": [

@@ -1,4 +1,5 @@
-//! A store in memory that uses each kind of assertion of the Rust SDK. Its tenth write violates the one that its argument names.
+//! A store in memory that uses each kind of assertion of the Rust SDK. Its tenth write violates the one that
+//! its argument names.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};

@@ -1,8 +1,8 @@
 //! Which sums the reads of a counter may return.
 //!
-//! Adds commute, so no order needs to be found: a read returns the sum of the adds that happened. [`Counter`] checks
-//! every read against the least and the greatest sum that is possible at that time. [`EventualCounter`] checks final
-//! reads against all possible sums.
+//! Adds commute, so no order needs to be found: a read returns the sum of the adds that happened. [`Counter`]
+//! checks every read against the least and the greatest sum that is possible at that time.
+//! [`EventualCounter`] checks final reads against all possible sums.
 
 mod sums;
 
@@ -18,19 +18,19 @@ use sums::Sums;
 
 /// Checks a counter that begins at 0, as Jepsen's `counter` does.
 ///
-/// Operations: `add` with a whole number, which may be negative (Jepsen's checker does not allow that); `read`, whose
-/// `ok` value is the sum. Keys are separate counters.
+/// Operations: `add` with a whole number, which may be negative (Jepsen's checker does not allow that);
+/// `read`, whose `ok` value is the sum. Keys are separate counters.
 ///
-/// The adds that ended before a read began are in its result. Those that began before it ended may be. So the result
-/// lies between the sum of the former with all negative ones of the latter, and the sum of the former with all positive
-/// ones of the latter.
+/// The adds that ended before a read began are in its result. Those that began before it ended may be. So the
+/// result lies between the sum of the former with all negative ones of the latter, and the sum of the former
+/// with all positive ones of the latter.
 ///
 /// - *below bounds*: less than that, so an acknowledged add is missing;
 /// - *above bounds*: more than that, so an add was counted twice, or one that failed or had not begun.
 ///
-/// Each is *invalid*. An add that ended `info` may happen at any time after it began, or never, so it widens the bounds
-/// of all later reads. One that ended `fail` does not count. A wrong result between the bounds is not found. *Unknown*
-/// when no read succeeded.
+/// Each is *invalid*. An add that ended `info` may happen at any time after it began, or never, so it widens
+/// the bounds of all later reads. One that ended `fail` does not count. A wrong result between the bounds is
+/// not found. *Unknown* when no read succeeded.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
@@ -61,17 +61,19 @@ impl Decide for Counter {
 
 /// Checks an eventually consistent counter, as Maelstrom's `g-counter` and `pn-counter` do.
 ///
-/// Operations: `add` with a whole number, which is not negative if the counter only grows; `read`, whose `ok` value is
-/// the sum. A *final* read is invoked with the value `"final"`, after all adds have ended and messages have had time to
-/// arrive. (Maelstrom marks it with `:final? true`, which becomes that value.) Keys are separate counters.
+/// Operations: `add` with a whole number, which is not negative if the counter only grows; `read`, whose `ok`
+/// value is the sum. A *final* read is invoked with the value `"final"`, after all adds have ended and
+/// messages have had time to arrive. (Maelstrom marks it with `:final? true`, which becomes that value.) Keys
+/// are separate counters.
 ///
-/// - *wrong sum*: a final read does not return the sum of all acknowledged adds and some of those that ended `info`;
+/// - *wrong sum*: a final read does not return the sum of all acknowledged adds and some of those that ended
+///   `info`;
 /// - *divergent reads*: two final reads that began after all adds had ended return different sums;
-/// - *below* or *above bounds*: another read returns less or more than is possible with any of the adds that had begun.
-///   Such a read may miss any add, so the least result of a counter that only grows is 0.
+/// - *below* or *above bounds*: another read returns less or more than is possible with any of the adds that
+///   had begun. Such a read may miss any add, so the least result of a counter that only grows is 0.
 ///
-/// Each is *invalid*. *Unknown* when no final read succeeded, or when the adds that ended `info` make too many
-/// different sums.
+/// Each is *invalid*. *Unknown* when no final read succeeded, or when the adds that ended `info` make too
+/// many different sums.
 #[derive(Clone, Copy, Debug)]
 pub struct EventualCounter {
     only_grows: bool,
@@ -227,7 +229,8 @@ impl<'h> Operations<'h> {
         Ok(sums)
     }
 
-    /// The bounds of each read. If the counter is `consistent`, adds that ended before a read began are in its result.
+    /// The bounds of each read. If the counter is `consistent`, adds that ended before a read began are in
+    /// its result.
     fn bounds(&self, consistent: bool) -> Vec<Bounds> {
         // An add counts for one bound from when it began, and for the other from when it had certainly ended.
         let sum_before = |mut list: Vec<(u64, i64)>| {

@@ -30,7 +30,8 @@ pub(super) struct Element<'h> {
     pub(super) value: Value,
     /// In the order in which they began.
     pub(super) enqueues: Vec<Pair<'h>>,
-    /// The dequeues and drains that returned the element, once for each time, in the order in which they ended.
+    /// The dequeues and drains that returned the element, once for each time, in the order in which they
+    /// ended.
     pub(super) dequeues: Vec<Pair<'h>>,
     /// How many operations explain that it is not in the queue at the end.
     removals: usize,
@@ -83,7 +84,8 @@ impl<'h> Queue<'h> {
         Ok(kept * size_of::<Pair<'_>>() * 2)
     }
 
-    /// The same for a queue whose elements stay until an `ack`. What the receives before the final ones hid is visible again.
+    /// The same for a queue whose elements stay until an `ack`. What the receives before the final ones hid
+    /// is visible again.
     pub(super) fn add_with_acks(&mut self, pair: Pair<'h>, values: &mut ValueTable) -> Result<usize, String> {
         let element = |delivery: &'h Value| delivery.get("value").unwrap_or(delivery);
         let is_final = pair.invoke.f == "receive" && pair.invoke.value == "final";
@@ -134,9 +136,9 @@ impl<'h> Element<'h> {
         acknowledged
     }
 
-    /// The dequeues that no enqueue explains, each with the reason. There cannot be fewer: an enqueue explains any
-    /// dequeue that ended after it began, so it is best to assign each dequeue in turn one of the enqueues that had
-    /// begun.
+    /// The dequeues that no enqueue explains, each with the reason. There cannot be fewer: an enqueue
+    /// explains any dequeue that ended after it began, so it is best to assign each dequeue in turn one of
+    /// the enqueues that had begun.
     pub(super) fn faults(&self) -> Vec<(Fault, Pair<'h>)> {
         let begun: Vec<u64> = self.possible().map(|pair| pair.invoke.index).collect();
         let mut explained = 0;

@@ -1,8 +1,8 @@
 //! What happened to each element of a queue, in whatever order elements are removed.
 //!
-//! Both checkers count how often each element was enqueued and dequeued, in linear time. [`UnorderedQueue`] checks that
-//! every dequeued element was enqueued before, [`TotalQueue`] that every enqueued element was dequeued.
-//! [`models::Queue`](crate::linearizable::models::Queue) is for queues with an order.
+//! Both checkers count how often each element was enqueued and dequeued, in linear time. [`UnorderedQueue`]
+//! checks that every dequeued element was enqueued before, [`TotalQueue`] that every enqueued element was
+//! dequeued. [`models::Queue`](crate::linearizable::models::Queue) is for queues with an order.
 
 mod elements;
 
@@ -16,20 +16,21 @@ use crate::undecided::Undecided;
 use crate::values::ValueTable;
 use elements::{Element, Fault, Queue};
 
-/// Checks a queue that returns its elements in any order, as Jepsen's `queue` with an unordered model does: every
-/// dequeue needs an enqueue of its own.
+/// Checks a queue that returns its elements in any order, as Jepsen's `queue` with an unordered model does:
+/// every dequeue needs an enqueue of its own.
 ///
-/// Operations: `enqueue` with the element; `dequeue`, whose `ok` value is the element, or nil if there was none;
-/// `drain`, whose `ok` value lists all removed elements. Equal elements are counted. Keys are separate queues.
+/// Operations: `enqueue` with the element; `dequeue`, whose `ok` value is the element, or nil if there was
+/// none; `drain`, whose `ok` value lists all removed elements. Equal elements are counted. Keys are separate
+/// queues.
 ///
 /// - *phantom dequeue*: of an element that no operation enqueued;
 /// - *aborted dequeue*: of an element whose enqueues all failed;
 /// - *future dequeue*: of an element that was enqueued later;
 /// - *duplicate dequeue*: of an element that was not enqueued as often.
 ///
-/// Each is *invalid*. An enqueue that ended `info` may have happened, so it can explain a dequeue. A dequeue or drain
-/// that ended `info` claims nothing. Jepsen's checker also accepts a failed enqueue as an explanation. *Unknown* when
-/// no element was dequeued.
+/// Each is *invalid*. An enqueue that ended `info` may have happened, so it can explain a dequeue. A dequeue
+/// or drain that ended `info` claims nothing. Jepsen's checker also accepts a failed enqueue as an
+/// explanation. *Unknown* when no element was dequeued.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UnorderedQueue;
 
@@ -80,22 +81,25 @@ fn queues<'h>(
     Ok(queues)
 }
 
-/// Checks a queue that is emptied at the end, as Jepsen's `total-queue` does: every enqueued element must be dequeued.
+/// Checks a queue that is emptied at the end, as Jepsen's `total-queue` does: every enqueued element must be
+/// dequeued.
 ///
 /// The operations are those of [`UnorderedQueue`].
 ///
-/// - *lost element*: its enqueue was acknowledged, a later operation found the queue empty, and it was never dequeued;
+/// - *lost element*: its enqueue was acknowledged, a later operation found the queue empty, and it was never
+///   dequeued;
 /// - *phantom*, *aborted* and *future dequeue*: as for [`UnorderedQueue`].
 ///
-/// Each is *invalid*. Duplicate dequeues are only counted, since a queue may deliver an element more than once. An
-/// operation *found the queue empty* if it is a successful drain, a dequeue that returned nil, or one that failed with
-/// an error that contains `empty` or `exhausted`.
+/// Each is *invalid*. Duplicate dequeues are only counted, since a queue may deliver an element more than
+/// once. An operation *found the queue empty* if it is a successful drain, a dequeue that returned nil, or
+/// one that failed with an error that contains `empty` or `exhausted`.
 ///
-/// The element of an enqueue that ended `info` need not be dequeued; if it is, it counts as `recovered`. A dequeue that
-/// ended `info` may have taken one element. So a queue may miss as many elements as it has such dequeues (`unanswered`):
-/// a correct queue whose answer got lost looks the same. A drain that ended `info` may have taken any number, so then the
-/// verdict is *unknown* if an element is missing. It is also *unknown* when acknowledged elements were never dequeued
-/// and the queue was not found empty later (`remaining`), and when nothing was acknowledged.
+/// The element of an enqueue that ended `info` need not be dequeued; if it is, it counts as `recovered`. A
+/// dequeue that ended `info` may have taken one element. So a queue may miss as many elements as it has such
+/// dequeues (`unanswered`): a correct queue whose answer got lost looks the same. A drain that ended `info`
+/// may have taken any number, so then the verdict is *unknown* if an element is missing. It is also *unknown*
+/// when acknowledged elements were never dequeued and the queue was not found empty later (`remaining`), and
+/// when nothing was acknowledged.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TotalQueue {
     has_acks: bool,
@@ -104,8 +108,9 @@ pub struct TotalQueue {
 impl TotalQueue {
     /// The checker of queues in which `receive` only hides an element for a while, and `ack` removes it.
     ///
-    /// An `ack` names its element, so one that ended `info` explains only that this element is missing. The *final* receives
-    /// are invoked with `"final"`, when all hidden elements are visible again. They count like dequeues.
+    /// An `ack` names its element, so one that ended `info` explains only that this element is missing. The
+    /// *final* receives are invoked with `"final"`, when all hidden elements are visible again. They count
+    /// like dequeues.
     pub fn with_acks() -> TotalQueue {
         TotalQueue { has_acks: true }
     }

@@ -12,18 +12,19 @@ use crate::undecided::Undecided;
 
 /// Checks a set that reaches every node in the end, as Maelstrom's `g-set` and `broadcast` do.
 ///
-/// Operations: those of [`Set`](super::Set), and `remove` in an `or-set`, an *observed-remove set* (Shapiro et al.
-/// 2011). A *final* read is invoked with the value `"final"`: after all faults, and when the system has had time to
-/// spread its elements. Other reads may miss any element, since it may not have spread yet.
+/// Operations: those of [`Set`](super::Set), and `remove` in an `or-set`, an *observed-remove set* (Shapiro
+/// et al. 2011). A *final* read is invoked with the value `"final"`: after all faults, and when the system
+/// has had time to spread its elements. Other reads may miss any element, since it may not have spread yet.
 ///
 /// - *lost element*: acknowledged, never removed, and missing from a final read that began later;
-/// - *resurrected element*: in a final read, although its removal was acknowledged before, and all its adds before
-///   that;
-/// - *divergent reads*: one final read shows it and another does not, although both began after all changes had ended;
+/// - *resurrected element*: in a final read, although its removal was acknowledged before, and all its adds
+///   before that;
+/// - *divergent reads*: one final read shows it and another does not, although both began after all changes
+///   had ended;
 /// - *phantom* and *duplicate* elements, in any read: as for [`Set`](super::Set).
 ///
-/// Each is *invalid*. A change that ended `info` may have happened or not, but the final reads must agree on it.
-/// *Unknown* when no final read shows an element.
+/// Each is *invalid*. A change that ended `info` may have happened or not, but the final reads must agree on
+/// it. *Unknown* when no final read shows an element.
 #[derive(Clone, Copy, Debug)]
 pub struct EventualSet {
     name: &'static str,

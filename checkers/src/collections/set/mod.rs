@@ -19,9 +19,9 @@ use eventual::FinalReads;
 
 /// Follows every element of a set that only grows, as Jepsen's `set-full` does.
 ///
-/// Operations: `add` with the element; `read`, whose `ok` value lists all elements. Keys are separate sets. An element
-/// is *known* when its add is acknowledged, or when a read first shows it. So an add that ended `info` counts from the
-/// first read that shows it, and the element is then `recovered`.
+/// Operations: `add` with the element; `read`, whose `ok` value lists all elements. Keys are separate sets.
+/// An element is *known* when its add is acknowledged, or when a read first shows it. So an add that ended
+/// `info` counts from the first read that shows it, and the element is then `recovered`.
 ///
 /// - *stable*: every read that began after some time shows it;
 /// - *lost*: known, then missing from the last read that began after that, and never seen again;
@@ -30,8 +30,8 @@ use eventual::FinalReads;
 /// - *phantom*: shown by a read that ended before any add of it began, or although all its adds failed;
 /// - *duplicate*: twice in one read.
 ///
-/// Lost, phantom and duplicate elements are *invalid*; stale ones only for [`Set::linearizable`]. *Unknown* when no
-/// read began after an element was known.
+/// Lost, phantom and duplicate elements are *invalid*; stale ones only for [`Set::linearizable`]. *Unknown*
+/// when no read began after an element was known.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Set {
     linearizable: bool,
@@ -140,7 +140,8 @@ struct Element<'h> {
     duplicate: Option<Pair<'h>>,
 }
 
-/// The operations on one element, while the history is read. Reads are given by their places among those of the set.
+/// The operations on one element, while the history is read. Reads are given by their places among those of
+/// the set.
 #[derive(Debug, Default)]
 struct Mentions<'h> {
     adds: Vec<Pair<'h>>,
@@ -152,8 +153,8 @@ struct Mentions<'h> {
 /// The successful reads of one set, and the operations on each element.
 type Operations<'h> = (Vec<Pair<'h>>, BTreeMap<ValueId, Mentions<'h>>);
 
-/// All elements of all sets, and the number of successful reads. The error says what is wrong with an operation, or
-/// which budget ran out. Only some sets have the operation `remove`.
+/// All elements of all sets, and the number of successful reads. The error says what is wrong with an
+/// operation, or which budget ran out. Only some sets have the operation `remove`.
 fn elements<'h>(
     history: &'h History,
     add: &str,

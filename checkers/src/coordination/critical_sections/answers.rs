@@ -20,8 +20,8 @@ impl<'h> Lock<'h> {
         confirmed
     }
 
-    /// Reports an acknowledged section if a part of it is missing where it must be. `later` is the shortest journal that
-    /// was read after the answer.
+    /// Reports an acknowledged section if a part of it is missing where it must be. `later` is the shortest
+    /// journal that was read after the answer.
     fn is_lost(
         &self,
         answer: &Answer<'h>,

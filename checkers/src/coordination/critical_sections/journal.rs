@@ -69,7 +69,8 @@ impl Lock<'_> {
         report(anomalies, name, &ops, effects, because);
     }
 
-    /// Checks that a section was requested before any read showed it, and begins with a read of the last value.
+    /// Checks that a section was requested before any read showed it, and begins with a read of the last
+    /// value.
     fn check_first_effect(&self, place: usize, value: u64, anomalies: &mut Anomalies) {
         let effect = self.journal[place];
         let request = self.work(effect.work);
@@ -173,7 +174,8 @@ impl Lock<'_> {
         }
     }
 
-    /// Checks that each journal is the start of any longer one, and that no later read returns a shorter journal.
+    /// Checks that each journal is the start of any longer one, and that no later read returns a shorter
+    /// journal.
     pub(super) fn compare_journals(&self, anomalies: &mut Anomalies) {
         for read in &self.reads {
             let differs =

@@ -166,8 +166,8 @@ fn parse(value: &Value) -> Option<Effect> {
     Some(Effect { work: work.as_u64()?, token, is_write, value: value.as_u64()? })
 }
 
-/// For each item that began after another had ended: of all those that had, the one with the greatest `rank`, and the item.
-/// Items are in the order in which they began; `times` says when one began and ended.
+/// For each item that began after another had ended: of all those that had, the one with the greatest `rank`,
+/// and the item. Items are in the order in which they began; `times` says when one began and ended.
 pub(super) fn greatest_before<T, R: PartialOrd>(
     items: &[T],
     times: impl Fn(&T) -> (u64, u64),

@@ -19,16 +19,16 @@ pub const BANK: EqualBalances = EqualBalances { accounts: 6, balance: 20 };
 
 /// Checks each read of a bank on its own, as Jepsen's `bank` does.
 ///
-/// Operations: `transfer`, which moves an amount between two accounts; `read`, whose `ok` value has all accounts
-/// ([`Balances`]). Keys are separate banks.
+/// Operations: `transfer`, which moves an amount between two accounts; `read`, whose `ok` value has all
+/// accounts ([`Balances`]). Keys are separate banks.
 ///
 /// - *wrong accounts*: an account is missing or unknown;
 /// - *wrong total*: the sum of the balances is not that of the first ones;
 /// - *negative balance*: a balance is negative;
 /// - *wrong balance*: a balance does not match the first one and the transfers in the same read.
 ///
-/// Each is *invalid*. A transfer never changes the total, whether it happened or not, so the outcome of transfers does
-/// not matter. *Unknown* when no read succeeded, or when a value cannot be parsed.
+/// Each is *invalid*. A transfer never changes the total, whether it happened or not, so the outcome of
+/// transfers does not matter. *Unknown* when no read succeeded, or when a value cannot be parsed.
 #[derive(Clone, Debug)]
 pub struct Bank {
     first: FirstBalances,
@@ -40,8 +40,8 @@ enum FirstBalances {
     /// All accounts have the same balance.
     Equal(EqualBalances),
     Given(Balances),
-    /// Nothing. The first successful read of each bank shows its accounts and its total, and balances are not compared
-    /// with transfers.
+    /// Nothing. The first successful read of each bank shows its accounts and its total, and balances are not
+    /// compared with transfers.
     FirstRead,
 }
 
@@ -76,8 +76,8 @@ impl Bank {
         Bank { first: FirstBalances::Given(first) }
     }
 
-    /// For banks with unknown first balances. The later reads must have the same accounts and the same total as the
-    /// first one.
+    /// For banks with unknown first balances. The later reads must have the same accounts and the same total
+    /// as the first one.
     pub fn as_first_read() -> Bank {
         Bank { first: FirstBalances::FirstRead }
     }

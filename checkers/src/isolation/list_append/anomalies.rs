@@ -59,8 +59,8 @@ impl ListHistory<'_> {
         }
     }
 
-    /// Elements of the version orders that no committed transaction appended, and appends after those of failed
-    /// transactions (`dirty-update`).
+    /// Elements of the version orders that no committed transaction appended, and appends after those of
+    /// failed transactions (`dirty-update`).
     fn uncommitted_elements(&self, findings: &mut Findings) {
         for (key, order) in (0..).zip(&self.accesses.objects.orders) {
             let mut failed: Option<(u32, u32)> = None;

@@ -41,7 +41,8 @@ impl Vertices {
         transactions.iter().filter_map(|transaction| self.get(*transaction)).collect()
     }
 
-    /// Those of some transactions that are vertices, in the order of the list that the vertices were made from.
+    /// Those of some transactions that are vertices, in the order of the list that the vertices were made
+    /// from.
     pub(super) fn ranked(&self, transactions: &[u32]) -> Vec<u32> {
         let mut vertices = self.get_all(transactions);
         vertices.order_by(|vertex| self.ranks[*vertex as usize]);
@@ -74,11 +75,11 @@ impl ListHistory<'_> {
         Ok(find_cycles(&graph, budget).with_transactions(&vertices.transactions))
     }
 
-    /// Adds the dependencies between some of the transactions. Elements that no committed transaction appended are
-    /// skipped.
+    /// Adds the dependencies between some of the transactions. Elements that no committed transaction
+    /// appended are skipped.
     ///
-    /// A reader gets an rw edge to every later writer, and not only to the next. Read atomic and causal consistency
-    /// forbid it to see any of them.
+    /// A reader gets an rw edge to every later writer, and not only to the next. Read atomic and causal
+    /// consistency forbid it to see any of them.
     fn add_dependencies(&self, vertices: &Vertices, graph: &mut GraphBuilder) {
         let mut readers: BTreeMap<u32, Vec<(u32, Read)>> = BTreeMap::new();
         let mut unread_keys: BTreeSet<u32> = BTreeSet::new();
@@ -116,9 +117,9 @@ impl ListHistory<'_> {
         }
     }
 
-    /// Adds rw edges from the readers of a key to every later writer, by way of a chain of auxiliary vertices along
-    /// the version order. A reader that also writes the key must not reach itself. It gets direct edges, up to its
-    /// own append.
+    /// Adds rw edges from the readers of a key to every later writer, by way of a chain of auxiliary vertices
+    /// along the version order. A reader that also writes the key must not reach itself. It gets direct
+    /// edges, up to its own append.
     fn add_anti_dependencies(
         &self,
         vertices: &Vertices,

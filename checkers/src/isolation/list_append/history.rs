@@ -32,7 +32,8 @@ pub(super) struct Read {
 pub(super) type ListAccesses = Accesses<VersionOrders>;
 
 impl ListAccesses {
-    /// Removes everything about the keys with repeated values. What is left shows no anomaly that did not happen.
+    /// Removes everything about the keys with repeated values. What is left shows no anomaly that did not
+    /// happen.
     pub(super) fn remove_ambiguous_keys(&mut self) {
         let Accesses { objects, writes, reads, ambiguous_keys: keys, .. } = self;
         if !keys.is_empty() {
@@ -65,8 +66,8 @@ impl ListAccesses {
 
 /// A whole history of lists.
 ///
-/// The dependencies between transactions are not stored. They follow from the version orders, and from what each
-/// transaction appended and read.
+/// The dependencies between transactions are not stored. They follow from the version orders, and from what
+/// each transaction appended and read.
 #[derive(Debug)]
 pub(super) struct ListHistory<'a> {
     pub(super) accesses: &'a ListAccesses,
@@ -75,8 +76,8 @@ pub(super) struct ListHistory<'a> {
     pub(super) reporter: Reporter<'a>,
     /// For each transaction whether it is known to have committed.
     committed: Vec<bool>,
-    /// By key, the committed transactions with an append that no read shows. These appends come after the longest
-    /// read. Their order is unknown.
+    /// By key, the committed transactions with an append that no read shows. These appends come after the
+    /// longest read. Their order is unknown.
     unread_writers: BTreeMap<u32, Vec<u32>>,
     /// The transaction that appended each element, for the keys of incompatible reads.
     writers: FxHashMap<(u32, u32), u32>,
@@ -148,8 +149,8 @@ impl<'a> ListHistory<'a> {
         }
     }
 
-    /// Whether a transaction is known to have committed. If its outcome is unknown, it committed if a read shows one
-    /// of its appends.
+    /// Whether a transaction is known to have committed. If its outcome is unknown, it committed if a read
+    /// shows one of its appends.
     pub(super) fn is_committed(&self, transaction: u32) -> bool {
         self.committed[transaction as usize]
     }

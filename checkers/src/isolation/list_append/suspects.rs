@@ -23,18 +23,19 @@ enum Prerequisite {
 
 /// The suspects: a set of transactions that contains every cycle. It is empty if there is no cycle.
 ///
-/// This is a topological sort, as in Kahn's algorithm. No edge is stored: the prerequisites of a transaction follow
-/// from the version orders, and each version has a count of the readers that are still to come. A transaction is
-/// considered only after all that ended before it began. So only about as many transactions wait at a time as there
-/// are clients.
+/// This is a topological sort, as in Kahn's algorithm. No edge is stored: the prerequisites of a transaction
+/// follow from the version orders, and each version has a count of the readers that are still to come. A
+/// transaction is considered only after all that ended before it began. So only about as many transactions
+/// wait at a time as there are clients.
 ///
-/// If no transaction can go on, one of them is sorted next although prerequisites are missing. These count as skipped
-/// until they come. Every transaction that is sorted in the meantime is a suspect. This covers all cycles: an edge that
-/// leads back in the order has a prerequisite that is skipped from one end of the edge to the other. So no edge leads back
-/// across a point at which nothing is skipped, and no cycle has transactions on both sides of such a point.
+/// If no transaction can go on, one of them is sorted next although prerequisites are missing. These count as
+/// skipped until they come. Every transaction that is sorted in the meantime is a suspect. This covers all
+/// cycles: an edge that leads back in the order has a prerequisite that is skipped from one end of the edge
+/// to the other. So no edge leads back across a point at which nothing is skipped, and no cycle has
+/// transactions on both sides of such a point.
 ///
-/// Appends that no read shows may come in any order. Here they have the order in which their transactions are sorted.
-/// So if there are no suspects, there is no cycle with this order either.
+/// Appends that no read shows may come in any order. Here they have the order in which their transactions are
+/// sorted. So if there are no suspects, there is no cycle with this order either.
 ///
 /// Another worker runs `other_job` in parallel. The budget is checked only after that has ended.
 pub(super) fn find_suspects(
@@ -68,8 +69,8 @@ pub(super) fn find_suspects(
 /// The number of steps between two checks of the budget.
 const STEPS_PER_CHECK: u32 = 1 << 21;
 
-/// To find the transaction that blocks the others, at most this many waiting transactions are followed. This affects
-/// only the number of suspects.
+/// To find the transaction that blocks the others, at most this many waiting transactions are followed. This
+/// affects only the number of suspects.
 const MAX_FOLLOWED: usize = 64;
 
 /// Derives the prerequisites of transactions from the version orders.
@@ -101,8 +102,8 @@ impl<'a> Prerequisites<'a> {
 
     /// The versions that a transaction read, except those for which it wrote the next version itself.
     ///
-    /// A version has the number of the position of the next committed writer. The last version of a key has only
-    /// appends of unknown order after it, and counts once.
+    /// A version has the number of the position of the next committed writer. The last version of a key has
+    /// only appends of unknown order after it, and counts once.
     fn versions_read(&self, transaction: u32) -> impl Iterator<Item = u32> {
         let history = self.history;
         let reads = move || history.accesses.reads_of(transaction);
@@ -245,7 +246,8 @@ impl<'a> TopologicalSort<'a> {
         }
     }
 
-    /// Sorts a transaction if no prerequisite is missing, and lets it wait for the first missing one otherwise.
+    /// Sorts a transaction if no prerequisite is missing, and lets it wait for the first missing one
+    /// otherwise.
     fn sort_or_wait(&mut self, transaction: u32) {
         if self.is_sorted[transaction as usize] {
             return;

@@ -1,8 +1,9 @@
 //! Searches an order of the appends that no read shows.
 //!
-//! The two kinds of snapshot isolation depend on it, since the later of two writers must see the earlier one. Such a level
-//! holds if any order has no cycle that it forbids. The search begins with the order of the topological sort that found the
-//! suspects, and reverses only pairs of writers on a cycle. So every cycle still consists of suspects.
+//! The two kinds of snapshot isolation depend on it, since the later of two writers must see the earlier one.
+//! Such a level holds if any order has no cycle that it forbids. The search begins with the order of the
+//! topological sort that found the suspects, and reverses only pairs of writers on a cycle. So every cycle
+//! still consists of suspects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,8 @@ use crate::isolation::findings::{Finding, Findings};
 use crate::isolation::graph::{EdgeKinds, TooManyEdges};
 use crate::isolation::level::{Level, Levels};
 
-/// The search for one level gives up after graphs with so many vertices and assumed edges in total, or after so many graphs.
+/// The search for one level gives up after graphs with so many vertices and assumed edges in total, or after
+/// so many graphs.
 const MAX_WORK: usize = 100_000;
 const MAX_GRAPHS: usize = 256;
 

@@ -12,8 +12,8 @@ use crate::isolation::micro_ops::{Argument, MicroOp, MicroOps, ObjectKind, Verb}
 /// In place of a transaction where there is none.
 pub(super) const NO_TRANSACTION: u32 = u32::MAX;
 
-/// An append is stored as its position in the version order. While no read shows it, it is stored as this bit and its
-/// element. A read is stored as its length: see [`VersionOrders`].
+/// An append is stored as its position in the version order. While no read shows it, it is stored as this bit
+/// and its element. A read is stored as its length: see [`VersionOrders`].
 pub(super) const UNREAD: u32 = 1 << 31;
 
 /// The order of a key's elements, as the longest read shows it.
@@ -55,8 +55,8 @@ pub(super) struct IncompatibleRead {
 
 /// The version orders of all keys.
 ///
-/// A read is stored as the length of its list, without the transaction's own appends at its end. Reads that contradict
-/// the version order, or only repeat an earlier read of the transaction, are not stored.
+/// A read is stored as the length of its list, without the transaction's own appends at its end. Reads that
+/// contradict the version order, or only repeat an earlier read of the transaction, are not stored.
 #[derive(Debug, Default)]
 pub(in crate::isolation) struct VersionOrders {
     /// By key.
@@ -111,8 +111,8 @@ impl Objects for VersionOrders {
         if let Some(element) = later.find(|element| list.contains(element)) {
             self.add_internal_anomaly(transaction, index, key, list, InternalKind::Future(element));
         }
-        // The list must be the previous read of the transaction, followed by its own appends since then. Without a
-        // previous read, it must end with its own appends.
+        // The list must be the previous read of the transaction, followed by its own appends since then.
+        // Without a previous read, it must end with its own appends.
         let previous = before.iter().rposition(|one| one.key == key && one.verb == Verb::Read);
         let since = previous.map_or(0, |previous| previous + 1);
         let own = || before[since..].iter().filter(has_key).filter_map(appended);
@@ -139,7 +139,8 @@ impl Objects for VersionOrders {
     }
 
     fn bytes(&self, writes: usize) -> usize {
-        // Nearly every append is in a version order. The search for suspects counts the readers of each version.
+        // Nearly every append is in a version order. The search for suspects counts the readers of each
+        // version.
         writes * 12
             + self.orders.capacity() * size_of::<VersionOrder>()
             + self.unread.capacity() * 17
@@ -177,7 +178,8 @@ impl VersionOrders {
         order.is_some_and(|order| order.elements.contains(&element))
     }
 
-    /// Compares a list with the version order, and extends the order if the list goes on. Returns whether they agree.
+    /// Compares a list with the version order, and extends the order if the list goes on. Returns whether
+    /// they agree.
     ///
     /// A list that disagrees is stored as it is. To merge the two would invent dependencies.
     fn extend_order(

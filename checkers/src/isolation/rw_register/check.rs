@@ -107,8 +107,8 @@ const BY_ORDER: [Isolation; 3] = [Isolation::Serializable, Isolation::Snapshot, 
 /// The greatest number of steps that each level gets, one after the other, before a level gets more.
 const STEPS: [u64; 4] = [1 << 20, 1 << 26, 1 << 32, u64::MAX];
 
-/// Decides the levels that neither a known cycle violates nor a stronger level implies. Those that decide the promised
-/// level come first.
+/// Decides the levels that neither a known cycle violates nor a stronger level implies. Those that decide the
+/// promised level come first.
 fn decide_by_order(
     history: &RegisterHistory<'_>,
     strongest: Order,

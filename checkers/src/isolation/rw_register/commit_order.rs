@@ -1,12 +1,13 @@
-//! Read atomic and causal consistency, decided by the commit order that they imply (Biswas and Enea, OOPSLA 2019).
+//! Read atomic and causal consistency, decided by the commit order that they imply (Biswas and Enea, OOPSLA
+//! 2019).
 //!
-//! A read returns the write that committed last, of all writes to the key that the transaction sees. So if T3 sees
-//! T2, which wrote a key, and reads from that key what T1 wrote, then T2 committed before T1.
+//! A read returns the write that committed last, of all writes to the key that the transaction sees. So if T3
+//! sees T2, which wrote a key, and reads from that key what T1 wrote, then T2 committed before T1.
 //!
-//! Under read atomic, a transaction sees those that it read from, and those before it in session order or real time.
-//! Under causal consistency, it also sees all that these see. The level is violated if the implied commit order has a
-//! cycle, together with the wr edges, session order and real time. Otherwise the level holds, as it asks nothing else
-//! of the order of writes.
+//! Under read atomic, a transaction sees those that it read from, and those before it in session order or
+//! real time. Under causal consistency, it also sees all that these see. The level is violated if the implied
+//! commit order has a cycle, together with the wr edges, session order and real time. Otherwise the level
+//! holds, as it asks nothing else of the order of writes.
 
 use std::rc::Rc;
 
@@ -29,8 +30,8 @@ pub(super) enum Decision {
     Unknown,
 }
 
-/// Two writers of a key, and a reader that saw both and read what the second wrote. So the first committed before the
-/// second.
+/// Two writers of a key, and a reader that saw both and read what the second wrote. So the first committed
+/// before the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ImpliedOrder {
     first: u32,
@@ -130,8 +131,8 @@ impl RegisterHistory<'_> {
         (self.committed[writer as usize] && self.accesses.is_final(write)).then_some(writer)
     }
 
-    /// What read atomic implies. A reader sees the writers that it read from, and those that ended before it began: all of
-    /// them in real time, and those of its process in session order.
+    /// What read atomic implies. A reader sees the writers that it read from, and those that ended before it
+    /// began: all of them in real time, and those of its process in session order.
     fn implied_by_read_atomic(&self, order: Order) -> Vec<ImpliedOrder> {
         let RegisterHistory { accesses, transactions, .. } = self;
         let has_real_time = order == Order::RealTime;
@@ -157,7 +158,8 @@ impl RegisterHistory<'_> {
                 let sources = accesses.reads_of(reader).filter_map(|other| self.source(other));
                 sources.filter(|other| accesses.writes_to(*other, key)).for_each(&mut add);
                 for first in ended.get(&(group(reader), key)).into_iter().flatten().rev().copied() {
-                    // Writers that do not overlap are in this order already, and the last of a process comes after the others.
+                    // Writers that do not overlap are in this order already, and the last of a process comes
+                    // after the others.
                     if has_real_time && self.end(first) < transactions.invocation(second) {
                         break;
                     }
@@ -171,8 +173,8 @@ impl RegisterHistory<'_> {
         implied
     }
 
-    /// What causal consistency implies. Returns `None` if there are too many chains, if the budget runs out, or if
-    /// visibility itself is cyclic.
+    /// What causal consistency implies. Returns `None` if there are too many chains, if the budget runs out,
+    /// or if visibility itself is cyclic.
     fn implied_by_causal(
         &self,
         order: Order,
@@ -236,8 +238,8 @@ struct ChainWriters {
 
 /// Visits transactions in causal order, and derives the order of writers from what each sees.
 ///
-/// Transactions are divided into chains, in which each transaction sees all before it. A chain has the transactions
-/// of one process, and may continue with those of another process that saw all of it.
+/// Transactions are divided into chains, in which each transaction sees all before it. A chain has the
+/// transactions of one process, and may continue with those of another process that saw all of it.
 struct CausalPass<'a> {
     history: &'a RegisterHistory<'a>,
     order: Order,
@@ -268,8 +270,8 @@ impl<'a> CausalPass<'a> {
         }
     }
 
-    /// Visits a transaction after all that it sees, and adds it to its own clock. Returns false if there are too many
-    /// chains.
+    /// Visits a transaction after all that it sees, and adds it to its own clock. Returns false if there are
+    /// too many chains.
     fn visit(&mut self, transaction: u32, clock: &mut VectorClock) -> bool {
         let RegisterHistory { accesses, transactions, readers, .. } = self.history;
         for read in accesses.reads_of(transaction) {
@@ -316,8 +318,8 @@ impl<'a> CausalPass<'a> {
         self.chains.len() as u32 - 1
     }
 
-    /// A transaction reads from a key what `second` wrote. In each chain, the last writer of the key that it sees
-    /// committed before `second`.
+    /// A transaction reads from a key what `second` wrote. In each chain, the last writer of the key that it
+    /// sees committed before `second`.
     fn add_implied(&mut self, reader: u32, key: u32, second: u32, clock: &VectorClock) {
         let Some((seen_by_second, reads_left)) = self.clocks.get_mut(&second) else { return };
         let seen_by_second = Rc::clone(seen_by_second);

@@ -72,12 +72,12 @@ impl<'a> RegisterHistory<'a> {
     /// Adds the dependencies that are certain:
     ///
     /// - wr: a reader comes after the writer.
-    /// - rw: a transaction that read a version and wrote the next comes after the other readers of that version. A
-    ///   transaction that read the initial version comes before all writers. Keys whose version order is cyclic are
-    ///   left out.
+    /// - rw: a transaction that read a version and wrote the next comes after the other readers of that
+    ///   version. A transaction that read the initial version comes before all writers. Keys whose version
+    ///   order is cyclic are left out.
     ///
-    /// A transaction that read a version and wrote the next also comes after the version's writer, but the wr edge
-    /// covers that.
+    /// A transaction that read a version and wrote the next also comes after the version's writer, but the wr
+    /// edge covers that.
     pub(super) fn add_dependencies(&self, version_cycles: &VersionCycles, graph: &mut GraphBuilder) {
         let RegisterHistory { accesses, transactions, committed, readers, .. } = self;
         for transaction in transactions.numbers() {
@@ -146,8 +146,8 @@ impl<'a> RegisterHistory<'a> {
     }
 }
 
-/// The keys whose version order is cyclic: transactions that read one version and wrote the next put a version before
-/// itself.
+/// The keys whose version order is cyclic: transactions that read one version and wrote the next put a
+/// version before itself.
 #[derive(Debug, Default)]
 pub(super) struct VersionCycles {
     /// For each such key a cycle of writes.
@@ -159,8 +159,8 @@ impl VersionCycles {
         VersionCycles::of_reads(history, &|_, _| true)
     }
 
-    /// Those that no level allows: each transaction on them read the value of another before it wrote to the key. The others
-    /// are cycles of reads, which only read committed forbids.
+    /// Those that no level allows: each transaction on them read the value of another before it wrote to the
+    /// key. The others are cycles of reads, which only read committed forbids.
     pub(super) fn of_external_reads(history: &RegisterHistory<'_>) -> VersionCycles {
         let late = &history.accesses.objects.reads_after_writes;
         VersionCycles::of_reads(history, &|reader, version| {
@@ -232,8 +232,8 @@ pub(super) struct SparseRows<T = u32> {
 }
 
 impl<T: Copy + Default> SparseRows<T> {
-    /// The lists of this many rows, from pairs of a row and an item. `pairs` is called twice and must return the same
-    /// pairs.
+    /// The lists of this many rows, from pairs of a row and an item. `pairs` is called twice and must return
+    /// the same pairs.
     pub(super) fn new<I: Iterator<Item = (u32, T)>>(rows: usize, pairs: impl Fn() -> I) -> SparseRows<T> {
         let mut starts = vec![0_u32; rows + 1];
         for (row, _) in pairs() {

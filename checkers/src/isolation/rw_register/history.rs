@@ -33,15 +33,16 @@ pub(super) enum Source {
 
 /// All writes to registers, and the reads that contradict their own transactions.
 ///
-/// A write is stored as its value. A read is stored as the number of the write whose value it returned, unless the
-/// transaction itself wrote or read this value before: then it is not stored.
+/// A write is stored as its value. A read is stored as the number of the write whose value it returned,
+/// unless the transaction itself wrote or read this value before: then it is not stored.
 #[derive(Debug, Default)]
 pub(in crate::isolation) struct RegisterWrites {
     /// The transaction of each write.
     writers: Vec<u32>,
     /// For each write whether it is the last of its transaction to its key. Known after the last event.
     is_final: Vec<bool>,
-    /// The keys that each transaction with many writes writes. Some histories begin with one that writes all keys.
+    /// The keys that each transaction with many writes writes. Some histories begin with one that writes all
+    /// keys.
     keys_of_large: FxHashSet<(u32, u32)>,
     /// The number of each write, by key and value.
     numbers: FxHashMap<(u32, u32), u32>,
@@ -122,8 +123,9 @@ impl Objects for RegisterWrites {
 pub(super) type RegisterAccesses = Accesses<RegisterWrites>;
 
 impl RegisterAccesses {
-    /// After the last event, looks up the values again that no transaction had written when they were read. Removes
-    /// everything about the keys with repeated values: what is left shows no anomaly that did not happen.
+    /// After the last event, looks up the values again that no transaction had written when they were read.
+    /// Removes everything about the keys with repeated values: what is left shows no anomaly that did not
+    /// happen.
     pub(super) fn finish(&mut self) {
         let Accesses { objects, writes, reads, keys: next_key, ambiguous_keys: keys, .. } = self;
         let numbers = std::mem::take(&mut objects.numbers);
@@ -135,7 +137,8 @@ impl RegisterAccesses {
         if !keys.is_empty() {
             reads.remove(keys);
             objects.internal_anomalies.retain(|anomaly| !keys.contains(&anomaly.key));
-            // Reads refer to writes by their numbers. So each write stays, as the only one to a key of its own.
+            // Reads refer to writes by their numbers. So each write stays, as the only one to a key of its
+            // own.
             for write in writes.all.iter_mut().filter(|write| keys.contains(&write.key)) {
                 (write.key, *next_key) = (*next_key, *next_key + 1);
             }
@@ -215,8 +218,8 @@ impl RegisterAccesses {
         }
     }
 
-    /// The version that a read returned. The number of a version is that of its write. The initial versions of the
-    /// keys come after these. A value that no transaction wrote is not a version.
+    /// The version that a read returned. The number of a version is that of its write. The initial versions
+    /// of the keys come after these. A value that no transaction wrote is not a version.
     pub(super) fn version(&self, read: Read) -> Option<u32> {
         match read.source {
             Source::Initial => Some(self.initial_version(read.key)),
@@ -243,8 +246,8 @@ impl RegisterAccesses {
         self.writes.all.len() + self.keys as usize
     }
 
-    /// For each transaction whether it is known to have committed. If its outcome is unknown, it committed if a read
-    /// shows one of its writes.
+    /// For each transaction whether it is known to have committed. If its outcome is unknown, it committed if
+    /// a read shows one of its writes.
     pub(super) fn committed(&self, transactions: &Transactions) -> Vec<bool> {
         let mut committed: Vec<bool> =
             transactions.numbers().map(|transaction| transactions.outcome(transaction) == Kind::Ok).collect();

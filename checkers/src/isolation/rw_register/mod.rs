@@ -1,15 +1,15 @@
 //! Transactions over registers, where reads show only part of the order of writes.
 //!
-//! Written values are unique per key, so a read names the transaction that wrote the value. A history is checked in
-//! four ways:
+//! Written values are unique per key, so a read names the transaction that wrote the value. A history is
+//! checked in four ways:
 //!
-//! - A serial order of all transactions that explains every read proves every level. A quick search finds most of them
-//!   ([`serialization`]).
+//! - A serial order of all transactions that explains every read proves every level. A quick search finds
+//!   most of them ([`serialization`]).
 //! - A cycle of known dependencies violates levels ([`dependencies`]).
-//! - For read atomic and causal consistency, what a transaction saw determines the commit order as far as it matters
-//!   ([`commit_order`]).
-//! - For the other levels, a search looks for an order of snapshots and commits ([`polygraph`], [`solver`]). If there is
-//!   none, a few transactions that have none explain why ([`unserializable`]).
+//! - For read atomic and causal consistency, what a transaction saw determines the commit order as far as it
+//!   matters ([`commit_order`]).
+//! - For the other levels, a search looks for an order of snapshots and commits ([`polygraph`], [`solver`]).
+//!   If there is none, a few transactions that have none explain why ([`unserializable`]).
 //!
 //! An order counts only after it was replayed ([`witness`]).
 

@@ -1,8 +1,8 @@
 //! A polygraph (Papadimitriou 1979): what the order of transactions must respect, and what it may choose.
 //!
-//! A transaction takes its snapshot at its *start*, and its writes become visible at its *commit*. Both are vertices.
-//! For serializability, they are one vertex. Known dependencies, session order and real time are edges from commits to
-//! starts. Which of two writers of a key commits first is a choice.
+//! A transaction takes its snapshot at its *start*, and its writes become visible at its *commit*. Both are
+//! vertices. For serializability, they are one vertex. Known dependencies, session order and real time are
+//! edges from commits to starts. Which of two writers of a key commits first is a choice.
 
 use rustc_hash::FxHashMap;
 
@@ -23,7 +23,8 @@ pub(super) struct Polygraph {
     /// Added to the start of a transaction, this is its commit.
     commit_offset: u32,
     pub(super) edges: FixedEdges,
-    /// For each transaction the registers that it reads, each with the transaction that wrote the value or `INITIAL`.
+    /// For each transaction the registers that it reads, each with the transaction that wrote the value or
+    /// `INITIAL`.
     reads: SparseRows<(u32, u32)>,
     /// For each transaction the registers that it writes.
     writes: SparseRows,
@@ -46,8 +47,8 @@ pub(super) struct Conflict {
 }
 
 impl Polygraph {
-    /// The polygraph of some committed transactions, which are sorted. Reads of what others wrote are ignored. So if
-    /// these transactions have no order, no history that contains them has one.
+    /// The polygraph of some committed transactions, which are sorted. Reads of what others wrote are
+    /// ignored. So if these transactions have no order, no history that contains them has one.
     pub(super) fn new(
         history: &RegisterHistory<'_>,
         level: Level,
@@ -146,11 +147,11 @@ impl Polygraph {
         }
     }
 
-    /// An order of all vertices that respects all edges, and explains most reads. Returns `None` if the edges have a
-    /// cycle.
+    /// An order of all vertices that respects all edges, and explains most reads. Returns `None` if the edges
+    /// have a cycle.
     ///
-    /// A vertex lets those go first that it depends on. A writer also waits for those that still have to read the
-    /// previous value, unless they depend on the writer.
+    /// A vertex lets those go first that it depends on. A writer also waits for those that still have to read
+    /// the previous value, unless they depend on the writer.
     pub(super) fn initial_order(&self) -> Option<Vec<u32>> {
         let vertices = self.edges.successors.len();
         let mut order = Vec::with_capacity(vertices);
@@ -259,7 +260,8 @@ struct Registers<'a> {
     writers: Vec<u32>,
     /// For each register the transaction that started and will write it.
     owners: Vec<u32>,
-    /// For each register and writer those that read what it wrote, and how many of these are known to be done.
+    /// For each register and writer those that read what it wrote, and how many of these are known to be
+    /// done.
     readers: FxHashMap<(u32, u32), (Vec<u32>, usize)>,
 }
 
@@ -275,7 +277,8 @@ impl<'a> Registers<'a> {
         Registers { polygraph, writers: unknown.clone(), owners: unknown, readers }
     }
 
-    /// A vertex that should come before this one: the commit of a concurrent writer, or a reader of what is replaced.
+    /// A vertex that should come before this one: the commit of a concurrent writer, or a reader of what is
+    /// replaced.
     fn blocker(&mut self, vertex: u32, states: &[Progress]) -> Option<u32> {
         let polygraph = self.polygraph;
         let (start, commit) = polygraph.events(vertex);

@@ -1,7 +1,7 @@
 //! A quick search for a serial order of transactions over registers that explains every read.
 //!
-//! It needs little memory, and finds an order in nearly all histories of serializable databases. Where it gives up, the
-//! [`solver`](super::solver) decides.
+//! It needs little memory, and finds an order in nearly all histories of serializable databases. Where it
+//! gives up, the [`solver`](super::solver) decides.
 
 use rustc_hash::FxHashSet;
 
@@ -14,13 +14,13 @@ use crate::isolation::level::{Isolation, Level, Order};
 /// Looks for a serial order that respects session order or real time, by executing the transactions one after
 /// another.
 ///
-/// A transaction can be executed if the registers hold what it reads, and if no other transaction still has to read a
-/// value that it replaces. A transaction that is blocked lets those that block it go first. If transactions block
-/// each other in a cycle, a value was replaced too early. The orders of writers that led there cannot all be true:
-/// this is learned as a clause, and the last of these writers is undone.
+/// A transaction can be executed if the registers hold what it reads, and if no other transaction still has
+/// to read a value that it replaces. A transaction that is blocked lets those that block it go first. If
+/// transactions block each other in a cycle, a value was replaced too early. The orders of writers that led
+/// there cannot all be true: this is learned as a clause, and the last of these writers is undone.
 ///
-/// This is conflict-driven clause learning, where a variable says which of two writers comes first. With real time,
-/// little has to be undone, as conflicts are local.
+/// This is conflict-driven clause learning, where a variable says which of two writers comes first. With real
+/// time, little has to be undone, as conflicts are local.
 pub(super) fn has_serial_order(history: &RegisterHistory<'_>, order: Order, budget: &Budget<'_>) -> bool {
     // A transaction that contradicts itself does so in any order.
     if !history.accesses.objects.internal_anomalies.is_empty() {
@@ -44,8 +44,8 @@ enum Blocker {
     Forever,
 }
 
-/// The search gives up after it has undone a number of transactions: this many for each transaction of the history,
-/// and some in addition.
+/// The search gives up after it has undone a number of transactions: this many for each transaction of the
+/// history, and some in addition.
 const MAX_UNDONE_EACH: usize = 4;
 const MAX_UNDONE_EXTRA: usize = 1 << 12;
 
@@ -236,8 +236,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Learns a clause from transactions that block each other in a cycle. Returns the position in the trail from
-    /// which on transactions must be undone, or `None` if there is no serial order.
+    /// Learns a clause from transactions that block each other in a cycle. Returns the position in the trail
+    /// from which on transactions must be undone, or `None` if there is no serial order.
     fn resolve_conflict(&mut self, cycle: &[(u32, Blocker)]) -> Option<usize> {
         let mut conflict = Clause::default();
         for (transaction, blocker) in cycle {
@@ -245,7 +245,8 @@ impl<'a> Search<'a> {
         }
         let is_open = |literal: &Before| self.positions[literal.0 as usize] == NOT_EXECUTED;
         if conflict.iter().any(is_open) {
-            // A clause can be satisfied by one of several transactions. If any of these can go on, it is next.
+            // A clause can be satisfied by one of several transactions. If any of these can go on, it is
+            // next.
             match self.find_unblocked(cycle) {
                 Ok(unblocked) => {
                     self.next = Some(unblocked);
@@ -262,8 +263,8 @@ impl<'a> Search<'a> {
         Some(last as usize)
     }
 
-    /// A transaction that can be executed, among those of a cycle and all that may unblock them. The error says why
-    /// there is none.
+    /// A transaction that can be executed, among those of a cycle and all that may unblock them. The error
+    /// says why there is none.
     fn find_unblocked(&self, cycle: &[(u32, Blocker)]) -> Result<u32, Clause> {
         let mut list: Vec<u32> = cycle.iter().map(|(transaction, _)| *transaction).collect();
         let mut seen: FxHashSet<u32> = list.iter().copied().collect();

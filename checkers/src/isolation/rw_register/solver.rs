@@ -1,13 +1,14 @@
-//! The search for an order of transactions that a polygraph allows: conflict-driven clause learning, where the theory is
-//! that an order has no cycles.
+//! The search for an order of transactions that a polygraph allows: conflict-driven clause learning, where
+//! the theory is that an order has no cycles.
 //!
-//! A variable says which of two writers of a key commits first. A choice adds edges: from one writer to the other, and
-//! from the readers of the first value to the second writer. The search keeps an order of all vertices that respects all
-//! edges. It replays this order, makes choices only where the order does not explain the history yet, and prefers the
-//! one that changes least. If an edge would close a cycle, the choices on it cannot all be true. This is learned as a
-//! clause.
+//! A variable says which of two writers of a key commits first. A choice adds edges: from one writer to the
+//! other, and from the readers of the first value to the second writer. The search keeps an order of all
+//! vertices that respects all edges. It replays this order, makes choices only where the order does not
+//! explain the history yet, and prefers the one that changes least. If an edge would close a cycle, the
+//! choices on it cannot all be true. This is learned as a clause.
 //!
-//! `PolySI` (Huang et al. 2023) and `VeriStrong` (Cai et al. 2026) solve the same problem with all variables at once.
+//! `PolySI` (Huang et al. 2023) and `VeriStrong` (Cai et al. 2026) solve the same problem with all variables
+//! at once.
 
 use std::collections::BTreeSet;
 
@@ -60,7 +61,8 @@ pub(super) fn solve(polygraph: &Polygraph, steps: u64, budget: &Budget<'_>) -> S
     }
 }
 
-/// A variable and its value: twice the number of the variable, plus one if the later transaction commits first.
+/// A variable and its value: twice the number of the variable, plus one if the later transaction commits
+/// first.
 type Literal = u32;
 
 /// Why a search ends without an order.
@@ -149,7 +151,8 @@ impl Search<'_> {
         }
     }
 
-    /// Adds the edge that a conflict asks for, if its writers have this order already. Otherwise returns the choice.
+    /// Adds the edge that a conflict asks for, if its writers have this order already. Otherwise returns the
+    /// choice.
     fn add_conflict(&mut self, conflict: Conflict) -> Result<Option<Literal>, Stop> {
         let Conflict { writers: (first, second), edge } = conflict;
         if first == INITIAL {
@@ -311,8 +314,8 @@ impl Search<'_> {
         literals
     }
 
-    /// Learns a clause from literals that cannot all be true, up to the first unique implication point. Undoes the
-    /// decisions that contradict it.
+    /// Learns a clause from literals that cannot all be true, up to the first unique implication point.
+    /// Undoes the decisions that contradict it.
     fn learn(&mut self, conflict: &[Literal]) -> Result<(), Stop> {
         let levels = conflict.iter().map(|literal| self.assignment(*literal).level);
         let level = levels.max().filter(|level| *level > 0).ok_or(Stop::Impossible)?;

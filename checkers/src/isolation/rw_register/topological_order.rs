@@ -86,8 +86,8 @@ impl<'a> TopologicalOrder<'a> {
         }
     }
 
-    /// Adds an edge. If that would close a cycle, the error is the cycle with the fewest labels: each vertex with the
-    /// label of the edge that leads to it.
+    /// Adds an edge. If that would close a cycle, the error is the cycle with the fewest labels: each vertex
+    /// with the label of the edge that leads to it.
     pub(super) fn add(&mut self, from: u32, to: u32, label: u32) -> Result<(), Vec<(u32, u32)>> {
         if self.positions[from as usize] >= self.positions[to as usize] {
             let after = self.search_forward(from, to, label)?;

@@ -1,4 +1,5 @@
-//! The anomalies `unserializable` and `no-snapshot-order`: a few transactions over registers that no order explains.
+//! The anomalies `unserializable` and `no-snapshot-order`: a few transactions over registers that no order
+//! explains.
 
 use serde_json::Map;
 
@@ -13,8 +14,8 @@ use crate::isolation::level::{Isolation, Level, Levels, Order};
 const STEPS: u64 = 1 << 22;
 
 impl RegisterHistory<'_> {
-    /// The anomaly of some of these transactions, which have no order at this level. Returns `None` if that is not
-    /// confirmed for them alone.
+    /// The anomaly of some of these transactions, which have no order at this level. Returns `None` if that
+    /// is not confirmed for them alone.
     pub(super) fn without_order(
         &self,
         level: Level,
@@ -45,15 +46,16 @@ impl RegisterHistory<'_> {
             key: None,
             transactions,
             because,
-            // As there are no predicate reads, repeatable read implies all levels that are checked by an order.
+            // As there are no predicate reads, repeatable read implies all levels that are checked by an
+            // order.
             violates: Levels::implying(&[level.isolation, Isolation::RepeatableRead], level.order),
             details: Map::new(),
             marks: Vec::new(),
         })
     }
 
-    /// As few as possible of these transactions without an order, and whether there is an order without any one of
-    /// them. Returns `None` if they have an order, or if that is not found out.
+    /// As few as possible of these transactions without an order, and whether there is an order without any
+    /// one of them. Returns `None` if they have an order, or if that is not found out.
     fn find_core(
         &self,
         level: Level,

@@ -1,4 +1,5 @@
-//! Whether an order explains a history of registers at an isolation level. It is replayed, whatever search found it.
+//! Whether an order explains a history of registers at an isolation level. It is replayed, whatever search
+//! found it.
 
 use super::dependencies::RegisterHistory;
 use crate::isolation::level::{Isolation, Level, Order};
@@ -17,8 +18,8 @@ pub(super) fn serial_events(serial: &[u32]) -> impl DoubleEndedIterator<Item = E
     serial.iter().flat_map(|transaction| [Event::Start(*transaction), Event::Commit(*transaction)])
 }
 
-/// Whether these events are those of every committed transaction, respect the order of the level, and explain every
-/// read. The level is serializable, snapshot isolation or prefix consistency.
+/// Whether these events are those of every committed transaction, respect the order of the level, and explain
+/// every read. The level is serializable, snapshot isolation or prefix consistency.
 pub(super) fn is_witness(
     history: &RegisterHistory<'_>,
     level: Level,
@@ -29,7 +30,8 @@ pub(super) fn is_witness(
         && explains_reads(history, level.isolation, events)
 }
 
-/// Whether each committed transaction starts once and then commits once. Those of a serial order do so at once.
+/// Whether each committed transaction starts once and then commits once. Those of a serial order do so at
+/// once.
 fn is_complete(
     history: &RegisterHistory<'_>,
     isolation: Isolation,
@@ -88,8 +90,8 @@ fn respects(
     }
 }
 
-/// Whether each read returns what was committed last. Under snapshot isolation, no transaction overwrites what was
-/// committed after its own start.
+/// Whether each read returns what was committed last. Under snapshot isolation, no transaction overwrites
+/// what was committed after its own start.
 fn explains_reads(
     history: &RegisterHistory<'_>,
     isolation: Isolation,
@@ -125,7 +127,8 @@ mod tests {
     use crate::isolation::level::{Isolation, Level, Order};
     use crate::isolation::micro_ops::{Argument, Interner, MicroOp, Verb};
 
-    /// Process 0 writes 1. After that this process writes 2. A concurrent transaction, which is number 0, reads 1.
+    /// Process 0 writes 1. After that this process writes 2. A concurrent transaction, which is number 0,
+    /// reads 1.
     fn with_history(process: u64, check: impl Fn(&RegisterHistory<'_>)) {
         let write = |value| MicroOp { verb: Verb::Write, key: 0, argument: Argument::Value(value) };
         let read = |argument| MicroOp { verb: Verb::Read, key: 0, argument };

@@ -16,8 +16,8 @@ pub(super) struct Constraint {
     to: u32,
     /// The guarantees that ask for it, as bits.
     pub(super) kinds: u8,
-    /// The operations behind the two ends. An end has [`NO_OP`] if it is an auxiliary node: then the next constraint of
-    /// the path has the operation.
+    /// The operations behind the two ends. An end has [`NO_OP`] if it is an auxiliary node: then the next
+    /// constraint of the path has the operation.
     ops: (u32, u32),
 }
 
@@ -51,7 +51,8 @@ impl Constraints {
         self.list.len() * (size_of::<Constraint>() + 24) + self.nodes as usize * 24
     }
 
-    /// A short cycle of constraints of these kinds. Without one, some order of the versions satisfies them all.
+    /// A short cycle of constraints of these kinds. Without one, some order of the versions satisfies them
+    /// all.
     pub(super) fn cycle(&self, kinds: u8) -> Option<Vec<Constraint>> {
         let asked = || self.list.iter().filter(|constraint| constraint.kinds & kinds != 0);
         let graph: DiGraph<(), ()> =

@@ -44,8 +44,8 @@ impl Guarantee {
         }
     }
 
-    /// The guarantees with which it is checked, as bits. Without monotonic reads, no read can show whether writes are
-    /// in order.
+    /// The guarantees with which it is checked, as bits. Without monotonic reads, no read can show whether
+    /// writes are in order.
     fn checked_with(self) -> u8 {
         match self {
             Guarantee::MonotonicWrites => self.bit() | Guarantee::MonotonicReads.bit(),
@@ -74,8 +74,8 @@ const INITIAL: u8 = 16;
 /// - *Invalid*: their constraints have a cycle. The anomaly is named for the guarantees of these constraints.
 /// - *Unknown*: nothing succeeded, a value was written twice, or the budget ran out.
 ///
-/// Monotonic writes are always checked together with monotonic reads: a session whose reads go back cannot show them.
-/// The stat `guarantees` says for each of the four by itself whether it holds.
+/// Monotonic writes are always checked together with monotonic reads: a session whose reads go back cannot
+/// show them. The stat `guarantees` says for each of the four by itself whether it holds.
 #[derive(Clone, Debug)]
 pub struct SessionGuarantees {
     guarantees: Vec<Guarantee>,
@@ -152,8 +152,8 @@ impl Decide for SessionGuarantees {
     }
 }
 
-/// The constraints of all guarantees. If a version must come after many others, a chain of auxiliary nodes collects
-/// these.
+/// The constraints of all guarantees. If a version must come after many others, a chain of auxiliary nodes
+/// collects these.
 fn constraints(sessions: &SessionHistory<'_>, budget: &Budget<'_>) -> Result<Constraints, Undecided> {
     let mut constraints = Constraints::new(sessions);
     for (version, (key, _, writer)) in sessions.versions.iter().enumerate() {
@@ -177,8 +177,8 @@ struct Session {
     last_read: Option<(Version, u32)>,
     /// Its writes, with their operations. Each has the node that comes after all writes up to it.
     writes: Vec<(Version, u32, u32)>,
-    /// For each version that it wrote, its index among the writes, and the number of writes that are constrained to
-    /// precede it.
+    /// For each version that it wrote, its index among the writes, and the number of writes that are
+    /// constrained to precede it.
     written: BTreeMap<Version, (usize, usize)>,
     /// The node that comes after all versions that it read.
     reads: Option<u32>,
@@ -186,7 +186,8 @@ struct Session {
 
 impl Session {
     fn add(&mut self, constraints: &mut Constraints, access: &Access) {
-        // If a cas ended `info` and took effect, the version that it read is known, but its session did not see it.
+        // If a cas ended `info` and took effect, the version that it read is known, but its session did not
+        // see it.
         if let Some(version) = access.reads.filter(|_| access.is_ok) {
             self.add_read(constraints, version, access.op);
         }

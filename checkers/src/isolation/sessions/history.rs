@@ -41,7 +41,8 @@ pub(super) struct SessionHistory<'h> {
     unwritten_read: Option<(u32, Option<u32>)>,
 }
 
-/// The states that a register certainly had: those that were read, and those that a cas replaced by such a state.
+/// The states that a register certainly had: those that were read, and those that a cas replaced by such a
+/// state.
 fn held_states(key: &KeyHistory) -> Vec<bool> {
     let mut held = vec![false; key.object.state_count()];
     let mut replaced = vec![None; held.len()];
@@ -163,8 +164,8 @@ impl<'h> SessionHistory<'h> {
         anomaly(name, because, ops, Map::new())
     }
 
-    /// The anomaly of the first read of a value that no operation wrote: `dirty-read` if a failed operation would have
-    /// written it, and `garbage-read` otherwise.
+    /// The anomaly of the first read of a value that no operation wrote: `dirty-read` if a failed operation
+    /// would have written it, and `garbage-read` otherwise.
     pub(super) fn unwritten_read(&self) -> Option<Anomaly> {
         let (read, failed) = self.unwritten_read?;
         let (name, reason) = match failed {

@@ -11,11 +11,12 @@ use crate::undecided::Undecided;
 
 /// Decides whether registers are sequentially consistent, where written values are unique.
 ///
-/// Each operation is a transaction of its own. So this asks whether they are serializable in an order that respects
-/// every session: see [`Isolated::registers`](crate::isolation::Isolated::registers).
+/// Each operation is a transaction of its own. So this asks whether they are serializable in an order that
+/// respects every session: see [`Isolated::registers`](crate::isolation::Isolated::registers).
 ///
 /// - *Valid*: such an order was found and replayed.
-/// - *Invalid*: there is none. The anomaly is `lost-update`, two cas of the same version, or else `not-sequential`.
+/// - *Invalid*: there is none. The anomaly is `lost-update`, two cas of the same version, or else
+///   `not-sequential`.
 /// - *Unknown*: a value was written twice; nothing succeeded; the budget ran out.
 #[derive(Clone, Debug)]
 pub struct Sequential {

@@ -19,7 +19,8 @@ use serial::{Counts, Program, Rows, Step};
 const ANOMALIES: [&str; 8] =
     ["lost", "duplicate", "wrong-rows", "wrong-counter", "changed", "phantom", "failed", "stuck"];
 
-/// Checks batch jobs, such as those of MapReduce and Spark. `docs/reference/checkers.md` has the operations and anomalies.
+/// Checks batch jobs, such as those of MapReduce and Spark. `docs/reference/checkers.md` has the operations
+/// and anomalies.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Batch;
 

@@ -64,7 +64,8 @@ pub(super) fn group(rows: &mut Rows) {
     });
 }
 
-/// Runs the steps. `joined` has the grouped results of other jobs. Returns `None` if one is unknown, or the rows are too many.
+/// Runs the steps. `joined` has the grouped results of other jobs. Returns `None` if one is unknown, or the
+/// rows are too many.
 pub(super) fn run<'r>(count: u64, steps: &[Step], joined: &dyn Fn(u64) -> Option<&'r Rows>) -> Option<Rows> {
     let mut rows: Rows = (0..count).map(|id| (id, vec![id])).collect();
     for step in steps {

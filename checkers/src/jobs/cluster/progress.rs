@@ -1,7 +1,8 @@
 //! What must happen in the closing phase, when all faults are healed.
 //!
-//! Each step applies some apps, and then reads all lists and workers in rounds. It passes with the first round that shows its
-//! goal, and fails with an overdue one that does not. Closing operations are numbered, and nothing after a gap counts.
+//! Each step applies some apps, and then reads all lists and workers in rounds. It passes with the first
+//! round that shows its goal, and fails with an overdue one that does not. Closing operations are numbered,
+//! and nothing after a gap counts.
 
 use std::collections::BTreeMap;
 

@@ -135,7 +135,8 @@ impl Recorded {
         Ok(())
     }
 
-    /// Checks that the backend that has answered a call has applied it. Returns false if no read shows whether it has.
+    /// Checks that the backend that has answered a call has applied it. Returns false if no read shows
+    /// whether it has.
     pub(super) fn check_call(&self, call: &Call, findings: &mut Findings) -> bool {
         let mut is_verified = true;
         for step in self.calls.steps(call).iter().filter(|_| call.outcome == Kind::Ok) {

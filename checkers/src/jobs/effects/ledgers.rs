@@ -60,7 +60,8 @@ fn later(one: Option<Span>, other: Option<Span>) -> Option<Span> {
 }
 
 impl Ledgers {
-    /// Adds a read, and reports entries that have changed or disappeared. A read beyond the known prefix is ignored.
+    /// Adds a read, and reports entries that have changed or disappeared. A read beyond the known prefix is
+    /// ignored.
     pub(super) fn add(
         &mut self,
         backend: u32,
@@ -127,7 +128,8 @@ impl Ledgers {
         self.0[place.backend as usize].entries[place.position as usize]
     }
 
-    /// A read that began after an operation, and proves that `backend` lacked an entry. `place` is where any read found it.
+    /// A read that began after an operation, and proves that `backend` lacked an entry. `place` is where any
+    /// read found it.
     pub(super) fn lacks(&self, backend: u32, place: Option<Place>, after: Span) -> Option<Span> {
         let ends = &self.0.get(backend as usize)?.ends;
         let before = place

@@ -19,10 +19,11 @@ use ledgers::Ledgers;
 use sagas::Outcomes;
 use shares::Shares;
 
-/// Checks calls through a load balancer, and sagas. `docs/reference/checkers.md` has the operations and anomalies.
+/// Checks calls through a load balancer, and sagas. `docs/reference/checkers.md` has the operations and
+/// anomalies.
 ///
-/// An entry counts as missing only if a read proves that: it began late enough, and reached the end of the ledger. The verdict
-/// is *unknown* if no read or outcome shows what became of an acknowledged call.
+/// An entry counts as missing only if a read proves that: it began late enough, and reached the end of the
+/// ledger. The verdict is *unknown* if no read or outcome shows what became of an acknowledged call.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Effects;
 

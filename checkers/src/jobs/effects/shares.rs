@@ -1,7 +1,7 @@
 //! Whether each balancer shares the closing calls by the weights of its backends.
 //!
-//! A *window* is a time in which the known weights of a balancer do not change. Backends of unknown weight are left out, and the
-//! others are compared with each other.
+//! A *window* is a time in which the known weights of a balancer do not change. Backends of unknown weight
+//! are left out, and the others are compared with each other.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,8 @@ struct Backend {
     /// The weight in the last `configure`, and how many such requests are open.
     asked: u64,
     open: u32,
-    /// Whether an earlier request may still change the weight. None from before the closing phase can do that in it.
+    /// Whether an earlier request may still change the weight. None from before the closing phase can do that
+    /// in it.
     is_in_doubt: bool,
     /// Its calls in this window, and the last of them.
     calls: u64,
@@ -79,7 +80,8 @@ impl Share {
         match self.sharing {
             Sharing::Rotation => excess > self.weight.1,
             Sharing::Random => {
-                // Chernoff's bound for the tails of the binomial distribution, by the Kullback-Leibler divergence.
+                // Chernoff's bound for the tails of the binomial distribution, by the Kullback-Leibler
+                // divergence.
                 let seen = due + (excess / all).copysign(calls - due * all);
                 let term = |seen: f64, due: f64| if seen > 0.0 { seen * (seen / due).ln() } else { 0.0 };
                 all * (term(seen, due) + term(1.0 - seen, 1.0 - due))
@@ -178,7 +180,8 @@ impl Shares {
         Ok(())
     }
 
-    /// Counts a closing call for its backend. One that did not succeed stays open, since it may be assigned at any time.
+    /// Counts a closing call for its backend. One that did not succeed stays open, since it may be assigned
+    /// at any time.
     pub(super) fn end_call(&mut self, pair: &Pair<'_>) {
         let Some(reply) = returned(pair).filter(|_| is_closing(pair.invoke)) else { return };
         let Some(balancer) = self.balancers.get_mut(balancer_of(pair.invoke)) else { return };

@@ -19,7 +19,8 @@ const WINDOW: u64 = 100;
 const ANOMALIES: [&str; 8] =
     ["duplicate", "retracted", "early-window", "wrong-count", "wrong-window", "phantom", "lost", "stuck"];
 
-/// Checks counts and windows of a stream, as in Flink. `docs/reference/checkers.md` has the operations and anomalies.
+/// Checks counts and windows of a stream, as in Flink. `docs/reference/checkers.md` has the operations and
+/// anomalies.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stream;
 

@@ -1,4 +1,5 @@
-//! Reads of the output. A *pass* begins at cursor 0, and each of its reads continues where the one before has ended.
+//! Reads of the output. A *pass* begins at cursor 0, and each of its reads continues where the one before has
+//! ended.
 
 use rashomon_core::Kind;
 use rashomon_core::history::Pair;
@@ -16,7 +17,8 @@ struct Question {
     #[serde(default)]
     pass: u64,
     cursor: u64,
-    /// The ids of the last records, which close the windows of all others. The client has waited for their effect.
+    /// The ids of the last records, which close the windows of all others. The client has waited for their
+    /// effect.
     closing: Option<Vec<u64>>,
 }
 

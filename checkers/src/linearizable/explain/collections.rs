@@ -38,8 +38,8 @@ impl Explainer<'_> {
         }
     }
 
-    /// A value was removed although another one should have been removed first, if the core says no more than that: the
-    /// other one was removed later or never.
+    /// A value was removed although another one should have been removed first, if the core says no more than
+    /// that: the other one was removed later or never.
     fn out_of_order(&self) -> Option<Explanation> {
         let core = || self.core.iter().zip(self.ops.iter().copied());
         let inserts = || {

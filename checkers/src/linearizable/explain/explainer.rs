@@ -21,7 +21,8 @@ pub(super) fn found(name: impl Into<String>, because: String) -> Option<Explanat
     Some((name.into(), because))
 }
 
-/// Explains why a core has no order, as specifically as possible. `attempt` is the longest order of its operations.
+/// Explains why a core has no order, as specifically as possible. `attempt` is the longest order of its
+/// operations.
 pub(in crate::linearizable) fn explain(
     archive: &dyn Archive,
     excerpt: &Excerpt,
@@ -100,13 +101,14 @@ impl<'a> Explainer<'a> {
         ("nonlinearizable".to_owned(), format!("{}{end}", self.no_order_of("")))
     }
 
-    /// The operation that returned last. Without its result there would be an order, since the core is minimal.
+    /// The operation that returned last. Without its result there would be an order, since the core is
+    /// minimal.
     fn impossible(&self) -> Option<&Operation> {
         self.core.iter().filter(|operation| operation.ret != NEVER).max_by_key(|operation| operation.ret)
     }
 
-    /// `dequeue -> 2 (op 4) on n1 is impossible: no order of these 4 operations explains their results: ...`. `object`
-    /// follows the word "operations".
+    /// `dequeue -> 2 (op 4) on n1 is impossible: no order of these 4 operations explains their results:
+    /// ...`. `object` follows the word "operations".
     pub(super) fn no_order_of(&self, object: &str) -> String {
         let impossible = self.impossible().map_or_else(String::new, |operation| self.full_name(operation));
         match self.core.len() {
@@ -118,8 +120,8 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// The anomaly of a result with a value that no operation wrote or added, as `fact` says. `is_source` recognizes
-    /// operations that would have done so: one of them may have failed.
+    /// The anomaly of a result with a value that no operation wrote or added, as `fact` says. `is_source`
+    /// recognizes operations that would have done so: one of them may have failed.
     pub(super) fn unwritten(
         &self,
         fact: String,

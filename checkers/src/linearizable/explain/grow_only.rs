@@ -37,7 +37,8 @@ impl<'a> Explainer<'a> {
         result.map_or(&[], Vec::as_slice)
     }
 
-    /// A result that is impossible by itself: it contains a value that was never added, or one too many times.
+    /// A result that is impossible by itself: it contains a value that was never added, or one too many
+    /// times.
     fn impossible_result(
         &self,
         read: &Operation,

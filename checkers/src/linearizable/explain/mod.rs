@@ -1,7 +1,7 @@
 //! Explains in words why the operations of a minimal core have no order.
 //!
-//! Known patterns have a specific name and reason, such as a stale read or a duplicate dequeue. For everything else the
-//! explanation names the operations, and says where the longest possible order ends.
+//! Known patterns have a specific name and reason, such as a stale read or a duplicate dequeue. For
+//! everything else the explanation names the operations, and says where the longest possible order ends.
 
 mod explainer;
 

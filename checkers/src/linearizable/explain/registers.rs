@@ -94,8 +94,8 @@ impl Explainer<'_> {
         found(self.name_of_stale_read(read, newer, state, seen), because)
     }
 
-    /// A write is *lost* if no read found its value and the last read still found the old one. Otherwise the read is
-    /// stale.
+    /// A write is *lost* if no read found its value and the last read still found the old one. Otherwise the
+    /// read is stale.
     fn name_of_stale_read(&self, read: &Operation, newer: &Operation, state: u32, seen: u32) -> &'static str {
         if matches!(read.effect, Effect::Cas(..)) {
             return "lost-update";

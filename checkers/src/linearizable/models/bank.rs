@@ -14,11 +14,12 @@ use crate::linearizable::{DataType, Effect};
 /// A bank with transfers between accounts and reads of all accounts.
 ///
 /// Every transaction of the bank is one operation on this object, so a bank is linearizable exactly when its
-/// transactions are strictly serializable. An account lists the transfers that changed its balance, in order. So reads
-/// determine nearly every state, and the search has few choices left.
+/// transactions are strictly serializable. An account lists the transfers that changed its balance, in order.
+/// So reads determine nearly every state, and the search has few choices left.
 ///
-/// Operations, as `f` and value: `transfer` with `{"id", "from", "to", "amount"}`, possible when the account has enough
-/// money; `read` with an object that maps each account to its `{"balance", "transfers"}` when `ok`.
+/// Operations, as `f` and value: `transfer` with `{"id", "from", "to", "amount"}`, possible when the account
+/// has enough money; `read` with an object that maps each account to its `{"balance", "transfers"}` when
+/// `ok`.
 #[derive(Clone, Debug)]
 pub struct Bank {
     first: EqualBalances,

@@ -8,8 +8,8 @@ use crate::linearizable::{DataType, Effect};
 
 /// A counter to which amounts are added, 0 at first.
 ///
-/// Operations, as `f` and value, as in Jepsen: `add` with the amount, an integer that may be negative; `read` with the
-/// count when `ok`. An add that ended `info` may have taken effect.
+/// Operations, as `f` and value, as in Jepsen: `add` with the amount, an integer that may be negative; `read`
+/// with the count when `ok`. An add that ended `info` may have taken effect.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter {
     initial: i64,

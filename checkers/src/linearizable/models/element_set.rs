@@ -10,13 +10,13 @@ use crate::describe::returned;
 use crate::linearizable::{CollectionOp, DataType, Effect, ObjectType};
 use crate::values::{ValueId, ValueTable};
 
-/// A set, empty at first, whose operations return whether they found the element, like the sets of programming
-/// languages.
+/// A set, empty at first, whose operations return whether they found the element, like the sets of
+/// programming languages.
 ///
-/// Operations, as `f` and value: `add`, `remove` and `contains` with the element. An `ok` operation returns `true` or
-/// `false`, or `[element, true]` or `[element, false]`. From an add, `true` means that the element was absent; from a
-/// remove or a `contains`, that it was present. Any other value returned by an add or a remove says only that it
-/// happened. An add or a remove that ended `info` may have changed the set.
+/// Operations, as `f` and value: `add`, `remove` and `contains` with the element. An `ok` operation returns
+/// `true` or `false`, or `[element, true]` or `[element, false]`. From an add, `true` means that the element
+/// was absent; from a remove or a `contains`, that it was present. Any other value returned by an add or a
+/// remove says only that it happened. An add or a remove that ended `info` may have changed the set.
 #[derive(Clone, Debug, Default)]
 pub struct ElementSet {
     values: ValueTable,

@@ -11,16 +11,17 @@ use crate::values::{ValueId, ValueTable};
 
 /// A set to which elements are added and which is read as a whole.
 ///
-/// Where an element is added twice, the key needs the generic search. Its states are whole sets, so it handles some
-/// hundreds of operations. The checker [`Set`](crate::collections::set::Set) follows each element instead and has no such limit.
+/// Where an element is added twice, the key needs the generic search. Its states are whole sets, so it
+/// handles some hundreds of operations. The checker [`Set`](crate::collections::set::Set) follows each
+/// element instead and has no such limit.
 ///
 /// Operations, as `f` and value: `add` with the element, `read` with the list of all elements when `ok`.
 pub type GrowOnlySet = GrowOnly<false>;
 
 /// A list to which values are appended and which is read as a whole, empty at first.
 ///
-/// Operations, as `f` and value: `append` with the value, `read` with the list of all values when `ok`, where `null` is
-/// the empty list. For transactions over several lists see [`isolation`](crate::isolation).
+/// Operations, as `f` and value: `append` with the value, `read` with the list of all values when `ok`, where
+/// `null` is the empty list. For transactions over several lists see [`isolation`](crate::isolation).
 pub type GrowOnlyList = GrowOnly<true>;
 
 /// The model of a collection that only grows: of a list or a set.

@@ -8,12 +8,12 @@ use crate::linearizable::{DataType, Effect};
 
 /// A mutex, free at first, with or without fencing tokens.
 ///
-/// Operations, as `f`: `acquire`, possible when the mutex is free; `release`, possible for the process that holds it, or for
-/// any process if the mutex is [without owner](Mutex::without_owner).
-/// With fencing tokens an `ok` acquire returns a token greater than all tokens before it.
+/// Operations, as `f`: `acquire`, possible when the mutex is free; `release`, possible for the process that
+/// holds it, or for any process if the mutex is [without owner](Mutex::without_owner). With fencing tokens an
+/// `ok` acquire returns a token greater than all tokens before it.
 ///
-/// An acquire that ended `info` may have taken the mutex with an unknown token. The model assumes the smallest possible
-/// one, since any history that a greater token allows is also allowed with the smallest.
+/// An acquire that ended `info` may have taken the mutex with an unknown token. The model assumes the
+/// smallest possible one, since any history that a greater token allows is also allowed with the smallest.
 #[derive(Clone, Copy, Debug)]
 pub struct Mutex {
     has_tokens: bool,

@@ -1,4 +1,5 @@
-//! Queues, stacks and priority queues: values are inserted one by one, and removed in an order that the type defines.
+//! Queues, stacks and priority queues: values are inserted one by one, and removed in an order that the type
+//! defines.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
@@ -15,16 +16,16 @@ use crate::values::{ValueId, ValueTable};
 
 /// A first-in first-out queue, empty at first.
 ///
-/// Operations, as `f` and value: `enqueue` with the value, which must not be `null`; `dequeue` with the value removed
-/// when `ok`, or `null` when the queue was empty. A dequeue that ended `info` may have removed a value. In our own
-/// histories a dequeue that ended `fail` did nothing and constrains nothing.
+/// Operations, as `f` and value: `enqueue` with the value, which must not be `null`; `dequeue` with the value
+/// removed when `ok`, or `null` when the queue was empty. A dequeue that ended `info` may have removed a
+/// value. In our own histories a dequeue that ended `fail` did nothing and constrains nothing.
 pub type Queue = Buffer<VecDeque<ValueId>>;
 
 /// A last-in first-out stack, with the operations `push` and `pop`. They are like those of a [`Queue`].
 pub type Stack = Buffer<Vec<ValueId>>;
 
-/// A priority queue, with the operations `insert` and `poll`. They are like those of a [`Queue`], but the greatest value is
-/// removed first. A value is an integer, which is its own priority.
+/// A priority queue, with the operations `insert` and `poll`. They are like those of a [`Queue`], but the
+/// greatest value is removed first. A value is an integer, which is its own priority.
 pub type PriorityQueue = Buffer<BTreeMap<(i64, ValueId), u32>>;
 
 /// The model of a queue, a stack or a priority queue with these contents.

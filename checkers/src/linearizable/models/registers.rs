@@ -12,11 +12,12 @@ use crate::values::{ValueId, ValueTable};
 
 /// A register that is read, written and, where allowed, compared and set.
 ///
-/// Operations, as `f` and value: `read` with the value read when `ok`; `write` with the value to store; `cas` with
-/// `[from, to]`.
+/// Operations, as `f` and value: `read` with the value read when `ok`; `write` with the value to store; `cas`
+/// with `[from, to]`.
 ///
-/// A cas whose comparison failed is `ok` with the result `false`, which shows that the value was not `from`. Some tools
-/// record it as a `fail`. That constrains nothing, since `fail` also covers a cas that was never tried.
+/// A cas whose comparison failed is `ok` with the result `false`, which shows that the value was not `from`.
+/// Some tools record it as a `fail`. That constrains nothing, since `fail` also covers a cas that was never
+/// tried.
 #[derive(Clone, Debug)]
 pub struct Register {
     values: ValueTable,
@@ -135,10 +136,11 @@ impl DataType for Register {
 
 /// Named registers, where one operation may read and write several of them at once.
 ///
-/// Operations, as in Knossos: `txn`, `read` or `write` with a list of micro-operations, each `["r", register, value]`
-/// or `["w", register, value]` (`read` and `write` are accepted too), executed in order. The values read are those of
-/// the completion. A history is linearizable for this model when the transactions are strictly serializable, so all
-/// registers share one state, and the history is not split by register.
+/// Operations, as in Knossos: `txn`, `read` or `write` with a list of micro-operations, each
+/// `["r", register, value]` or `["w", register, value]` (`read` and `write` are accepted too), executed in
+/// order. The values read are those of the completion. A history is linearizable for this model when the
+/// transactions are strictly serializable, so all registers share one state, and the history is not split by
+/// register.
 #[derive(Clone, Debug)]
 pub struct MultiRegister {
     values: ValueTable,
@@ -165,8 +167,8 @@ impl Default for MultiRegister {
 }
 
 impl MultiRegister {
-    /// The same registers with other initial values: one value for all registers, or an object that maps registers to
-    /// their values, where registers that are missing have `null`.
+    /// The same registers with other initial values: one value for all registers, or an object that maps
+    /// registers to their values, where registers that are missing have `null`.
     pub fn with_initial(mut self, initial: &Value) -> MultiRegister {
         self.initial = initial.clone();
         self
@@ -281,8 +283,8 @@ impl DataType for MultiRegister {
 
 /// One key of a key-value store whose values are strings, as in Porcupine's tests.
 ///
-/// Operations, as `f` and value: `get` with the string read when `ok` (`null` is the empty string), `put` with the
-/// string to store, `append` with the string to add at the end.
+/// Operations, as `f` and value: `get` with the string read when `ok` (`null` is the empty string), `put`
+/// with the string to store, `append` with the string to add at the end.
 #[derive(Clone, Debug, Default)]
 pub struct Kv {
     initial: String,

@@ -22,8 +22,8 @@ impl Cover {
         Cover { intervals, latest }
     }
 
-    /// The labels of as few intervals as possible that together cover the time from `start` to `end`, as far as that is
-    /// covered.
+    /// The labels of as few intervals as possible that together cover the time from `start` to `end`, as far
+    /// as that is covered.
     pub(super) fn find(&self, start: u32, end: u32) -> Vec<u32> {
         let mut found = Vec::new();
         let mut from = start;

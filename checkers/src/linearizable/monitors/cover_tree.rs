@@ -1,9 +1,10 @@
 //! Which moments of a stack's history are covered by values.
 
-/// A segment tree over moments. It counts how many values cover each moment, and finds those that no value covers any
-/// more. It also holds ranges with labels, and finds the ones that contain such a moment.
+/// A segment tree over moments. It counts how many values cover each moment, and finds those that no value
+/// covers any more. It also holds ranges with labels, and finds the ones that contain such a moment.
 ///
-/// Each range is stored at the few nodes that together cover it. So what concerns a moment is at the nodes above its leaf.
+/// Each range is stored at the few nodes that together cover it. So what concerns a moment is at the nodes
+/// above its leaf.
 #[derive(Debug)]
 pub(super) struct CoverTree {
     nodes: Vec<Node>,
@@ -97,8 +98,8 @@ impl CoverTree {
         }
     }
 
-    /// A moment with a count of 0 that was not returned before. Reports the labels of all ranges that contain it, except
-    /// those that were reported before. One range may be reported several times.
+    /// A moment with a count of 0 that was not returned before. Reports the labels of all ranges that contain
+    /// it, except those that were reported before. One range may be reported several times.
     pub(super) fn next_free(&mut self, mut report: impl FnMut(u32)) -> Option<u32> {
         if self.nodes[1].least != 0 {
             return None;

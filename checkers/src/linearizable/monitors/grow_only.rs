@@ -1,11 +1,11 @@
 //! A grow-only set or list that is read as a whole, where each element was added only once.
 //!
-//! The results of the reads must form a chain: each contains the next smaller one, as a subset or, for a list, as a
-//! prefix. In any order the reads follow this chain, and reads with equal results stand together. Each addition stands
-//! directly before the first read that returned its element. Additions that no read returned stand last. These *slots*
-//! leave nothing to decide: there is an order exactly when no operation returned before the call of an operation in an
-//! earlier slot. For a set, the additions of one slot can be in any order, so they follow their calls. For a list, each
-//! addition has its own slot.
+//! The results of the reads must form a chain: each contains the next smaller one, as a subset or, for a
+//! list, as a prefix. In any order the reads follow this chain, and reads with equal results stand together.
+//! Each addition stands directly before the first read that returned its element. Additions that no read
+//! returned stand last. These *slots* leave nothing to decide: there is an order exactly when no operation
+//! returned before the call of an operation in an earlier slot. For a set, the additions of one slot can be
+//! in any order, so they follow their calls. For a list, each addition has its own slot.
 //!
 //! A pending addition takes effect if a read returned its element.
 
@@ -81,8 +81,9 @@ impl GrowOnly<'_> {
         smaller.iter().all(|element| rest.any(|other| other == element))
     }
 
-    /// The order of the operations, slot by slot. A result with an element that was never added, or that contains an
-    /// element twice, is a conflict. So is an operation that returned before the call of one in an earlier slot.
+    /// The order of the operations, slot by slot. A result with an element that was never added, or that
+    /// contains an element twice, is a conflict. So is an operation that returned before the call of one in
+    /// an earlier slot.
     fn order(&self, chain: &[Snapshot<'_>]) -> Result<Vec<u32>, Conflict> {
         // Each operation with the read that determines its slot, or [`NO_OP`].
         let mut order: Vec<(u32, u32)> = Vec::with_capacity(self.history.operations.len());

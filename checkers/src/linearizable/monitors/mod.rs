@@ -1,10 +1,12 @@
 //! Near-linear algorithms for special cases.
 //!
-//! Checking linearizability is hard in general because one value may be present many times. Where each value is
-//! inserted or written only once, a result determines *when* it was possible, and sorting replaces searching.
+//! Checking linearizability is hard in general because one value may be present many times. Where each value
+//! is inserted or written only once, a result determines *when* it was possible, and sorting replaces
+//! searching.
 //!
-//! A monitor looks at the operations on a key, and leaves the key to the search when its conditions are not met. Its results
-//! are checked like those of the search: an order is replayed, and a conflict is reduced to a minimal core.
+//! A monitor looks at the operations on a key, and leaves the key to the search when its conditions are not
+//! met. Its results are checked like those of the search: an order is replayed, and a conflict is reduced to
+//! a minimal core.
 
 mod cover;
 mod cover_tree;
@@ -42,7 +44,8 @@ impl Conflict {
 /// An order of the operations that explains their results, or operations that have none.
 pub(crate) type Decision = Result<Vec<u32>, Conflict>;
 
-/// The places of two operations that an order contradicts: the second one returned before the first one was called.
+/// The places of two operations that an order contradicts: the second one returned before the first one was
+/// called.
 fn find_reversal(history: &KeyHistory, order: impl Iterator<Item = u32>) -> Option<(usize, usize)> {
     let mut latest = (0, 0);
     for (place, op) in order.enumerate() {

@@ -1,13 +1,14 @@
 //! A priority queue where each value was inserted only once.
 //!
-//! A value is certainly in the queue from the return of its insert to the call of its poll: it is *critical* then. A
-//! poll can take effect at a moment when no greater value is critical, and a poll that found the queue empty at a
-//! moment when no value is. Polls do not hinder each other: if two can take effect at one moment, the greater value
-//! comes out first. A value that is inserted at the last possible moment hinders no poll while it is not critical. So a
-//! sweep over the events that lets each poll take effect as early as possible finds an order if there is one.
+//! A value is certainly in the queue from the return of its insert to the call of its poll: it is *critical*
+//! then. A poll can take effect at a moment when no greater value is critical, and a poll that found the
+//! queue empty at a moment when no value is. Polls do not hinder each other: if two can take effect at one
+//! moment, the greater value comes out first. A value that is inserted at the last possible moment hinders no
+//! poll while it is not critical. So a sweep over the events that lets each poll take effect as early as
+//! possible finds an order if there is one.
 //!
-//! A pending insert takes effect if its value came out, directly before its poll. The search checks keys with polls
-//! that have no response.
+//! A pending insert takes effect if its value came out, directly before its poll. The search checks keys with
+//! polls that have no response.
 
 use std::collections::BinaryHeap;
 
@@ -110,8 +111,8 @@ impl<'v> Sweep<'v> {
     }
 
     fn on_return(&mut self, op: u32) -> Result<(), Conflict> {
-        // Since the last return, values only stopped being critical. So the polls that are possible at any moment since
-        // then are still possible now.
+        // Since the last return, values only stopped being critical. So the polls that are possible at any
+        // moment since then are still possible now.
         self.place_possible_polls();
         if let CollectionOp::Insert(_) = self.history.object.collection_op(op as usize) {
             self.place(op);
@@ -143,8 +144,8 @@ impl<'v> Sweep<'v> {
         }
     }
 
-    /// The conflict of a poll that could not take effect, with greater values that were critical one after the other
-    /// during the whole poll.
+    /// The conflict of a poll that could not take effect, with greater values that were critical one after
+    /// the other during the whole poll.
     fn conflict(&self, poll: u32) -> Conflict {
         let operations = &self.history.operations;
         let insert = self.partner[poll as usize];

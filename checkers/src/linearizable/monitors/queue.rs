@@ -1,23 +1,24 @@
 //! A first-in first-out queue where each value was enqueued only once.
 //!
-//! A value is certainly in the queue from the return of its enqueue to the call of its dequeue. There is no order
-//! exactly when one of these holds. Henzinger, Sezgin and Vafeiadis (2013) call the first four `VFresh`, `VRepet`,
-//! `VOrd` and `VWit`:
+//! A value is certainly in the queue from the return of its enqueue to the call of its dequeue. There is no
+//! order exactly when one of these holds. Henzinger, Sezgin and Vafeiadis (2013) call the first four
+//! `VFresh`, `VRepet`, `VOrd` and `VWit`:
 //!
 //! - A value was dequeued that was never enqueued, or before its enqueue was called.
 //! - A value was dequeued twice.
 //! - Value u was in the queue before v was enqueued, and v was out before the dequeue of u was called.
-//! - A dequeue found the queue empty, but some value was certainly in the queue at every moment of that dequeue.
+//! - A dequeue found the queue empty, but some value was certainly in the queue at every moment of that
+//!   dequeue.
 //! - Too few dequeues without a response: a value that no response contains must have been removed before its
-//!   *deadline*, when a value that was enqueued later came out. Fewer than k such dequeues were called before the k-th
-//!   deadline.
+//!   *deadline*, when a value that was enqueued later came out. Fewer than k such dequeues were called before
+//!   the k-th deadline.
 //!
-//! A pending enqueue takes effect if its value came out. The search checks keys with both dequeues without a response
-//! and dequeues that found the queue empty.
+//! A pending enqueue takes effect if its value came out. The search checks keys with both dequeues without a
+//! response and dequeues that found the queue empty.
 //!
-//! The order of values follows from two interval orders: u precedes v if the enqueue of u returned before that of v was
-//! called, or likewise for their dequeues. If no remaining value can come next, then two of them contradict each other:
-//! the one whose enqueue returned first, and the one whose dequeue did.
+//! The order of values follows from two interval orders: u precedes v if the enqueue of u returned before
+//! that of v was called, or likewise for their dequeues. If no remaining value can come next, then two of
+//! them contradict each other: the one whose enqueue returned first, and the one whose dequeue did.
 
 use super::cover::Cover;
 use super::values::OpsByValue;
@@ -99,8 +100,9 @@ pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     }))
 }
 
-/// The lifetimes of all values that were certainly enqueued, by the calls of their enqueues. Values that had to come
-/// out but are in no response get one of the dequeues without a response. Dequeues that found the queue empty come last.
+/// The lifetimes of all values that were certainly enqueued, by the calls of their enqueues. Values that had
+/// to come out but are in no response get one of the dequeues without a response. Dequeues that found the
+/// queue empty come last.
 fn lifetimes(history: &KeyHistory, ops: &OpsByValue) -> Result<Vec<Lifetime>, Conflict> {
     ops.check_values(history)?;
     let mut list = Vec::with_capacity(ops.values.len() + ops.found_empty.len());
@@ -160,8 +162,8 @@ fn deadlines(list: &[Lifetime]) -> Vec<Deadline> {
     deadlines
 }
 
-/// Adds the dequeues that found the queue empty, each at a moment when no value is certainly in it. A dequeue without
-/// such a moment is a conflict.
+/// Adds the dequeues that found the queue empty, each at a moment when no value is certainly in it. A dequeue
+/// without such a moment is a conflict.
 fn add_empty_dequeues(
     history: &KeyHistory,
     list: &mut Vec<Lifetime>,
@@ -202,7 +204,8 @@ fn add_empty_dequeues(
     Ok(())
 }
 
-/// An order of the values that respects both interval orders. Two values that each must precede the other are a conflict.
+/// An order of the values that respects both interval orders. Two values that each must precede the other are
+/// a conflict.
 fn order_values(list: &[Lifetime]) -> Result<Vec<u32>, Conflict> {
     let mut orders = [
         IntervalOrder::new(list, |value| value.enqueue_call, |value| value.enqueue_return),
@@ -268,9 +271,11 @@ impl IntervalOrder {
     }
 }
 
-/// The order of the operations that follows from that of the values: the enqueue and the dequeue of each, in order.
+/// The order of the operations that follows from that of the values: the enqueue and the dequeue of each, in
+/// order.
 ///
-/// [`NO_OP`] stands for the dequeue of a value that stays, and for the enqueue of a dequeue that found the queue empty.
+/// [`NO_OP`] stands for the dequeue of a value that stays, and for the enqueue of a dequeue that found the
+/// queue empty.
 pub(crate) fn order_queue(operations: &[Operation], values: &[(u32, u32)]) -> Vec<u32> {
     let mut ops = Vec::with_capacity(operations.len());
     // Each part ends with a dequeue that found the queue empty, except perhaps the last.
@@ -282,8 +287,8 @@ pub(crate) fn order_queue(operations: &[Operation], values: &[(u32, u32)]) -> Ve
     ops
 }
 
-/// Orders the enqueues and dequeues of values that are in order: each dequeue as early as possible, but after every
-/// enqueue that returned before the dequeue was called.
+/// Orders the enqueues and dequeues of values that are in order: each dequeue as early as possible, but after
+/// every enqueue that returned before the dequeue was called.
 fn order_part(operations: &[Operation], values: &[(u32, u32)], ops: &mut Vec<u32>) {
     // For each index, the first return of the enqueues from there on.
     let mut first_return = vec![NEVER; values.len() + 1];

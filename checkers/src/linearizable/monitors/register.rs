@@ -1,27 +1,29 @@
 //! A register with reads, writes and cas, where each value was written only once.
 //!
-//! Then the value that an operation read identifies the operation that wrote it. The algorithm follows Gibbons and
-//! Korach (1997), extended by cas. A *cluster* is a write, its reads, the cas that replaced its value, the reads of
-//! that value, and so on. In any order the operations of a cluster stand together, and the cluster of the initial value
-//! comes first. Let f be the first return in a cluster and s the last call. Cluster A must precede cluster B exactly
-//! when f(A) < s(B). The interval between f and s is the *zone* of the cluster:
+//! Then the value that an operation read identifies the operation that wrote it. The algorithm follows
+//! Gibbons and Korach (1997), extended by cas. A *cluster* is a write, its reads, the cas that replaced its
+//! value, the reads of that value, and so on. In any order the operations of a cluster stand together, and
+//! the cluster of the initial value comes first. Let f be the first return in a cluster and s the last call.
+//! Cluster A must precede cluster B exactly when f(A) < s(B). The interval between f and s is the *zone* of
+//! the cluster:
 //!
 //! - With f < s it is a *forward* zone: the register certainly had these values from f to s.
 //! - With s < f it is a *backward* zone: the cluster fits into any instant between s and f.
 //!
-//! There is no order if two forward zones overlap or if a backward zone lies inside a forward one, because then each of
-//! the two clusters must precede the other. Otherwise there is one. (A longer cycle of clusters would contain such a
-//! pair: where no cluster of a minimal cycle precedes the one after the next, s grows all the way round.)
+//! There is no order if two forward zones overlap or if a backward zone lies inside a forward one, because
+//! then each of the two clusters must precede the other. Otherwise there is one. (A longer cycle of clusters
+//! would contain such a pair: where no cluster of a minimal cycle precedes the one after the next, s grows
+//! all the way round.)
 //!
-//! A pending operation takes effect if an operation that takes effect requires its value. Otherwise it is left out,
-//! since it could not help.
+//! A pending operation takes effect if an operation that takes effect requires its value. Otherwise it is
+//! left out, since it could not help.
 //!
-//! A cas that failed shows only what the value was not. It is placed into the order of the other operations, where the
-//! register has another value. It has no place if its value was certainly there from its call to its return. In the rare case
-//! that it has no place only in this order, the search looks for another one.
+//! A cas that failed shows only what the value was not. It is placed into the order of the other operations,
+//! where the register has another value. It has no place if its value was certainly there from its call to
+//! its return. In the rare case that it has no place only in this order, the search looks for another one.
 //!
-//! A conflict between clusters needs at most two operations of each. For each of these that is pending it needs one
-//! more, which read its value.
+//! A conflict between clusters needs at most two operations of each. For each of these that is pending it
+//! needs one more, which read its value.
 
 use rustc_hash::FxHashMap;
 
@@ -68,8 +70,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// The start of its zone, by which clusters are ordered. A backward zone that starts inside a forward one so comes
-    /// directly after it.
+    /// The start of its zone, by which clusters are ordered. A backward zone that starts inside a forward one
+    /// so comes directly after it.
     fn start(&self) -> u32 {
         self.first_return.min(self.last_call)
     }
@@ -182,8 +184,8 @@ impl<'v> Versions<'v> {
         Ok(())
     }
 
-    /// An order of the operations that explains all of them: the clusters by the start of their zones. If that order
-    /// contradicts real time, so does any other.
+    /// An order of the operations that explains all of them: the clusters by the start of their zones. If
+    /// that order contradicts real time, so does any other.
     fn order(&self) -> Result<Vec<u32>, Conflict> {
         let operations = &self.history.operations;
         let writes = operations.iter().zip(0..).filter_map(|(operation, op)| match operation.effect {
@@ -219,7 +221,8 @@ impl<'v> Versions<'v> {
         }
     }
 
-    /// The operations of a cluster in the order of its values. The reads of a value are in the order of their calls.
+    /// The operations of a cluster in the order of its values. The reads of a value are in the order of their
+    /// calls.
     fn members(&self, root: u32) -> impl Iterator<Item = u32> {
         std::iter::successors(Some(root), |state| self.successor(*state)).flat_map(move |state| {
             let version = self.version(state);

@@ -1,13 +1,14 @@
 //! A set whose operations each concern one element and return whether they found it.
 //!
-//! An element is a bit. Adds and removes that changed the set *toggle* it, and all other operations read it. The
-//! monitor postpones toggles as long as possible: until an operation returns that has not taken effect. If that
-//! operation is a read, the bit must be toggled once. If it is a toggle, once or, where the bit already has the new
-//! value, there and back. Of the toggles that can be used, the monitor takes the one that returns first, because any
-//! other could serve later in its place. Elements may be added and removed many times.
+//! An element is a bit. Adds and removes that changed the set *toggle* it, and all other operations read it.
+//! The monitor postpones toggles as long as possible: until an operation returns that has not taken effect.
+//! If that operation is a read, the bit must be toggled once. If it is a toggle, once or, where the bit
+//! already has the new value, there and back. Of the toggles that can be used, the monitor takes the one that
+//! returns first, because any other could serve later in its place. Elements may be added and removed many
+//! times.
 //!
-//! A pending toggle may take effect at any time after its call, or never. The search checks keys with updates that
-//! returned without saying whether they found the element.
+//! A pending toggle may take effect at any time after its call, or never. The search checks keys with updates
+//! that returned without saying whether they found the element.
 
 use std::collections::BTreeSet;
 
@@ -103,8 +104,8 @@ impl Sweep<'_> {
         if is_toggle && self.elements[element as usize].is_present == present {
             self.toggle(element, !present)?;
         }
-        // This places the operation: a read with the others that wait, a toggle because it is the first of its kind to
-        // return.
+        // This places the operation: a read with the others that wait, a toggle because it is the first of
+        // its kind to return.
         self.toggle(element, present)?;
         debug_assert!(self.is_placed[op as usize], "the operation took effect before it returned");
         Some(())
@@ -122,8 +123,8 @@ impl Sweep<'_> {
         Some(())
     }
 
-    /// The conflict of an operation that could not take effect: all operations on its element. That includes those
-    /// called later, because a relaxed toggle could have served earlier.
+    /// The conflict of an operation that could not take effect: all operations on its element. That includes
+    /// those called later, because a relaxed toggle could have served earlier.
     fn conflict(&self, op: u32) -> Conflict {
         let element = self.ops[op as usize].element;
         let ops = (0..self.ops.len() as u32).filter(|op| self.ops[*op as usize].element == element);

@@ -1,10 +1,10 @@
 //! A stack where each value was pushed only once.
 //!
-//! A value is certainly in the stack from the return of its push to the call of its pop: it *covers* the moments
-//! between them. Take any set of values, and the one that an order pushes first onto the empty stack. Its push and its
-//! pop each have a moment that no other value of the set covers. So the monitor peels off values from the outermost to
-//! the innermost: a value can be peeled when its push and its pop each have a *free* moment, which no remaining value
-//! covers. Peeling it uncovers the moments that it covered.
+//! A value is certainly in the stack from the return of its push to the call of its pop: it *covers* the
+//! moments between them. Take any set of values, and the one that an order pushes first onto the empty stack.
+//! Its push and its pop each have a moment that no other value of the set covers. So the monitor peels off
+//! values from the outermost to the innermost: a value can be peeled when its push and its pop each have a
+//! *free* moment, which no remaining value covers. Peeling it uncovers the moments that it covered.
 //!
 //! There is no order exactly when one of these holds:
 //!
@@ -12,11 +12,12 @@
 //! - A value was popped that was never pushed, or twice, or before its push was called.
 //! - A pop found the stack empty, but every moment of that pop was covered.
 //!
-//! The order pushes a peeled value at the last free moment of its push, and pops it at the first free moment of its
-//! pop. No moment between them is free then. So a value that is peeled later lies entirely inside or entirely outside.
+//! The order pushes a peeled value at the last free moment of its push, and pops it at the first free moment
+//! of its pop. No moment between them is free then. So a value that is peeled later lies entirely inside or
+//! entirely outside.
 //!
-//! A pending push takes effect if its value came out, directly before its pop. The search checks keys with pops that
-//! have no response.
+//! A pending push takes effect if its value came out, directly before its pop. The search checks keys with
+//! pops that have no response.
 
 use std::collections::BTreeSet;
 
@@ -49,9 +50,9 @@ pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
 
 /// The moments that matter: those directly before a return that follows a call.
 ///
-/// Between two of these moments, first some operations return, so that values start to cover. Then others are called,
-/// so that values stop covering. So whatever is possible at a moment in between is also possible at the later of the
-/// two.
+/// Between two of these moments, first some operations return, so that values start to cover. Then others are
+/// called, so that values stop covering. So whatever is possible at a moment in between is also possible at
+/// the later of the two.
 #[derive(Debug)]
 struct Moments {
     count: u32,
@@ -116,8 +117,8 @@ const POP: u8 = 2;
 struct Peeling<'m> {
     moments: &'m Moments,
     values: Vec<StackValue>,
-    /// The moments with the ranges of operations of values that cover something. Value i has the labels 2i for its push
-    /// and 2i + 1 for its pop.
+    /// The moments with the ranges of operations of values that cover something. Value i has the labels 2i
+    /// for its push and 2i + 1 for its pop.
     tree: CoverTree,
     free: BTreeSet<u32>,
     /// For each value, whether its push and its pop have a free moment.
@@ -168,8 +169,8 @@ impl<'m> Peeling<'m> {
         }
     }
 
-    /// A free moment for each pop that found the stack empty. A pop without one is a conflict. Must be called before
-    /// values are peeled.
+    /// A free moment for each pop that found the stack empty. A pop without one is a conflict. Must be called
+    /// before values are peeled.
     fn place_empty_pops(&self, pops: &[u32]) -> Result<Vec<(u32, u32)>, Conflict> {
         let place = |pop: &u32| {
             let (first, last) = self.moments.of(*pop);
@@ -235,7 +236,8 @@ impl<'m> Peeling<'m> {
         Conflict::between(values.into_iter().flat_map(|value| self.ops(value)))
     }
 
-    /// The moments of the operation of a remaining value that has no free moment: the shorter range if there are two.
+    /// The moments of the operation of a remaining value that has no free moment: the shorter range if there
+    /// are two.
     fn covered_range(&self, value: u32) -> (u32, u32) {
         let StackValue { push_range, pop_range, .. } = self.values[value as usize];
         match self.has_free_moment[value as usize] {
@@ -261,9 +263,9 @@ impl<'m> Peeling<'m> {
 
     /// The order of all operations, with the pops that found the stack empty.
     fn order(&self, empty_pops: Vec<(u32, u32)>) -> Vec<u32> {
-        // Operations are sorted by moment and rank. At each moment first come pops, the innermost value first. Then
-        // come pops that found the stack empty, and values that are pushed and popped at once. Pushes come last, the
-        // outermost value first.
+        // Operations are sorted by moment and rank. At each moment first come pops, the innermost value
+        // first. Then come pops that found the stack empty, and values that are pushed and popped at once.
+        // Pushes come last, the outermost value first.
         let mut steps: Vec<(u32, i64, u32)> = Vec::new();
         let mut place = |depth: i64, (pushed, popped): (u32, u32), value: &StackValue| {
             steps.push((pushed, depth, value.push));

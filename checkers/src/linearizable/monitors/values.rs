@@ -4,7 +4,8 @@ use super::Conflict;
 use crate::linearizable::CollectionOp;
 use crate::linearizable::key_history::{KeyHistory, NEVER, NO_OP};
 
-/// The operations on a queue, a stack or a priority queue, grouped by value. Every value was inserted at most once.
+/// The operations on a queue, a stack or a priority queue, grouped by value. Every value was inserted at most
+/// once.
 #[derive(Debug, Default)]
 pub(super) struct OpsByValue {
     /// For each value the operations that inserted and removed it, [`NO_OP`] where there is none.
@@ -50,8 +51,8 @@ impl OpsByValue {
         Ok(ops)
     }
 
-    /// Finds what is impossible for any such collection: a value that was removed twice, without an insert, or before
-    /// its insert was called.
+    /// Finds what is impossible for any such collection: a value that was removed twice, without an insert,
+    /// or before its insert was called.
     pub(super) fn check_values(&self, history: &KeyHistory) -> Result<(), Conflict> {
         if let Some((one, two)) = self.removed_twice {
             return Err(Conflict::between([one, two]));
@@ -70,7 +71,8 @@ impl OpsByValue {
         Ok(())
     }
 
-    /// The values that were certainly inserted: all but those whose insert is pending and that were never removed.
+    /// The values that were certainly inserted: all but those whose insert is pending and that were never
+    /// removed.
     pub(super) fn inserted(&self, history: &KeyHistory) -> impl Iterator<Item = (u32, u32)> {
         let is_pending = |insert: u32| history.operations[insert as usize].ret == NEVER;
         self.values.iter().copied().filter(move |(insert, remove)| *remove != NO_OP || !is_pending(*insert))

@@ -1,8 +1,8 @@
 //! Which operations blocked a search that found no order.
 //!
-//! Most operations play no part in a contradiction: the search could place them as soon as it was their turn. The
-//! *blocking* operations are the rest. They are a good guess at a smaller contradiction, but no proof, so the caller
-//! must search again with these operations alone.
+//! Most operations play no part in a contradiction: the search could place them as soon as it was their turn.
+//! The *blocking* operations are the rest. They are a good guess at a smaller contradiction, but no proof, so
+//! the caller must search again with these operations alone.
 
 use super::path::{Blockers, Search};
 use crate::linearizable::key_history::NEVER;
@@ -23,8 +23,8 @@ impl Search {
         }
     }
 
-    /// Records that others have to wait for the return of this node. With a later return there might have been an
-    /// order.
+    /// Records that others have to wait for the return of this node. With a later return there might have
+    /// been an order.
     pub(super) fn record_blocking_return(&mut self, node: u32) {
         if let Some(blockers) = &mut self.blockers {
             blockers.nodes[node as usize] = true;
@@ -57,7 +57,8 @@ impl Search {
                 nodes[node] = true;
             }
         }
-        // An operation that leads to a required state but was called too late might have helped with an earlier call.
+        // An operation that leads to a required state but was called too late might have helped with an
+        // earlier call.
         let is_required = |state: u32| {
             let mut all = self.nodes.iter().map(|node| node.effect).chain(self.pending.effects());
             all.any(|effect| effect.required_state() == Some(state))

@@ -17,7 +17,8 @@ pub(crate) enum Progress {
 }
 
 impl Frame {
-    /// Whether the operation leads to the state `next` also without the pending operation placed just before it.
+    /// Whether the operation leads to the state `next` also without the pending operation placed just before
+    /// it.
     fn absorbs_pending(self, history: &mut KeyHistory, op: usize, next: u32) -> bool {
         let without = self.state_without_pending;
         without != NONE && history.step(without, op) == Some(next)
@@ -80,8 +81,8 @@ impl FindOrder for Search {
 }
 
 impl Search {
-    /// Enters the configuration that the placed operations led to. Returns true when every definite operation is
-    /// placed.
+    /// Enters the configuration that the placed operations led to. Returns true when every definite operation
+    /// is placed.
     fn enter(
         &mut self,
         history: &mut KeyHistory,

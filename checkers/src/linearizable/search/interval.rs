@@ -24,11 +24,11 @@ impl Interval {
     }
 }
 
-/// The operations in the order of their calls, without pending ones that cannot help. `None` if one of them does
-/// something else.
+/// The operations in the order of their calls, without pending ones that cannot help. `None` if one of them
+/// does something else.
 ///
-/// A pending insert can only help a removal that returned, and a pending removal only an insert that returned. Equal
-/// pending operations are interchangeable, so only the first ones are kept.
+/// A pending insert can only help a removal that returned, and a pending removal only an insert that
+/// returned. Equal pending operations are interchangeable, so only the first ones are kept.
 pub(super) fn intervals(history: &KeyHistory, ops: &[SearchOp]) -> Option<Vec<Interval>> {
     let mut list = Vec::with_capacity(ops.len());
     // How many equal operations returned, and how many are pending.
@@ -71,8 +71,8 @@ pub(super) fn intervals(history: &KeyHistory, ops: &[SearchOp]) -> Option<Vec<In
 
 /// Which intervals of a list are placed.
 ///
-/// An operation is placed only if it was called before the first return among the others. So few of those before the
-/// last placed one are not placed.
+/// An operation is placed only if it was called before the first return among the others. So few of those
+/// before the last placed one are not placed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Placed {
     /// The intervals before the last placed one that are not placed, in order.
@@ -123,8 +123,9 @@ impl Placed {
     }
 }
 
-/// Of the intervals with equal actions, only the one that returns first: if another one could come next, so could this
-/// one, and the other one could take its place later. If a late call matters too, those that were called earlier stay.
+/// Of the intervals with equal actions, only the one that returns first: if another one could come next, so
+/// could this one, and the other one could take its place later. If a late call matters too, those that were
+/// called earlier stay.
 pub(super) fn first_of_each(
     list: &[Interval],
     indices: impl Iterator<Item = u32>,

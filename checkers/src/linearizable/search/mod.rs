@@ -1,31 +1,36 @@
 //! Depth-first search for an order of the operations on one key that explains their results.
 //!
-//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017). A *configuration* is the set of
-//! operations placed in the order so far, with the state they led to. A step places one more operation: any that was
-//! called before the first return among those not yet placed. The unplaced operations form a linked list of small
-//! numbers, so a step touches a few bytes however long the history is, and can be undone exactly.
+//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017). A *configuration* is
+//! the set of operations placed in the order so far, with the state they led to. A step places one more
+//! operation: any that was called before the first return among those not yet placed. The unplaced operations
+//! form a linked list of small numbers, so a step touches a few bytes however long the history is, and can be
+//! undone exactly.
 //!
-//! *Definite* operations have returned and must be placed. *Pending* ones have not, and may be placed or left out.
+//! *Definite* operations have returned and must be placed. *Pending* ones have not, and may be placed or left
+//! out.
 //!
 //! Besides memoization, these rules keep the search small:
 //!
-//! - *Eager reads.* An operation that never changes any state is placed as soon as it is possible: waiting gains
-//!   nothing. (That does not hold for an operation that merely leaves the *current* state unchanged.)
-//! - *Pending operations last.* They are not in the main list. The search tries only those that lead to a state that
-//!   some candidate requires.
-//! - *Absorption.* Directly after a pending operation x, the search skips every operation that would lead to the same
-//!   state without x, because then x would have had no effect.
-//! - *Abandonment.* The search leaves a state only if no unplaced operation requires it, or another one can lead back
-//!   to it.
-//! - *Dead writes.* A write whose value no unplaced operation requires is placed directly before another write.
-//! - *Lookahead.* Where states only grow, the search gives up a state from which a state required soon is unreachable.
-//! - *Equal operations.* Of equal operations that could come next, such as two adds of 3, the search tries only the one that
-//!   returns first. In any order that begins with another one, the two can change places.
+//! - *Eager reads.* An operation that never changes any state is placed as soon as it is possible: waiting
+//!   gains nothing. (That does not hold for an operation that merely leaves the *current* state unchanged.)
+//! - *Pending operations last.* They are not in the main list. The search tries only those that lead to a
+//!   state that some candidate requires.
+//! - *Absorption.* Directly after a pending operation x, the search skips every operation that would lead to
+//!   the same state without x, because then x would have had no effect.
+//! - *Abandonment.* The search leaves a state only if no unplaced operation requires it, or another one can
+//!   lead back to it.
+//! - *Dead writes.* A write whose value no unplaced operation requires is placed directly before another
+//!   write.
+//! - *Lookahead.* Where states only grow, the search gives up a state from which a state required soon is
+//!   unreachable.
+//! - *Equal operations.* Of equal operations that could come next, such as two adds of 3, the search tries
+//!   only the one that returns first. In any order that begins with another one, the two can change places.
 //!
 //! Abandonment and dead writes need to know every effect, so they are off where one is
 //! [`Effect::Unknown`](crate::linearizable::Effect::Unknown). The last two rules are on only there.
 //!
-//! Queues and stacks have searches of their own, `queue` and `stack`, whose configurations do not contain the values.
+//! Queues and stacks have searches of their own, `queue` and `stack`, whose configurations do not contain the
+//! values.
 
 mod path;
 mod pending;

@@ -12,7 +12,8 @@ pub(super) const NONE: u32 = u32::MAX;
 /// How many of the placed operations [`FarthestConfiguration`] stores.
 const LAST_PLACED: usize = 64;
 
-/// A search that starts again keeps the memory for this many visited configurations. Clearing more takes time.
+/// A search that starts again keeps the memory for this many visited configurations. Clearing more takes
+/// time.
 const SMALL_SET: usize = 64;
 
 /// The configuration in which the search reached the latest return.

@@ -6,8 +6,8 @@ use crate::linearizable::states::StateSet;
 
 /// Pending operations that do the same thing.
 ///
-/// They are interchangeable, because none of them has to be placed. The search uses them in the order of their calls:
-/// that excludes no result, and avoids trying equivalent orders.
+/// They are interchangeable, because none of them has to be placed. The search uses them in the order of
+/// their calls: that excludes no result, and avoids trying equivalent orders.
 #[derive(Clone, Copy, Debug)]
 struct Group {
     effect: Effect<u32>,
@@ -36,8 +36,8 @@ struct Member {
 }
 
 impl PendingOps {
-    /// Replaces the operations. None of the new ones is read-only. `class` numbers equal actions whose effect is
-    /// unknown.
+    /// Replaces the operations. None of the new ones is read-only. `class` numbers equal actions whose effect
+    /// is unknown.
     pub(super) fn fill(
         &mut self,
         ops: &[SearchOp],
@@ -59,8 +59,9 @@ impl PendingOps {
         self.members.sort_unstable();
     }
 
-    /// Drops the operations that lead to a state that nothing requires: neither a definite operation nor a pending one
-    /// that is itself kept. `required` holds the states that definite operations require, which are also in `seen`.
+    /// Drops the operations that lead to a state that nothing requires: neither a definite operation nor a
+    /// pending one that is itself kept. `required` holds the states that definite operations require, which
+    /// are also in `seen`.
     pub(super) fn drop_useless(
         &mut self,
         required: &mut Vec<u32>,

@@ -1,4 +1,5 @@
-//! What keeps the search small: which configurations are dead ends, and which pending operations are worth a try.
+//! What keeps the search small: which configurations are dead ends, and which pending operations are worth a
+//! try.
 
 use super::path::{FarthestConfiguration, Frame, NONE, Node, Pruning, Search};
 use crate::linearizable::Effect;
@@ -8,8 +9,8 @@ use crate::linearizable::key_history::{KeyHistory, NEVER};
 const LOOKAHEAD: usize = 32;
 
 impl Search {
-    /// Whether a definite operation requires a state that no operation leads to. Records the first one as the farthest
-    /// configuration.
+    /// Whether a definite operation requires a state that no operation leads to. Records the first one as the
+    /// farthest configuration.
     pub(super) fn requires_unwritten_state(&mut self, initial: u32) -> bool {
         if !self.knows_all_effects() {
             return false;
@@ -28,8 +29,8 @@ impl Search {
         reader.is_some()
     }
 
-    /// Whether the step from one state to the next leaves a state that a definite operation still requires and that no
-    /// operation can lead back to.
+    /// Whether the step from one state to the next leaves a state that a definite operation still requires
+    /// and that no operation can lead back to.
     pub(super) fn abandons_required_state(&mut self, state: u32, next: u32, effect: Effect<u32>) -> bool {
         if !self.knows_all_effects() || state == next {
             return false;
@@ -43,12 +44,12 @@ impl Search {
         abandons
     }
 
-    /// Whether an operation that must come soon requires a state that can no longer be reached. For searches where some
-    /// effects are unknown.
+    /// Whether an operation that must come soon requires a state that can no longer be reached. For searches
+    /// where some effects are unknown.
     ///
-    /// Of the next operations in the list, consider one that returned before the first operation behind them was
-    /// called: only the others in this group can precede it. The state it requires must be reachable from the current
-    /// state, or from a state that such an operation leads to.
+    /// Of the next operations in the list, consider one that returned before the first operation behind them
+    /// was called: only the others in this group can precede it. The state it requires must be reachable from
+    /// the current state, or from a state that such an operation leads to.
     pub(super) fn is_dead_end(&self, history: &KeyHistory, state: u32) -> bool {
         if self.pruning != Pruning::ByLookahead {
             return false;
@@ -82,8 +83,8 @@ impl Search {
         node.class != NONE && candidates.any(|other| other.class == node.class && other.ret < node.ret)
     }
 
-    /// Places all writes that can come next, except `except`, whose values no operation requires. Returns the exclusive
-    /// or of their hashes.
+    /// Places all writes that can come next, except `except`, whose values no operation requires. Returns the
+    /// exclusive or of their hashes.
     pub(super) fn place_dead_writes(&mut self, except: u32) -> u128 {
         let mut hash = 0;
         let mut first_return = NEVER;
@@ -156,7 +157,8 @@ impl Search {
         self.open_states = required;
     }
 
-    /// Lists all groups that are possible now. Those from which a required state is reachable are tried first.
+    /// Lists all groups that are possible now. Those from which a required state is reachable are tried
+    /// first.
     fn list_all_choices(&mut self, history: &mut KeyHistory, top: Frame, required: &[u32]) {
         let mut first = Vec::new();
         for group in 0..self.pending.len() as u32 {

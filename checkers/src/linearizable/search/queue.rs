@@ -1,19 +1,20 @@
 //! The search for an order of the operations on a queue, where values may repeat.
 //!
-//! A configuration of the general search contains the whole queue. If two enqueues overlapped, it has to guess their
-//! order, and finds out much later, when one of the values comes out. So wrong guesses multiply. This search places an
-//! enqueue together with its dequeue instead: the next value to enter the queue is also the next to leave it.
-//! A configuration is the set of placed operations, and only those that overlap make a difference.
+//! A configuration of the general search contains the whole queue. If two enqueues overlapped, it has to
+//! guess their order, and finds out much later, when one of the values comes out. So wrong guesses multiply.
+//! This search places an enqueue together with its dequeue instead: the next value to enter the queue is also
+//! the next to leave it. A configuration is the set of placed operations, and only those that overlap make a
+//! difference.
 //!
-//! The pairs placed so far have an order exactly if each new one meets these conditions, where *the others* are the
-//! operations to be placed later that have returned:
+//! The pairs placed so far have an order exactly if each new one meets these conditions, where *the others*
+//! are the operations to be placed later that have returned:
 //!
 //! - The enqueue was called before the first return of the other enqueues and dequeues.
 //! - The dequeue was called before the first return of the other dequeues.
 //!
-//! They follow from the conditions of the monitor for queues. Where all enqueues and dequeues placed were called before
-//! the first return of the others, the queue may have been empty, so dequeues that found it empty are placed there.
-//! Enqueues whose values stay in the queue come last.
+//! They follow from the conditions of the monitor for queues. Where all enqueues and dequeues placed were
+//! called before the first return of the others, the queue may have been empty, so dequeues that found it
+//! empty are placed there. Enqueues whose values stay in the queue come last.
 
 use super::depth_first::Progress;
 use super::interval::{Interval, Placed, first_of_each, intervals};
@@ -52,8 +53,8 @@ pub(super) struct QueueSearch {
     empty: Vec<Interval>,
     visited: Visited,
     frames: Vec<Frame>,
-    /// Enqueues with their dequeues, as operations. [`NO_OP`] stands for the enqueue of a dequeue that found the queue
-    /// empty, and for the dequeue of a value that stays.
+    /// Enqueues with their dequeues, as operations. [`NO_OP`] stands for the enqueue of a dequeue that found
+    /// the queue empty, and for the dequeue of a value that stays.
     order: Vec<(u32, u32)>,
     farthest: FarthestConfiguration,
     steps: u64,

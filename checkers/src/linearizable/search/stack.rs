@@ -1,10 +1,11 @@
 //! The search for an order of the operations on a stack, where values may repeat or are unknown.
 //!
-//! A configuration of the general search contains the whole stack, so wrong guesses about the order of overlapping
-//! pushes multiply until the values are popped. This search treats a push like a call of a procedure, and the pop of its
-//! value like the return. What happens between them does not depend on the values below. So each *level* of the stack,
-//! from a push in one configuration, is searched only once, and its results serve every stack on which it may stand. This is
-//! the tabulation of Reps, Horwitz and Sagiv (1995). The time is polynomial in the number of operations, if few overlap.
+//! A configuration of the general search contains the whole stack, so wrong guesses about the order of
+//! overlapping pushes multiply until the values are popped. This search treats a push like a call of a
+//! procedure, and the pop of its value like the return. What happens between them does not depend on the
+//! values below. So each *level* of the stack, from a push in one configuration, is searched only once, and
+//! its results serve every stack on which it may stand. This is the tabulation of Reps, Horwitz and Sagiv
+//! (1995). The time is polynomial in the number of operations, if few overlap.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -24,7 +25,8 @@ const BOTTOM: u32 = 0;
 struct Level {
     /// The value, which a pop may remove. `None` for the empty stack.
     value: Option<ValueId>,
-    /// Whether only a pop that returned may remove it: the push is pending, so both would be superfluous otherwise.
+    /// Whether only a pop that returned may remove it: the push is pending, so both would be superfluous
+    /// otherwise.
     is_pending: bool,
     /// The pushes that lead here, each with the path before it.
     callers: Vec<(u32, u32)>,

@@ -4,8 +4,8 @@ use rustc_hash::FxHashSet;
 
 /// A set of 128-bit fingerprints: about 20 bytes per configuration, whatever the number of operations.
 ///
-/// Two configurations with the same fingerprint look like one. So a result that depends on this set is confirmed by
-/// another search with another seed.
+/// Two configurations with the same fingerprint look like one. So a result that depends on this set is
+/// confirmed by another search with another seed.
 pub(super) type Visited = FxHashSet<u128>;
 
 /// The memory in use, including what the next growth needs when it is near.
@@ -16,7 +16,8 @@ pub(super) fn bytes(visited: &Visited) -> usize {
 
 /// A random number for one part of a configuration (Zobrist 1970).
 ///
-/// The fingerprint of a configuration is the exclusive or of the numbers of its parts, so a step updates it cheaply.
+/// The fingerprint of a configuration is the exclusive or of the numbers of its parts, so a step updates it
+/// cheaply.
 #[inline]
 pub(super) fn zobrist(seed: u64, part: u64) -> u128 {
     let low = mix(seed ^ part.wrapping_mul(0x9e37_79b9_7f4a_7c15));

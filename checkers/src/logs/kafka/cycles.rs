@@ -1,4 +1,5 @@
-//! Cycles of transactions: each polled a message of the one before, or came after it in its process or in real time.
+//! Cycles of transactions: each polled a message of the one before, or came after it in its process or in
+//! real time.
 
 use rashomon_core::{Kind, Process};
 
@@ -12,8 +13,8 @@ use crate::undecided::Undecided;
 /// An attempt to order transactions ends after so many passes.
 const MAX_PASSES: usize = 16;
 
-/// Whether every transaction can have an instant between its call and its end, such that it polls only messages of earlier
-/// ones. Then there is no cycle. Also returns false if that takes too long to find out.
+/// Whether every transaction can have an instant between its call and its end, such that it polls only
+/// messages of earlier ones. Then there is no cycle. Also returns false if that takes too long to find out.
 fn have_instants(transactions: &Transactions) -> bool {
     // The index of an event, and a count of transactions right after it.
     let mut instants: Vec<(u32, u32)> =
@@ -44,7 +45,8 @@ fn have_instants(transactions: &Transactions) -> bool {
     false
 }
 
-/// The names of cycles: of those of messages alone, and of those that need the order of a process, or real time.
+/// The names of cycles: of those of messages alone, and of those that need the order of a process, or real
+/// time.
 const NAMES: [&str; 3] = ["G1c", "G1c-process", "G1c-realtime"];
 
 /// Finds cycles of transactions.

@@ -113,8 +113,8 @@ impl Logs {
         &self.entries
     }
 
-    /// The places of the messages between two entries of a log, or before `to` if there is no other. The offset of `to`
-    /// is greater.
+    /// The places of the messages between two entries of a log, or before `to` if there is no other. The
+    /// offset of `to` is greater.
     pub(super) fn between(&self, from: Option<Entry>, to: Entry) -> Range<usize> {
         let places = |entry: Entry| self.places[entry.message as usize];
         // Mostly two messages follow each other, and have one offset each.
@@ -191,9 +191,9 @@ impl Logs {
         }
     }
 
-    /// Finds messages that were never polled, although a later one was. Returns how many of them are only possibly lost,
-    /// because a poll of unknown result may have returned them. `skipped` says for each message whether a consumer skipped
-    /// it.
+    /// Finds messages that were never polled, although a later one was. Returns how many of them are only
+    /// possibly lost, because a poll of unknown result may have returned them. `skipped` says for each
+    /// message whether a consumer skipped it.
     pub(super) fn find_lost(
         &self,
         transactions: &Transactions,

@@ -19,35 +19,39 @@ use transactions::{Entry, Transactions};
 ///
 /// Operations:
 ///
-/// - `send`, `poll` and `txn`, with a list of micro-ops: `["send", key, message]`, which returns `["send", key,
-///   [offset, message]]`, and `["poll"]`, which returns `["poll", {key: [[offset, message], ...]}]`. A result may
-///   also have `["rebalance", keys]`, with keys that were assigned to another consumer in the meantime.
-/// - `assign` and `subscribe`, with the keys that a consumer polls from then on. An `assign` that goes back to the
-///   beginning has the value `{"keys": [...], "seek-to-beginning": true}`.
+/// - `send`, `poll` and `txn`, with a list of micro-ops: `["send", key, message]`, which returns
+///   `["send", key, [offset, message]]`, and `["poll"]`, which returns
+///   `["poll", {key: [[offset, message], ...]}]`. A result may also have `["rebalance", keys]`, with keys
+///   that were assigned to another consumer in the meantime.
+/// - `assign` and `subscribe`, with the keys that a consumer polls from then on. An `assign` that goes back
+///   to the beginning has the value `{"keys": [...], "seek-to-beginning": true}`.
 /// - `commit`, which stores offsets for later consumers, and is not checked itself;
 /// - `crash`, after which the process gets another number.
 ///
-/// Jepsen has the rebalanced keys and `seek-to-beginning` next to the value. Each message is sent to a key only once.
+/// Jepsen has the rebalanced keys and `seek-to-beginning` next to the value. Each message is sent to a key
+/// only once.
 ///
 /// - *inconsistent-offsets*: two messages have the same offset; *duplicate*: one message has two offsets;
 /// - *garbage-read*, *G1a*: a poll returns a message that was never sent, or whose transaction failed;
 ///   *precommitted-read*: one that its own transaction sent;
 /// - *lost-write*: a message was sent and never polled, although a later one was;
-/// - *poll-skip*, *nonmonotonic-poll*: between two polls of a process, a message is skipped, or the offset does not
-///   increase. After a process went back to the beginning, this holds for its first poll, too. *int-poll-skip*,
-///   *int-nonmonotonic-poll*: the same within one operation;
-/// - *nonmonotonic-send*, *int-nonmonotonic-send*: the offsets of a process's messages to a key do not increase;
-/// - *G1c*, *G1c-process*, *G1c-realtime*: transactions polled each other's messages in a cycle, which may also need
-///   the order of a process, or real time.
+/// - *poll-skip*, *nonmonotonic-poll*: between two polls of a process, a message is skipped, or the offset
+///   does not increase. After a process went back to the beginning, this holds for its first poll, too.
+///   *int-poll-skip*, *int-nonmonotonic-poll*: the same within one operation;
+/// - *nonmonotonic-send*, *int-nonmonotonic-send*: the offsets of a process's messages to a key do not
+///   increase;
+/// - *G1c*, *G1c-process*, *G1c-realtime*: transactions polled each other's messages in a cycle, which may
+///   also need the order of a process, or real time.
 ///
-/// Each of them is *invalid*. Kafka does not isolate writes from each other. So cycles of writes (G0) and gaps
-/// between the messages of one transaction are allowed. A consumer that used `subscribe` need not continue where it
-/// stopped, as its keys may go to other consumers.
+/// Each of them is *invalid*. Kafka does not isolate writes from each other. So cycles of writes (G0) and
+/// gaps between the messages of one transaction are allowed. A consumer that used `subscribe` need not
+/// continue where it stopped, as its keys may go to other consumers.
 ///
-/// The messages of a transaction that ended `info` count as sent if one of them was polled. A poll that ended `info`
-/// without a result may have returned any message. Then a loss is certain only if a consumer skipped the message, and
-/// *unknown* otherwise. Also *unknown*: acknowledged messages that were never polled (`unseen`, which Jepsen reports
-/// as an anomaly), a message that was sent twice, and a history without any polled message.
+/// The messages of a transaction that ended `info` count as sent if one of them was polled. A poll that ended
+/// `info` without a result may have returned any message. Then a loss is certain only if a consumer skipped
+/// the message, and *unknown* otherwise. Also *unknown*: acknowledged messages that were never polled
+/// (`unseen`, which Jepsen reports as an anomaly), a message that was sent twice, and a history without any
+/// polled message.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kafka;
 

@@ -25,8 +25,8 @@ struct Client {
     is_in_group: bool,
 }
 
-/// Finds offsets that do not increase, and messages that were skipped. Returns for each message whether a consumer skipped
-/// it.
+/// Finds offsets that do not increase, and messages that were skipped. Returns for each message whether a
+/// consumer skipped it.
 pub(super) fn check(
     transactions: &Transactions,
     logs: &Logs,
@@ -78,7 +78,8 @@ struct OffsetChecker<'a> {
 }
 
 impl OffsetChecker<'_> {
-    /// Adds an anomaly that these transactions show. `describe` gets the name of the log and the indices of their calls.
+    /// Adds an anomaly that these transactions show. `describe` gets the name of the log and the indices of
+    /// their calls.
     fn add<const N: usize>(
         &mut self,
         name: &'static str,
@@ -103,7 +104,8 @@ impl OffsetChecker<'_> {
         sorted
     }
 
-    /// Checks the offsets that a transaction polled, also against those of earlier transactions of its process.
+    /// Checks the offsets that a transaction polled, also against those of earlier transactions of its
+    /// process.
     fn check_polls(&mut self, number: u32, client: &mut Client) {
         let transactions = self.transactions;
         let sorted = self.sort(transactions.polls(number as usize));
@@ -145,7 +147,8 @@ impl OffsetChecker<'_> {
         self.sorted = sorted;
     }
 
-    /// Checks the offsets of the messages that a transaction sent, also against those of earlier transactions of its process.
+    /// Checks the offsets of the messages that a transaction sent, also against those of earlier transactions
+    /// of its process.
     fn check_sends(&mut self, number: u32, client: &mut Client) {
         let transactions = self.transactions;
         let sorted = self.sort(transactions.sends(number as usize));

@@ -58,7 +58,8 @@ pub(super) struct Transaction {
     pub(super) outcome: Kind,
     /// Whether it has a poll whose result is unknown.
     pub(super) has_unknown_poll: bool,
-    /// The starts of its sends and of its polls in the entries. The polls end where the next transaction starts.
+    /// The starts of its sends and of its polls in the entries. The polls end where the next transaction
+    /// starts.
     sends: u32,
     polls: u32,
 }

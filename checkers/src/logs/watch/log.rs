@@ -194,7 +194,8 @@ impl Log {
         });
     }
 
-    /// Checks that revisions follow real time: a write has a higher one than all answers before it, and a range none lower.
+    /// Checks that revisions follow real time: a write has a higher one than all answers before it, and a
+    /// range none lower.
     fn check_real_time(&mut self, pair: &Pair<'_>, findings: &mut Findings) {
         let Some(completion) = pair.completion else { return };
         let result = &completion.value;

@@ -21,21 +21,23 @@ use log::{Change, Log, Notice, Range, Stream};
 /// - `put` with `[key, value]`, which returns its revision. A value is put under a key only once.
 /// - `delete` with a key, which returns its revision, or `null` if there was no such key.
 /// - `range`, which returns `{"revision": r, "kvs": {key: [value, revision of its put]}}`, with all keys.
-/// - `watch` with the first revision wanted, which returns what one stream delivered until it was cut, in order:
-///   `[revision, "put", key, value]`, `[revision, "delete", key]`, and `[revision, "progress"]` for a notification that
-///   all events up to this revision were delivered. A later `watch` resumes the stream from the revision after the last.
+/// - `watch` with the first revision wanted, which returns what one stream delivered until it was cut, in
+///   order: `[revision, "put", key, value]`, `[revision, "delete", key]`, and `[revision, "progress"]` for a
+///   notification that all events up to this revision were delivered. A later `watch` resumes the stream from
+///   the revision after the last.
 ///
 /// - `compact` with a revision: later watches begin there or after it.
 ///
 /// Every event that another operation proves is expected in each stream that went beyond its revision.
 ///
-/// - *lost-event*: a stream skipped an event; *duplicate-event*: it delivered one twice; *out-of-order*: revisions went
-///   back; *early-event*: an event from before the first revision wanted;
-/// - *invented-event*: an event without a write that explains it; *wrong-revision*: a revision that contradicts another
-///   answer;
-/// - *false-progress*: a notification was followed by an event that it had covered, or it is older than the stream;
-/// - *wrong-range*, *stale-range*: a range differs from the events up to its revision, or it misses a write that was
-///   acknowledged before.
+/// - *lost-event*: a stream skipped an event; *duplicate-event*: it delivered one twice; *out-of-order*:
+///   revisions went back; *early-event*: an event from before the first revision wanted;
+/// - *invented-event*: an event without a write that explains it; *wrong-revision*: a revision that
+///   contradicts another answer;
+/// - *false-progress*: a notification was followed by an event that it had covered, or it is older than the
+///   stream;
+/// - *wrong-range*, *stale-range*: a range differs from the events up to its revision, or it misses a write
+///   that was acknowledged before.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Watch;
 

@@ -10,7 +10,8 @@ use rashomon_core::History;
 /// How many checks of the budget the search gets for a history that is too long for the oracle.
 const BUDGET_CHECKS: u32 = 30;
 
-/// Asserts that the checker agrees with the oracle, and that `monitor` checked the history exactly when it `applies`.
+/// Asserts that the checker agrees with the oracle, and that `monitor` checked the history exactly when it
+/// `applies`.
 pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
     model: &M,
     history: &History,

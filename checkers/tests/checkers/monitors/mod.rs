@@ -1,5 +1,5 @@
-//! Compares the near-linear monitors with an oracle that tries every order, and with the search. Compares the checkers
-//! of sessions with oracles too.
+//! Compares the near-linear monitors with an oracle that tries every order, and with the search. Compares the
+//! checkers of sessions with oracles too.
 
 mod agreement;
 

@@ -15,8 +15,8 @@ use super::agreement::{assert_agreement, assert_agreement_with_search};
 use crate::histories::{cases, choices, observe, random_results};
 use crate::oracle;
 
-/// Inserts of ascending values, and removals that return earlier values, values of the near future or null. One insert
-/// in `repeat` inserts the last value again.
+/// Inserts of ascending values, and removals that return earlier values, values of the near future or null.
+/// One insert in `repeat` inserts the last value again.
 fn operations(
     repeat: u8,
     insert: &'static str,
@@ -47,8 +47,8 @@ fn stack(repeat: u8) -> impl Fn(u8, u8, u8) -> (&'static str, Value, Value) {
     operations(repeat, "push", "pop")
 }
 
-/// Inserts of values in random order, and polls that return one of them, another value or null. One insert in `repeat`
-/// may insert a value again.
+/// Inserts of values in random order, and polls that return one of them, another value or null. One insert in
+/// `repeat` may insert a value again.
 fn priority_queue(repeat: u8) -> impl Fn(u8, u8, u8) -> (&'static str, Value, Value) {
     let inserted = RefCell::new(Vec::new());
     move |f, one, two| {
@@ -107,8 +107,8 @@ fn has_no_response(pair: &Pair<'_>) -> bool {
     is_removal(pair) && pair.outcome() != Kind::Ok
 }
 
-/// Whether the conditions of a monitor are met. The one of queues supports removals without a response, but not
-/// together with removals that found the queue empty.
+/// Whether the conditions of a monitor are met. The one of queues supports removals without a response, but
+/// not together with removals that found the queue empty.
 fn monitor_applies(history: &History) -> bool {
     let mut inserted = BTreeSet::new();
     let happened = || history.pairs().filter(|pair| pair.outcome() != Kind::Fail);

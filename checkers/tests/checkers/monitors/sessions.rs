@@ -11,7 +11,8 @@ use rashomon_core::{History, Kind, Process, Validity, Value, Verdict};
 
 use crate::histories::{apply_to_register, cases, choices, observe, random_results, register};
 
-/// One operation: the value that it must read, the value that it writes, and whether it certainly took effect.
+/// One operation: the value that it must read, the value that it writes, and whether it certainly took
+/// effect.
 struct Step {
     reads: Option<Value>,
     writes: Option<Value>,
@@ -76,7 +77,8 @@ fn has_serial_order(
 /// Whether some order of the values satisfies these guarantees. All orders are tried.
 fn satisfies(history: &History, guarantees: &[Guarantee]) -> bool {
     let all = steps(history);
-    // The values that the register certainly held: those that were read, and those that a cas replaced by them.
+    // The values that the register certainly held: those that were read, and those that a cas replaced by
+    // them.
     let mut there: BTreeSet<String> = BTreeSet::new();
     let mut next: Vec<&Value> =
         all.iter().filter(|step| step.is_ok).filter_map(|step| step.reads.as_ref()).collect();

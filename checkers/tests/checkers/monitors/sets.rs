@@ -12,8 +12,8 @@ use serde_json::json;
 use super::agreement::{assert_agreement, assert_agreement_with_search};
 use crate::histories::{cases, choices, observe, random_results};
 
-/// Adds, removes and lookups of a few elements. One add or remove in `silent` returns null, which does not say whether
-/// it found the element.
+/// Adds, removes and lookups of a few elements. One add or remove in `silent` returns null, which does not
+/// say whether it found the element.
 fn set_of(elements: u8, silent: u8) -> impl Fn(u8, u8, u8) -> (&'static str, Value, Value) {
     move |f, one, two| {
         let element = json!(one % elements);
@@ -48,8 +48,8 @@ fn check_set(history: &History) -> Result<(), TestCaseError> {
     assert_agreement(&ElementSet::default(), history, "set-monitor", applies)
 }
 
-/// Additions of ascending elements, called `f`, and reads. Reads return some of the first elements, sometimes reversed
-/// or with a duplicate. One addition in `repeat` adds the last element again.
+/// Additions of ascending elements, called `f`, and reads. Reads return some of the first elements, sometimes
+/// reversed or with a duplicate. One addition in `repeat` adds the last element again.
 fn growing(f: &'static str, repeat: u8) -> impl Fn(u8, u8, u8) -> (&'static str, Value, Value) {
     let newest = Cell::new(0);
     move |choice, one, two| {
@@ -88,7 +88,8 @@ fn check_growing(history: &History, is_list: bool) -> Result<(), TestCaseError> 
     let is_unique = happened()
         .filter(|pair| pair.invoke.f != "read")
         .all(|pair| added.insert(pair.invoke.value.to_string()));
-    // A set that returned an element twice is wrong in any case, so the monitor does not look at the additions.
+    // A set that returned an element twice is wrong in any case, so the monitor does not look at the
+    // additions.
     let mut reads = happened().filter(|pair| pair.invoke.f == "read" && pair.outcome() == Kind::Ok);
     if is_list {
         assert_agreement(&GrowOnlyList::default(), history, "growing-monitor", is_unique)

@@ -180,7 +180,8 @@ impl Session<'_> {
         self.etcd.last_seen.note(session, revision(reply) as i64)
     }
 
-    /// Watches all keys from a revision on, until the stream is complete up to the revision that is current now.
+    /// Watches all keys from a revision on, until the stream is complete up to the revision that is current
+    /// now.
     async fn watch(&mut self, from: u64) -> Result<Attempt, Attempt> {
         let current = revision(&self.call("kv/range", &all_keys()).await?);
         let mut create = all_keys();
@@ -300,8 +301,9 @@ impl Session<'_> {
 /// Classifies a reply. Only these errors are definite failures:
 ///
 /// - Code 3: the request is invalid, and no member has seen it.
-/// - Code 8 with this text: the member has too many requests, and did not accept it. Another error with code 8 says that the
-///   database is full. The write that fills it up fails with that error, although it took effect.
+/// - Code 8 with this text: the member has too many requests, and did not accept it. Another error with code
+///   8 says that the database is full. The write that fills it up fails with that error, although it took
+///   effect.
 ///
 /// After any other error, such as 2 and 14 for timeouts and a change of the leader, the request may still be
 /// executed.
@@ -335,8 +337,8 @@ fn revision(reply: &Value) -> u64 {
     number(&reply["header"]["revision"])
 }
 
-/// The events in a response of a watch, or its notification of progress, as the workload expects them. `None` if the response is
-/// invalid.
+/// The events in a response of a watch, or its notification of progress, as the workload expects them. `None`
+/// if the response is invalid.
 fn watched(response: &Value) -> Option<Vec<Value>> {
     let result = response.get("result")?;
     if ["created", "canceled", "events"].iter().all(|field| result.get(field).is_none()) {

@@ -92,7 +92,8 @@ impl Field {
         self.constant(&self.template(&[])?)
     }
 
-    /// The text of a template of this field, which must not depend on a node. Other placeholders stay as they are.
+    /// The text of a template of this field, which must not depend on a node. Other placeholders stay as they
+    /// are.
     pub fn constant(&self, template: &Template) -> Result<String, ProgramError> {
         match template.placeholders().find(|name| template.fields().all(|field| field != *name)) {
             Some(name) => Err(self.error(format!("it belongs to no node, so `{{{name}}}` has no value"))),

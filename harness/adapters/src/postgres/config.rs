@@ -65,8 +65,8 @@ impl PostgresClient {
 }
 
 impl PostgresRequest {
-    /// Reads a statement, a table with a statement in `sql` and what to `expect`, or for `txn` a table with a statement for each
-    /// micro-op.
+    /// Reads a statement, a table with a statement in `sql` and what to `expect`, or for `txn` a table with a
+    /// statement for each micro-op.
     fn read(field: &Field, known: &RequestType) -> Result<PostgresRequest, ProgramError> {
         if field.name == "txn" && !known.is_open {
             let micro_ops = field.table("`txn`")?.rest();

@@ -16,7 +16,8 @@ use crate::template::{Template, plain};
 /// The type `boolean`.
 const BOOLEAN: Oid = 16;
 
-/// Writes the messages that execute a statement. Each placeholder is a parameter of its own, whose type the server infers.
+/// Writes the messages that execute a statement. Each placeholder is a parameter of its own, whose type the
+/// server infers.
 pub(super) fn statement(sql: &Template, value: impl Fn(&str) -> Value, out: &mut BytesMut) -> io::Result<()> {
     let mut parameters = Vec::new();
     let text = sql.expand(|name| {

@@ -1,7 +1,7 @@
 //! Clients of ZooKeeper, over its binary protocol.
 //!
-//! A frame is a length and a body; all numbers are big-endian. The first exchange of a connection opens a session. Requests of a
-//! connection are executed in order, which the two stronger kinds of read rely on.
+//! A frame is a length and a body; all numbers are big-endian. The first exchange of a connection opens a
+//! session. Requests of a connection are executed in order, which the two stronger kinds of read rely on.
 
 mod config;
 

@@ -32,8 +32,8 @@ pub(crate) enum EventOrder {
 
 /// Check histories that Rashomon, Jepsen or another tool has recorded.
 ///
-/// Several files have a line each, and the worst decides the exit code: a file that cannot be read, then invalid, then
-/// unknown.
+/// Several files have a line each, and the worst decides the exit code: a file that cannot be read, then
+/// invalid, then unknown.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -43,56 +43,57 @@ Examples:
   rashomon check etcd_*.log
   zcat history.edn.gz | rashomon check - --json")]
 pub(crate) struct CheckArguments {
-    /// The histories; `-` is standard input. The folder of a run means its history, any other folder every file in it
-    /// and every run below it.
+    /// The histories; `-` is standard input. The folder of a run means its history, any other folder every
+    /// file in it and every run below it.
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
-    /// The checker, such as linearizable-register, set or list-append; see `rashomon list checkers` [default: the one that
-    /// fits the operations].
+    /// The checker, such as linearizable-register, set or list-append; see `rashomon list checkers` [default:
+    /// the one that fits the operations].
     #[arg(long, short = 'm', value_name = "CHECKER", value_parser = checker)]
     pub(crate) model: Option<String>,
-    /// Check linearizability against a model of yours: a command that answers JSON lines; see docs/guide/your-rules.md.
+    /// Check linearizability against a model of yours: a command that answers JSON lines; see
+    /// docs/guide/your-rules.md.
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["model", "initial", "nil", "isolation", "levels"])]
     pub(crate) model_command: Option<String>,
     /// The value before the first write, as JSON [default: that of the format; null in `jsonl`].
     #[arg(long, value_name = "VALUE")]
     pub(crate) initial: Option<String>,
-    /// What it means that a read answered null: the `value` null, or a `wildcard` for a value that was not recorded
-    /// [default: `wildcard` in Jepsen's formats, `value` in all others].
+    /// What it means that a read answered null: the `value` null, or a `wildcard` for a value that was not
+    /// recorded [default: `wildcard` in Jepsen's formats, `value` in all others].
     #[arg(long, value_name = "MEANING")]
     pub(crate) nil: Option<Nil>,
-    /// What gives the order of events if lines and times disagree [default: both are tried, and different verdicts are
-    /// `unknown`].
+    /// What gives the order of events if lines and times disagree [default: both are tried, and different
+    /// verdicts are `unknown`].
     #[arg(long)]
     pub(crate) order: Option<EventOrder>,
-    /// The isolation level that the database promises, such as serializable, strong-session-snapshot-isolation or
-    /// read-committed [default: strict-serializable].
+    /// The isolation level that the database promises, such as serializable,
+    /// strong-session-snapshot-isolation or read-committed [default: strict-serializable].
     #[arg(long, alias = "promised", value_name = "LEVEL")]
     pub(crate) isolation: Option<Level>,
     /// Print which isolation levels hold, are violated, or are unknown.
     #[arg(long)]
     pub(crate) levels: bool,
-    /// Check linearizability by search alone, without the monitors of registers, queues, stacks and sets. This is for
-    /// comparing the two, or either with another checker.
+    /// Check linearizability by search alone, without the monitors of registers, queues, stacks and sets.
+    /// This is for comparing the two, or either with another checker.
     #[arg(long)]
     pub(crate) by_search: bool,
     /// The format of the files; see `rashomon list formats` [default: detected from their content].
     #[arg(long, short = 'f')]
     pub(crate) format: Option<Format>,
-    /// The longest time for checking one file and drawing its report; after it the verdict is `unknown`. When little time is
-    /// left, the report shows only the operations around anomalies.
+    /// The longest time for checking one file and drawing its report; after it the verdict is `unknown`. When
+    /// little time is left, the report shows only the operations around anomalies.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = humantime::parse_duration)]
     pub(crate) budget: Duration,
-    /// The most memory for checking, such as `512MB` or `4GB`; beyond it the verdict is `unknown`. A bare number counts
-    /// megabytes.
+    /// The most memory for checking, such as `512MB` or `4GB`; beyond it the verdict is `unknown`. A bare
+    /// number counts megabytes.
     #[arg(long, value_name = "SIZE", default_value = "2GB", value_parser = size)]
     pub(crate) budget_memory: usize,
-    /// Write a report, with a drawing of the violation, to this HTML file. For several histories: a page each, into this
-    /// folder.
+    /// Write a report, with a drawing of the violation, to this HTML file. For several histories: a page
+    /// each, into this folder.
     #[arg(long, value_name = "FILE")]
     pub(crate) report: Option<PathBuf>,
-    /// Write the cycles among the anomalies to this file, as graphs in Graphviz's DOT. For several histories: a file each,
-    /// into this folder.
+    /// Write the cycles among the anomalies to this file, as graphs in Graphviz's DOT. For several histories:
+    /// a file each, into this folder.
     #[arg(long, value_name = "FILE")]
     pub(crate) dot: Option<PathBuf>,
     /// Print one JSON object for each file, on a line of its own.
@@ -160,8 +161,8 @@ pub(crate) struct ConvertArguments {
 
 /// Generate a history of clients that are always busy, with a violation on request.
 ///
-/// Values are unique, and half of the operations are reads. The history is written while it is generated, so its length
-/// costs no memory.
+/// Values are unique, and half of the operations are reads. The history is written while it is generated, so
+/// its length costs no memory.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Kinds and the violations of each: rashomon list generators
@@ -170,8 +171,8 @@ Examples:
   rashomon generate register --ops 1000 --violation stale-read --info 1% | rashomon check -
   rashomon generate list-append --ops 1000000 --concurrency 20 --format jepsen-edn --out history.edn")]
 pub(crate) struct GenerateArguments {
-    /// The object that clients use: register, cas-register, queue, stack, priority-queue, set, counter, bank, list-append or
-    /// rw-register.
+    /// The object that clients use: register, cas-register, queue, stack, priority-queue, set, counter, bank,
+    /// list-append or rw-register.
     pub(crate) kind: HistoryKind,
     /// The number of operations, or of transactions.
     #[arg(long, value_name = "N", default_value_t = 1000)]
@@ -179,8 +180,8 @@ pub(crate) struct GenerateArguments {
     /// Clients at a time.
     #[arg(long, short = 'c', value_name = "C", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(crate) concurrency: u64,
-    /// The share of operations that never return, such as `1%` or `0.01`, in steps of 0.1%. Removals always return where
-    /// no fast algorithm could check an open one, as in a stack.
+    /// The share of operations that never return, such as `1%` or `0.01`, in steps of 0.1%. Removals always
+    /// return where no fast algorithm could check an open one, as in a stack.
     #[arg(long, value_name = "RATE", default_value = "0", value_parser = per_mille)]
     pub(crate) info: u64,
     /// The number that all random choices are derived from.

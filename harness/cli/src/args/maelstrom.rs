@@ -22,8 +22,8 @@ pub(crate) enum MaelstromCommand {
 
 /// Run a program as the nodes of a cluster, and check what its clients saw.
 ///
-/// The program reads messages from its standard input and writes messages to its standard output, one JSON object per line.
-/// The flags are those of Maelstrom.
+/// The program reads messages from its standard input and writes messages to its standard output, one JSON
+/// object per line. The flags are those of Maelstrom.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -32,8 +32,8 @@ Examples:
   rashomon maelstrom test -w broadcast --bin ./gossip --node-count 25 --rate 100 --latency 100 --topology tree4
   rashomon maelstrom test -w txn-list-append --bin ./db --consistency-models read-committed -- --in-memory")]
 pub(crate) struct MaelstromTestArguments {
-    /// What clients request: broadcast, echo, g-counter, g-set, kafka, lin-kv, pn-counter, txn-list-append, txn-rw-register or
-    /// unique-ids.
+    /// What clients request: broadcast, echo, g-counter, g-set, kafka, lin-kv, pn-counter, txn-list-append,
+    /// txn-rw-register or unique-ids.
     #[arg(long, short = 'w', default_value = "lin-kv")]
     pub(crate) workload: String,
     /// The program. It runs once for each node.
@@ -60,8 +60,8 @@ pub(crate) struct MaelstromTestArguments {
     /// How latencies are distributed.
     #[arg(long, value_name = "TYPE", default_value = "constant")]
     pub(crate) latency_dist: Distribution,
-    /// The faults to draw from, separated by commas: partition, kill, pause, restart, delay, jitter, loss, duplicate, reorder,
-    /// corrupt; or `packet` for all faults of single messages.
+    /// The faults to draw from, separated by commas: partition, kill, pause, restart, delay, jitter, loss,
+    /// duplicate, reorder, corrupt; or `packet` for all faults of single messages.
     #[arg(long, value_name = "FAULTS", default_value = "none", hide_default_value = true)]
     pub(crate) nemesis: String,
     /// The mean time between faults, in seconds.

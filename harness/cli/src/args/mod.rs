@@ -36,8 +36,8 @@ const VERSION: &str = match option_env!("RASHOMON_VERSION") {
 
 /// Test distributed systems: run them under faults, and check every answer that clients got.
 ///
-/// `rashomon test raft` starts five Raft nodes as processes, injects faults for 15 seconds, and says whether one order of
-/// events explains all that the clients saw.
+/// `rashomon test raft` starts five Raft nodes as processes, injects faults for 15 seconds, and says whether
+/// one order of events explains all that the clients saw.
 ///
 /// Exit codes: 0 valid, 1 invalid, 2 unknown, 254 usage, 255 the harness itself failed.
 #[derive(Debug, Parser)]
@@ -134,8 +134,8 @@ Examples:
 pub(crate) struct TestArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// Write every packet to `packets.pcapng` in the run's folder, with its fate as a comment, for Wireshark. Needs
-    /// `--fabric tun`.
+    /// Write every packet to `packets.pcapng` in the run's folder, with its fate as a comment, for Wireshark.
+    /// Needs `--fabric tun`.
     #[arg(long)]
     pub(crate) pcap: bool,
     #[command(flatten)]
@@ -190,9 +190,10 @@ fn failures(text: &str) -> Result<FailureRate, String> {
 
 /// Find the commit that introduced a bug, even if the bug shows in only some runs.
 ///
-/// For each commit that it tries, this builds the program in a work tree of its own and tests it with other seeds. Each
-/// run is of the commit that says most about where the bug began. The search ends with the likeliest commit and its
-/// probability. The system file, the plan and the flags are the same for all commits.
+/// For each commit that it tries, this builds the program in a work tree of its own and tests it with other
+/// seeds. Each run is of the commit that says most about where the bug began. The search ends with the
+/// likeliest commit and its probability. The system file, the plan and the flags are the same for all
+/// commits.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -223,8 +224,9 @@ pub(crate) struct BisectArguments {
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
 ///
-/// Each seed draws its own mix of faults, rates, sizes and latencies, and flags fix what they name. The first invalid
-/// run is shrunk to the fewest faults, operations and lost messages that fail in the same way, and drawn in its report.
+/// Each seed draws its own mix of faults, rates, sizes and latencies, and flags fix what they name. The first
+/// invalid run is shrunk to the fewest faults, operations and lost messages that fail in the same way, and
+/// drawn in its report.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -236,7 +238,8 @@ Examples:
 pub(crate) struct SimArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// Run this many different seeds, from --seed on, or else from 0 [default: the one seed of --seed, with all its files].
+    /// Run this many different seeds, from --seed on, or else from 0 [default: the one seed of --seed, with
+    /// all its files].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
     /// Seeds at a time [default: one per core].
@@ -259,8 +262,8 @@ pub(crate) struct SimArguments {
 
 /// Search for every seeded bug, and for violations where none should be reported.
 ///
-/// Exits 1 when a bug is missed, or when a violation is reported of a correct system or of allowed behaviour. Exits 2 when
-/// the search was interrupted or could not be completed.
+/// Exits 1 when a bug is missed, or when a violation is reported of a correct system or of allowed behaviour.
+/// Exits 2 when the search was interrupted or could not be completed.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -301,8 +304,8 @@ pub(crate) struct ZooArguments {
 
 /// Join the results of shards into one folder with one verdict.
 ///
-/// The folder gets the runs, `suite.json`, `junit.xml`, `summary.md` and `index.html`. The verdict is the worst of all; it
-/// is unknown at best when a shard is missing.
+/// The folder gets the runs, `suite.json`, `junit.xml`, `summary.md` and `index.html`. The verdict is the
+/// worst of all; it is unknown at best when a shard is missing.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -339,8 +342,8 @@ pub(crate) struct OutputArguments {
     /// Print the results as JSON; see docs/reference/formats.md.
     #[arg(long)]
     pub(crate) json: bool,
-    /// The version of the system under test, such as a commit, for results and index [default: what the program itself
-    /// says, or that of Rashomon].
+    /// The version of the system under test, such as a commit, for results and index [default: what the
+    /// program itself says, or that of Rashomon].
     #[arg(long, value_name = "TEXT")]
     pub(crate) system_version: Option<String>,
     #[command(flatten)]

@@ -79,8 +79,8 @@ pub(crate) struct NodeArguments {
 
 /// Search for bugs in real processes: each seed draws its workload, load and faults.
 ///
-/// Faults target the leader, and last until the system has reacted. Flags, and the `[defaults]` of a system file, fix what they
-/// name. `rashomon shrink RUN` then makes a small plan of a failed run.
+/// Faults target the leader, and last until the system has reacted. Flags, and the `[defaults]` of a system
+/// file, fix what they name. `rashomon shrink RUN` then makes a small plan of a failed run.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -91,7 +91,8 @@ Examples:
 pub(crate) struct ExploreArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// For how long to search. The last run is shortened to fit; starting its nodes and checking its history take extra time.
+    /// For how long to search. The last run is shortened to fit; starting its nodes and checking its history
+    /// take extra time.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
     pub(crate) budget: Duration,
     /// Run at most this many seeds in all shards together, from --seed on, or else from 0.
@@ -112,8 +113,9 @@ pub(crate) struct ExploreArguments {
 
 /// Reduce a failed run of real processes to a small plan that still fails.
 ///
-/// This removes faults, time and clients while the same checker still finds the same kind of anomaly. Ctrl-C keeps the best plan
-/// so far. Exits 0 if the plan failed again in fresh runs, and 2 if not, or if the failure did not repeat.
+/// This removes faults, time and clients while the same checker still finds the same kind of anomaly. Ctrl-C
+/// keeps the best plan so far. Exits 0 if the plan failed again in fresh runs, and 2 if not, or if the
+/// failure did not repeat.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -269,7 +269,8 @@ fn preview(
     Ok(None)
 }
 
-/// Checks a large file while it is read, and returns how long the reading took; `None` if it must be read as a whole.
+/// Checks a large file while it is read, and returns how long the reading took; `None` if it must be read as
+/// a whole.
 pub(super) fn check_large(
     source: &Source,
     content: &Content,

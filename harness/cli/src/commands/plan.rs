@@ -137,7 +137,8 @@ pub(super) fn read_schedule(
 /// A seed for a run that is given none: the only random choice that is not derived from a seed.
 pub(super) fn fresh_seed() -> u64 {
     use std::hash::{BuildHasher, Hasher};
-    // The standard library keys its hashers from the operating system's randomness. Six digits are easy to repeat.
+    // The standard library keys its hashers from the operating system's randomness. Six digits are easy to
+    // repeat.
     std::hash::RandomState::new().build_hasher().finish() % 1_000_000
 }
 

@@ -28,7 +28,8 @@ pub(super) struct Kept {
 /// The time for shrinking one run if there is no `--budget`.
 const DEFAULT_TIME: Duration = Duration::from_mins(1);
 
-/// Shrinks an invalid run, unless that is not wanted. The folder of the shrunk run contains that of the original.
+/// Shrinks an invalid run, unless that is not wanted. The folder of the shrunk run contains that of the
+/// original.
 pub(super) fn shrink_and_keep(
     arguments: &SimArguments,
     plan: &Plan,

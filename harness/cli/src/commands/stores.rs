@@ -20,8 +20,8 @@ const MAX_DEPTH: usize = 4;
 /// The part of `jepsen.log` in which the options of the test are searched.
 const LOG_START: u64 = 1 << 18;
 
-/// The histories of a path: the file itself, the history of a run, the logs of one history, or every file of a folder and
-/// every run below it.
+/// The histories of a path: the file itself, the history of a run, the logs of one history, or every file of
+/// a folder and every run below it.
 pub(super) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
     if path.as_os_str() == "-" {
         return Ok(vec![Source::StandardInput]);

@@ -1,4 +1,5 @@
-//! The pages and tables of systems in the documentation, made from the registry and from the essay of each system.
+//! The pages and tables of systems in the documentation, made from the registry and from the essay of each
+//! system.
 //!
 //! `UPDATE_DOCS=1 cargo test --test cli book` writes them.
 

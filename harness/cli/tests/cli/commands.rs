@@ -469,7 +469,8 @@ fn allowed_behaviour_is_shown_and_not_reported() {
 #[test]
 fn a_run_is_replayed_with_the_faults_that_were_injected() {
     let folder = folder();
-    // With this seed the last kill is well before the end: one at the very end is outrun by it the second time.
+    // With this seed the last kill is well before the end: one at the very end is outrun by it the second
+    // time.
     let kills = "test raft --time-limit 3s --nemesis kill --nemesis-interval 600ms --seed 11";
     run(&folder, kills).exits(0);
     let struck = |run: &Path| -> Vec<Value> {

@@ -4,7 +4,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-/// The exit code, the trials and the standard error of a comparison. A message of a client takes 10 ms, and a boot 700 ms.
+/// The exit code, the trials and the standard error of a comparison. A message of a client takes 10 ms, and a
+/// boot 700 ms.
 fn compare(arguments: &str) -> (i32, Vec<Value>, String) {
     let folder = tempfile::tempdir().unwrap();
     let exactly = |time| json!({ "at-least": time, "at-most": time });

@@ -1,7 +1,7 @@
 //! Every parser of text from outside, given anything: the bodies of the fuzz targets on the stable compiler.
 //!
-//! `RASHOMON_CASES` sets how many inputs each parser is given, of each kind. `RASHOMON_PARSER` selects one for the
-//! changes of good texts.
+//! `RASHOMON_CASES` sets how many inputs each parser is given, of each kind. `RASHOMON_PARSER` selects one
+//! for the changes of good texts.
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};

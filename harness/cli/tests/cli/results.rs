@@ -114,8 +114,8 @@ fn an_interrupted_zoo_names_what_was_not_run() {
     assert!(stdout.contains("not run: raft ") && !stdout.contains("MISSED"), "{stdout}");
 }
 
-/// Sends Ctrl-C once the program searches: besides the main thread, one waits for signals, one goes through the bugs, and
-/// one runs seeds.
+/// Sends Ctrl-C once the program searches: besides the main thread, one waits for signals, one goes through
+/// the bugs, and one runs seeds.
 fn interrupt_zoo(folder: &Path, system: &str) -> Ended {
     let child = command(folder, &format!("zoo {system} --seeds 100000000 --jobs 1")).spawn().unwrap();
     let threads = format!("/proc/{}/task", child.id());

@@ -1,4 +1,5 @@
-//! The verdicts for one store: behaviour x fault x workload x command. See `docs/development/verdict-table.md`.
+//! The verdicts for one store: behaviour x fault x workload x command. See
+//! `docs/development/verdict-table.md`.
 
 mod cell;
 mod rows;

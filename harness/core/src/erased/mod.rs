@@ -1,7 +1,7 @@
 //! Type-erased systems and nodes.
 //!
-//! A system is written with its own types of messages, timers and records. The worlds see only what is in this module, so the
-//! simulator and the node process are compiled once for all systems.
+//! A system is written with its own types of messages, timers and records. The worlds see only what is in
+//! this module, so the simulator and the node process are compiled once for all systems.
 
 mod node;
 mod system;

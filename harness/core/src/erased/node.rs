@@ -64,7 +64,8 @@ pub enum AnyEffect {
     CancelTimer(AnyTimer),
 }
 
-/// An effect that other nodes, clients or the harness can see. It waits in a [`Gate`](crate::Gate) for earlier records.
+/// An effect that other nodes, clients or the harness can see. It waits in a [`Gate`](crate::Gate) for
+/// earlier records.
 #[derive(Debug)]
 pub enum VisibleEffect {
     /// Send a message to another node.

@@ -58,7 +58,8 @@ pub enum Disruption {
         #[serde(with = "humantime_serde")]
         at_most: Duration,
     },
-    /// The clocks of these nodes are wrong until healed, also across restarts: a clock belongs to the machine.
+    /// The clocks of these nodes are wrong until healed, also across restarts: a clock belongs to the
+    /// machine.
     Clock {
         /// The nodes.
         nodes: Vec<NodeId>,
@@ -73,8 +74,9 @@ pub enum Disruption {
         /// The memberships, one after the other. The last one stays until healed.
         steps: Vec<Vec<NodeId>>,
     },
-    /// [Work](crate::Context::work) that these nodes begin takes `factor` times as long, and their messages to other nodes
-    /// take `factor` milliseconds longer. Their other timers stay as they are, so they keep sending heartbeats.
+    /// [Work](crate::Context::work) that these nodes begin takes `factor` times as long, and their messages
+    /// to other nodes take `factor` milliseconds longer. Their other timers stay as they are, so they keep
+    /// sending heartbeats.
     SlowNode {
         /// The nodes.
         nodes: Vec<NodeId>,

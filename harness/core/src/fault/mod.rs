@@ -77,8 +77,8 @@ pub enum Shape {
     OneWay,
     /// The nodes of this role are separated from all others.
     Role(String),
-    /// Nodes reach each other only within a group. A node in several groups connects them. Clients reach every node,
-    /// unless a group names them.
+    /// Nodes reach each other only within a group. A node in several groups connects them. Clients reach
+    /// every node, unless a group names them.
     Groups(Vec<Vec<NodeId>>),
     /// Exactly these links, each in one direction.
     Links(Vec<Link>),
@@ -111,7 +111,8 @@ pub enum Direction {
     Outgoing,
 }
 
-/// How the membership changes. Every node is a member at the start, so each change begins with some nodes leaving.
+/// How the membership changes. Every node is a member at the start, so each change begins with some nodes
+/// leaving.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reconfiguration {

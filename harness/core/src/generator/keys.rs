@@ -10,8 +10,8 @@ use crate::Rng;
 
 /// Chooses the key of each op from a fixed number of active keys.
 ///
-/// A key retires after a number of ops, or of ops with unknown outcome, and a new key replaces it. This limits the work of
-/// checkers, whatever the faults do.
+/// A key retires after a number of ops, or of ops with unknown outcome, and a new key replaces it. This
+/// limits the work of checkers, whatever the faults do.
 #[derive(Debug)]
 pub struct Keys {
     active: Vec<Key>,
@@ -127,8 +127,8 @@ impl Keys {
         self.positions.contains_key(key)
     }
 
-    /// Every key that was ever active, in order. After thousands of keys, these are the latest and a sample of the others,
-    /// so that memory does not grow with the length of a run.
+    /// Every key that was ever active, in order. After thousands of keys, these are the latest and a sample
+    /// of the others, so that memory does not grow with the length of a run.
     pub fn all(&self) -> &[String] {
         &self.all
     }

@@ -83,8 +83,8 @@ impl CommandClient {
         })
     }
 
-    /// Clients that run `command`, a program and its arguments. The `machine` spawns them, and `log` gets what they write to
-    /// standard error.
+    /// Clients that run `command`, a program and its arguments. The `machine` spawns them, and `log` gets
+    /// what they write to standard error.
     pub(super) fn new(command: Vec<String>, machine: Arc<Machine>, log: PathBuf) -> CommandClient {
         CommandClient { command, program: String::new(), machine, log, processes: Mutex::default() }
     }

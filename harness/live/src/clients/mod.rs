@@ -3,7 +3,8 @@
 //! Each open call is a task that runs on the world's thread while the world waits for events. The task
 //! reports the result of each attempt to the core's [`Attempts`], which decides the outcome.
 //!
-//! The protocols are in [`rashomon_adapters`]. Only clients that are programs are here, since they need processes.
+//! The protocols are in [`rashomon_adapters`]. Only clients that are programs are here, since they need
+//! processes.
 
 mod command;
 

@@ -9,8 +9,8 @@ use crate::address::Addresses;
 
 /// Dropped messages of each link, over all processes of its receiver.
 ///
-/// The kernel counts them per socket, and a socket is gone with its process. So the counts are read before each kill. Drops
-/// just before a process ends by itself may be missing.
+/// The kernel counts them per socket, and a socket is gone with its process. So the counts are read before
+/// each kill. Drops just before a process ends by itself may be missing.
 #[derive(Debug, Default)]
 pub(super) struct KernelDrops {
     /// At sockets of receivers that have ended.

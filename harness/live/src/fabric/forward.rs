@@ -145,7 +145,8 @@ impl<P: Ports> Forwarder<P> {
         }
     }
 
-    /// Passes a message to its receiver. The journal shows if the receiver is unavailable or the kernel refuses the message.
+    /// Passes a message to its receiver. The journal shows if the receiver is unavailable or the kernel
+    /// refuses the message.
     fn deliver(&mut self, link: Link, sequence: u64, message: &[u8]) {
         let available = match self.shared.presence.get(&link.to) {
             Some(presence) if P::needs_process(message) => presence.message_arrives(),

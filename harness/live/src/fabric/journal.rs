@@ -1,8 +1,8 @@
 //! The message journal: the fate of each message.
 //!
-//! It consists of JSON lines in gzip, so `zcat` reads it. The first line names the format. Then there is one line for each
-//! message, with the decision of the switch, and one for each copy whose receiver was not available. The last line says how
-//! many lines are missing.
+//! It consists of JSON lines in gzip, so `zcat` reads it. The first line names the format. Then there is one
+//! line for each message, with the decision of the switch, and one for each copy whose receiver was not
+//! available. The last line says how many lines are missing.
 //!
 //! ```text
 //! {"format":"rashomon-messages","version":1,"run":"..."}
@@ -11,10 +11,11 @@
 //! {"end":true,"entries":2,"left_out":0}
 //! ```
 //!
-//! `at` lists when copies are sent to the receiver's socket. It is empty if the message was dropped. `receiver` is `absent`
-//! if a fault had killed or paused the process, and `refused` if the kernel did not accept the message. A paused process
-//! may still receive it later. The kernel does not say which messages it drops when a buffer is full. It only counts them
-//! for each link. So a line never claims that a message was received.
+//! `at` lists when copies are sent to the receiver's socket. It is empty if the message was dropped.
+//! `receiver` is `absent` if a fault had killed or paused the process, and `refused` if the kernel did not
+//! accept the message. A paused process may still receive it later. The kernel does not say which messages it
+//! drops when a buffer is full. It only counts them for each link. So a line never claims that a message was
+//! received.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};

@@ -1,7 +1,8 @@
 //! The network of a run: it carries every message, and one [`Switch`] decides the fate of each message.
 //!
-//! There are two fabrics. The loopback [`Relay`] needs no privileges, and carries the messages between nodes of reference
-//! systems. With [`Tun`], every node has a network of its own, so it carries everything that any program sends.
+//! There are two fabrics. The loopback [`Relay`] needs no privileges, and carries the messages between nodes
+//! of reference systems. With [`Tun`], every node has a network of its own, so it carries everything that any
+//! program sends.
 //!
 //! One thread forwards all messages. Another writes the journal, so that forwarding never waits for it.
 

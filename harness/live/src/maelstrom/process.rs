@@ -1,7 +1,7 @@
 //! A program, which reads messages from its standard input and writes them to its standard output.
 //!
-//! It runs below a [supervisor](crate::program::supervisor), which ends everything that the program has started, also when the
-//! harness is killed.
+//! It runs below a [supervisor](crate::program::supervisor), which ends everything that the program has
+//! started, also when the harness is killed.
 
 use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;

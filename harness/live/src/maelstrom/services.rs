@@ -120,7 +120,8 @@ impl Services {
         answer.unwrap_or_else(|error| error.to_body())
     }
 
-    /// Answers from any state that the client may see. A request that would change that state sees the latest one instead.
+    /// Answers from any state that the client may see. A request that would change that state sees the latest
+    /// one instead.
     fn answer_sequentially(&mut self, client: &str, request: &ServiceRequest) -> Result<Body, RpcError> {
         let store = &mut self.sequential;
         let seen = self.seen.entry(client.to_owned()).or_default();

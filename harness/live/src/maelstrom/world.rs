@@ -147,8 +147,8 @@ fn token(node: NodeId, source: Source) -> u64 {
 impl MaelstromWorld {
     /// Starts every node and waits until all are ready.
     ///
-    /// Returns an error with the last lines of its standard error if a node ends, writes an invalid line or is not ready in
-    /// time.
+    /// Returns an error with the last lines of its standard error if a node ends, writes an invalid line or
+    /// is not ready in time.
     pub fn start(config: MaelstromConfig) -> Result<MaelstromWorld, WorldError> {
         let dir = std::path::absolute(&config.dir).map_err(doing("finding the run's folder"))?;
         let config = MaelstromConfig { dir, ..config };
@@ -410,7 +410,8 @@ impl MaelstromWorld {
         Ok(())
     }
 
-    /// Reports that a node wrote something invalid. The first report of a node has the last lines of its standard error.
+    /// Reports that a node wrote something invalid. The first report of a node has the last lines of its
+    /// standard error.
     fn invalid(&mut self, node: NodeId, reason: &str, line: &[u8]) {
         let reason = format!("{reason}: `{}`", beginning(line).trim_end());
         let member = self.member(node);

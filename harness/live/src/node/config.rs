@@ -26,7 +26,8 @@ pub(crate) struct NodeConfig {
     pub(crate) nodes: Vec<NodeId>,
     /// How often the node has been started.
     pub(crate) incarnation: u32,
-    /// The process id of the harness; 0 if the node cannot see the harness because it has a PID namespace of its own.
+    /// The process id of the harness; 0 if the node cannot see the harness because it has a PID namespace of
+    /// its own.
     pub(crate) parent: i32,
     /// The run's clock.
     pub(crate) clock: Clock,

@@ -290,7 +290,8 @@ impl Driver {
                 self.slowdown = factor;
                 id
             }
-            // The monotonic clock continues from its current reading, so a jump of the wall clock fires no timer.
+            // The monotonic clock continues from its current reading, so a jump of the wall clock fires no
+            // timer.
             Order::Clock { id, wall } => {
                 self.monotonic.set_rate(self.clock.now(), wall.rate());
                 self.wall = wall;
@@ -309,7 +310,8 @@ impl Driver {
 
     fn report_counters(&mut self) -> Result<(), NodeError> {
         let now = self.clock.now();
-        // A slow sync is reported at once. It shows that a fault took effect, and the power may fail before the next report.
+        // A slow sync is reported at once. It shows that a fault took effect, and the power may fail before
+        // the next report.
         let slow_syncs = self.disk.counts().2;
         if now < self.report_at && slow_syncs == self.reported.slow_syncs {
             return Ok(());

@@ -1,11 +1,13 @@
 //! A node as a process: the driver of one state machine.
 //!
-//! One thread owns the state machine, its timers, its sockets and the effects that wait. A second thread writes the log. An
-//! effect that follows a record waits in a [`Gate`](rashomon_core::Gate) until that record is durable.
+//! One thread owns the state machine, its timers, its sockets and the effects that wait. A second thread
+//! writes the log. An effect that follows a record waits in a [`Gate`](rashomon_core::Gate) until that record
+//! is durable.
 //!
-//! The driver does not trust its input. Datagrams and lines of clients have a maximum size, and invalid ones are dropped or
-//! answered with an error. A problem of its own, such as a full disk, a damaged log or a message that is too large for a
-//! frame, ends the process with an error. A node that cannot keep its promises must not continue.
+//! The driver does not trust its input. Datagrams and lines of clients have a maximum size, and invalid ones
+//! are dropped or answered with an error. A problem of its own, such as a full disk, a damaged log or a
+//! message that is too large for a frame, ends the process with an error. A node that cannot keep its
+//! promises must not continue.
 
 mod config;
 mod console;
@@ -85,7 +87,8 @@ pub(crate) fn doing(context: &'static str) -> impl FnOnce(io::Error) -> NodeErro
 
 /// Runs a node of a system until its standard input ends. This is everything that a node process does.
 ///
-/// Call it first of all and from the main thread. It asks the kernel to kill the process when the harness ends.
+/// Call it first of all and from the main thread. It asks the kernel to kill the process when the harness
+/// ends.
 pub fn run(system: &AnySystem, config: &Path) -> Result<(), NodeError> {
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
         .map_err(|error| doing("asking for a signal when the harness ends")(error.into()))?;

@@ -1,7 +1,7 @@
 //! The wall clock of the machine that a program runs on, as all of its processes see it.
 //!
-//! While the clock is wrong, a thread makes sure that each process shows the same wrong time. Forked processes inherit it. An
-//! executed program starts with the true time, and is found within a moment.
+//! While the clock is wrong, a thread makes sure that each process shows the same wrong time. Forked
+//! processes inherit it. An executed program starts with the true time, and is found within a moment.
 
 use std::fs::{File, read_dir, read_to_string};
 use std::io;
@@ -18,7 +18,8 @@ use super::tree;
 use super::vdso::{MAX_STROBES, Parameters, Vdso};
 use crate::clock::Clock;
 
-/// How long it may take to change the clocks of all processes, or to stop one. A thread stops only after its sync.
+/// How long it may take to change the clocks of all processes, or to stop one. A thread stops only after its
+/// sync.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between an `exec` and the first check of all processes. The interval then doubles up to
 /// `LAST_CHECK`.
@@ -269,7 +270,8 @@ mod tests {
         SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos() as i64
     }
 
-    /// The process that the other test runs. It prints what its clocks show, again for each line of input, or executes itself.
+    /// The process that the other test runs. It prints what its clocks show, again for each line of input, or
+    /// executes itself.
     #[test]
     fn reads_clocks_for_another_test() {
         if std::env::var_os(ROLE).is_none() {

@@ -131,7 +131,8 @@ impl Disk {
         self.clients.as_ref().map_or(Ok(()), |clients| clients.run(act))
     }
 
-    /// Cuts the power and turns it on again. No process may use the disk any more. Returns how many bytes of files were lost.
+    /// Cuts the power and turns it on again. No process may use the disk any more. Returns how many bytes of
+    /// files were lost.
     pub(crate) fn lose_unsynced(&mut self) -> io::Result<u64> {
         let was_full = self.filler.take().is_some();
         let before = contents(&self.folder)?;
@@ -163,7 +164,8 @@ impl Disk {
     pub(crate) fn fill(&mut self) -> io::Result<()> {
         let filler = self.filler.take().map_or_else(|| unnamed_file(&self.folder), Ok)?;
         let mut length = filler.metadata()?.len();
-        // The file system needs some of the space to describe the file. A request for too much would take seconds to fail.
+        // The file system needs some of the space to describe the file. A request for too much would take
+        // seconds to fail.
         for left in [64 * BLOCK, 8 * BLOCK, BLOCK] {
             let step = self.free()?.saturating_sub(left);
             if step > 0 {

@@ -19,8 +19,8 @@ const NAMESPACES: [(&str, Namespace); 5] = [
     ("ipc", Namespace::INTER_PROCESS_COMMUNICATION),
 ];
 
-/// Runs a command with the network, the files, the processes and the `env` of the node that has this folder. `{ip}` and `{dir}`
-/// in it are replaced. The calling process must have only one thread.
+/// Runs a command with the network, the files, the processes and the `env` of the node that has this folder.
+/// `{ip}` and `{dir}` in it are replaced. The calling process must have only one thread.
 pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
     let absent = || io::Error::other("it is not running; `rashomon test --hold` keeps the nodes up");
     let pid = fs::read_to_string(node.join("pid"))

@@ -21,13 +21,14 @@ pub fn check_slow_disks() -> Result<(), Unsupported> {
         .map_err(Unsupported::Seccomp)
 }
 
-/// Checks that a program can have a disk of its own on this machine, which can be full and whose power can fail. The error says
-/// why not.
+/// Checks that a program can have a disk of its own on this machine, which can be full and whose power can
+/// fail. The error says why not.
 pub fn check_own_disks() -> Result<(), Unsupported> {
     Disk::check().map_err(Unsupported::Disks)
 }
 
-/// Checks that the clocks of programs can be wrong on this machine, and that their use is observed. The error says why not.
+/// Checks that the clocks of programs can be wrong on this machine, and that their use is observed. The error
+/// says why not.
 pub fn check_clocks() -> Result<(), Unsupported> {
     ProgramClock::check().map_err(Unsupported::Clocks).and_then(|()| check_slow_disks())
 }
@@ -44,7 +45,8 @@ pub(super) struct MachineFaults {
 }
 
 impl MachineFaults {
-    /// Starts a program on a machine with the disk and the clock of `config`. `report` sends a report to the harness.
+    /// Starts a program on a machine with the disk and the clock of `config`. `report` sends a report to the
+    /// harness.
     pub(super) fn start(
         command: &mut Command,
         config: &NodeConfig,

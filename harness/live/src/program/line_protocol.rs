@@ -34,7 +34,8 @@ impl LineProtocol {
         Ok(LineProtocol { process, stdin, stdout, timeout })
     }
 
-    /// Sends a line and returns the answer. An error says what the command did instead, with its standard error.
+    /// Sends a line and returns the answer. An error says what the command did instead, with its standard
+    /// error.
     pub fn ask(&mut self, question: &str) -> Result<String, TaskError> {
         self.exchange(format!("{question}\n").as_bytes())
             .map_err(|reason| reason + &self.process.stderr.excerpt("its standard error"))

@@ -1,8 +1,9 @@
 //! External programs, run as nodes without any change to them.
 //!
-//! A TOML file describes a program: how to start a node, when it is ready, and how clients express their requests.
-//! `docs/reference/system-files.md` documents it for users. [`Program::read`] checks everything that can be checked before a run, so
-//! the rest of the harness never meets an unknown placeholder or a request that the client cannot express.
+//! A TOML file describes a program: how to start a node, when it is ready, and how clients express their
+//! requests. `docs/reference/system-files.md` documents it for users. [`Program::read`] checks everything
+//! that can be checked before a run, so the rest of the harness never meets an unknown placeholder or a
+//! request that the client cannot express.
 
 /// Like `eprintln!`, but does not panic if standard error is closed. A supervisor must still kill its program
 /// after the harness has ended.

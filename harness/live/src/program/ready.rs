@@ -32,8 +32,9 @@ pub(crate) enum Ready {
 }
 
 impl Ready {
-    /// Waits until the program is ready, without a limit. `output` is the file to which the harness writes what the program
-    /// prints; the part before the last line that equals `start` belongs to earlier processes.
+    /// Waits until the program is ready, without a limit. `output` is the file to which the harness writes
+    /// what the program prints; the part before the last line that equals `start` belongs to earlier
+    /// processes.
     ///
     /// Writes the reason for waiting to standard error whenever the reason changes, so the log shows why a
     /// program never became ready.

@@ -19,8 +19,8 @@ use libc::{
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
-/// The architecture of the system calls, as `linux/audit.h` numbers it. Calls of another one, such as those of 32-bit programs,
-/// are not observed.
+/// The architecture of the system calls, as `linux/audit.h` numbers it. Calls of another one, such as those
+/// of 32-bit programs, are not observed.
 const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
 
 /// `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP` of `linux/seccomp.h`.
@@ -72,7 +72,8 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    /// Installs a filter in this thread. The thread must not make an observed call itself, unless another thread answers.
+    /// Installs a filter in this thread. The thread must not make an observed call itself, unless another
+    /// thread answers.
     pub(super) fn install(rules: &[Rule]) -> io::Result<Observer> {
         let mut program = compile(rules);
         let program = sock_fprog { len: program.len() as u16, filter: program.as_mut_ptr() };
@@ -101,8 +102,8 @@ impl Observer {
         };
         // SAFETY: the kernel has just created this descriptor for the caller.
         let listener = unsafe { OwnedFd::from_raw_fd(listener) };
-        // The thread that waits for a call wakes on the same core, which is faster. Linux before 6.6 does not know this flag.
-        // SAFETY: this request takes a number and no address.
+        // The thread that waits for a call wakes on the same core, which is faster. Linux before 6.6 does not
+        // know this flag. SAFETY: this request takes a number and no address.
         let _ = unsafe { libc::ioctl(listener.as_raw_fd(), SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
         Ok(Observer { listener })
     }

@@ -54,7 +54,8 @@ pub(crate) struct SupervisedProgram {
 
 /// The system name that selects the supervisor: `PROGRAM node program-supervisor --config FILE`.
 pub const SUPERVISOR: &str = "program-supervisor";
-/// The name of a supervisor that leaves standard input and output to the program: `PROGRAM node program-pipes --config FILE`.
+/// The name of a supervisor that leaves standard input and output to the program:
+/// `PROGRAM node program-pipes --config FILE`.
 pub const PIPES: &str = "program-pipes";
 
 /// A supervised program that inherits the supervisor's standard input and output.
@@ -83,7 +84,8 @@ pub fn run_piped(config: &Path) -> Result<Infallible, NodeError> {
     let mut program = command.command();
     let child = program.spawn();
     let child = Pid::from_child(&started(child, &program));
-    // The first process of a PID namespace cannot see the harness. It is killed when the harness ends, and all others with it.
+    // The first process of a PID namespace cannot see the harness. It is killed when the harness ends, and
+    // all others with it.
     if let Some(harness) = harness {
         thread("harness", move || {
             // The descriptor is readable when the harness has ended. A signal may interrupt the wait.
@@ -106,7 +108,8 @@ fn open_parent(parent: i32) -> Result<OwnedFd, NodeError> {
     if getppid().map(Pid::as_raw_pid) == Some(parent) { Ok(harness) } else { Err(orphan()) }
 }
 
-/// Runs the program of a node until it ends or standard input ends. This is everything that a supervisor does.
+/// Runs the program of a node until it ends or standard input ends. This is everything that a supervisor
+/// does.
 pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     let output = config.with_file_name("stderr.log");
     let config = NodeConfig::read(config)?;

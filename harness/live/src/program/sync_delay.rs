@@ -1,8 +1,9 @@
 //! Delays the syncs of a program, as a slow disk does, or lets them fail.
 //!
-//! Each `fsync`, `fdatasync`, `msync`, `sync_file_range`, `sync` and `syncfs` waits until a thread of this process lets it
-//! continue. So the count of delayed syncs is exact, and other system calls cost nothing. Writes to files that were opened with
-//! `O_SYNC` or `O_DSYNC`, and syncs through `io_uring`, are not delayed.
+//! Each `fsync`, `fdatasync`, `msync`, `sync_file_range`, `sync` and `syncfs` waits until a thread of this
+//! process lets it continue. So the count of delayed syncs is exact, and other system calls cost nothing.
+//! Writes to files that were opened with `O_SYNC` or `O_DSYNC`, and syncs through `io_uring`, are not
+//! delayed.
 //!
 //! The same seccomp filter reports when the program calls `exec` or reads a wrong clock.
 
@@ -74,7 +75,8 @@ impl Syncs {
         install.join().unwrap_or_else(|_| Err(io::Error::other("a thread has panicked")))
     }
 
-    /// Starts a program whose syncs can be delayed. `seed` determines the delays, and `notify` is called for each event.
+    /// Starts a program whose syncs can be delayed. `seed` determines the delays, and `notify` is called for
+    /// each event.
     ///
     /// If the kernel refuses to filter system calls, the program runs without the filter.
     pub(super) fn spawn(
@@ -149,7 +151,8 @@ impl<N: FnMut(Event)> Delays<N> {
         }
     }
 
-    /// Handles the next system call, or the syncs that have waited long enough. Returns false when the program has ended.
+    /// Handles the next system call, or the syncs that have waited long enough. Returns false when the
+    /// program has ended.
     fn step(&mut self) -> io::Result<bool> {
         let due = self.waiting.values().map(|(due, _)| *due).min();
         match self.observer.next(due.map(|due| due.saturating_duration_since(Instant::now())))? {

@@ -1,4 +1,5 @@
-//! Commands that run beside the nodes: setups, checks and faults. Each has a supervisor, so none outlives the harness.
+//! Commands that run beside the nodes: setups, checks and faults. Each has a supervisor, so none outlives the
+//! harness.
 
 use std::fs::File;
 use std::io;

@@ -39,8 +39,8 @@ impl Entry {
         matches!(self.state, 'Z' | 'X')
     }
 
-    /// After `vfork`, a parent waits in the kernel until its child has started a program. It cannot stop while that child is
-    /// stopped, and does not run either.
+    /// After `vfork`, a parent waits in the kernel until its child has started a program. It cannot stop
+    /// while that child is stopped, and does not run either.
     fn is_stopped(self) -> bool {
         matches!(self.state, 'T' | 't') || self.has_ended() || self.state == 'D' && self.has_stopped_child
     }
@@ -147,7 +147,8 @@ fn until_all(root: i32, signal: Signal, done: impl Fn(Entry) -> bool) -> io::Res
             return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
         }
         if signal == Signal::CONT {
-            // Children continue first. A parent with job control, such as `su`, would react to a stopped child.
+            // Children continue first. A parent with job control, such as `su`, would react to a stopped
+            // child.
             open.reverse();
         }
         for (pid, entry) in open {

@@ -78,7 +78,8 @@ impl Account {
             unsafe_code,
             reason = "only the new process itself can change its user and keep a capability"
         )]
-        // SAFETY: Between fork and exec only system calls are allowed. These functions make one each, and allocate nothing.
+        // SAFETY: Between fork and exec only system calls are allowed. These functions make one each, and
+        // allocate nothing.
         unsafe {
             command.pre_exec(change);
         }

@@ -23,8 +23,8 @@ const MARK_BYTES: usize = 8;
 /// How many strobes can be active at a time.
 pub(super) const MAX_STROBES: usize = 4;
 
-/// The third argument of `clock_gettime`, which the kernel ignores, when a program reads a wrong clock. A filter of system calls
-/// can observe it.
+/// The third argument of `clock_gettime`, which the kernel ignores, when a program reads a wrong clock. A
+/// filter of system calls can observe it.
 pub(super) const MARK: u32 = 0x7261_7368;
 
 #[cfg(target_arch = "x86_64")]

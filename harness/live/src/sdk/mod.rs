@@ -1,7 +1,7 @@
 //! The assertions and events that a program reports through an Antithesis SDK.
 //!
-//! Outside Antithesis, these SDKs write JSON lines to the file that a variable of the environment names. The program under test
-//! may write anything there, so everything that is kept or passed on has a limit.
+//! Outside Antithesis, these SDKs write JSON lines to the file that a variable of the environment names. The
+//! program under test may write anything there, so everything that is kept or passed on has a limit.
 
 mod message;
 mod tail;
@@ -28,7 +28,8 @@ const MAX_NAMES: usize = 64;
 const MAX_EVENTS: u32 = 500;
 const WINDOW: Duration = Duration::from_millis(100);
 
-/// The name of the file in the folder of a node. Some SDKs empty it when they start, so each incarnation has its own.
+/// The name of the file in the folder of a node. Some SDKs empty it when they start, so each incarnation has
+/// its own.
 pub(crate) fn file_name(incarnation: u32) -> String {
     format!("sdk-{incarnation}.tmp")
 }
@@ -67,7 +68,8 @@ impl SdkFindings {
     /// Parses a line and returns the notices to send to the world.
     pub(crate) fn observe(&mut self, at: Time, node: NodeId, line: &str) -> Vec<Notice> {
         let mut notices = Vec::new();
-        // The Rust SDK writes the end of a line separately, so a line may have the messages of several threads.
+        // The Rust SDK writes the end of a line separately, so a line may have the messages of several
+        // threads.
         for value in serde_json::Deserializer::from_str(line).into_iter::<Value>() {
             // A process can be killed while it writes.
             let is_torn = line.len() < MAX_LINE && value.as_ref().is_err_and(serde_json::Error::is_eof);

@@ -1,4 +1,5 @@
-//! Reads a file while a program writes it. A pipe would not do: an SDK may truncate its file, and long lines would mix.
+//! Reads a file while a program writes it. A pipe would not do: an SDK may truncate its file, and long lines
+//! would mix.
 
 use std::fs::File;
 use std::io::{self, Read};

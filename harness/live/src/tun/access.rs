@@ -34,8 +34,8 @@ pub fn acquire() -> io::Result<Access> {
     })
 }
 
-/// Tries everything that the fabric needs: a network namespace with a device that carries packets, and a process in a PID
-/// namespace. Like [`acquire`], it must be called while this process has a single thread.
+/// Tries everything that the fabric needs: a network namespace with a device that carries packets, and a
+/// process in a PID namespace. Like [`acquire`], it must be called while this process has a single thread.
 pub fn try_out() -> io::Result<Access> {
     let access = acquire()?;
     let mut machine = Machine::start("trial".to_owned(), Isolation::PidNamespace)?;

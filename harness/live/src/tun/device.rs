@@ -12,7 +12,8 @@ use rustix::net::{AddressFamily, SocketType, socket};
 use super::doing;
 use crate::logging::OrLog;
 
-/// The size of the largest packet. A message of a reference system fits into one, as in a data centre with jumbo frames.
+/// The size of the largest packet. A message of a reference system fits into one, as in a data centre with
+/// jumbo frames.
 pub(super) const MTU: i32 = 9000;
 /// How many packets may wait until the switch reads them. The kernel drops and counts further ones.
 const QUEUE: i32 = 5000;

@@ -1,8 +1,9 @@
 //! The `tun` fabric: a network of its own for every node, and the harness as the switch.
 //!
-//! The machine of each node has a network namespace with one interface, a TUN device that the harness holds. So programs run
-//! on it unchanged, and all of their packets pass the switch. The clients have a machine as well. No external command, bridge
-//! or traffic control is involved. When the harness ends, however it does, the kernel removes devices and namespaces.
+//! The machine of each node has a network namespace with one interface, a TUN device that the harness holds.
+//! So programs run on it unchanged, and all of their packets pass the switch. The clients have a machine as
+//! well. No external command, bridge or traffic control is involved. When the harness ends, however it does,
+//! the kernel removes devices and namespaces.
 //!
 //! This needs root, or a user namespace and access to `/dev/net/tun`.
 
@@ -46,7 +47,8 @@ pub(crate) struct Uplink {
 pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pending<Uplink>> {
     machine.submit(move || {
         namespace::enter_machine().map_err(doing("creating a network namespace"))?;
-        // Otherwise the kernel sends IPv6 packets as soon as the device is up. It may lack IPv6, and then there is no file.
+        // Otherwise the kernel sends IPv6 packets as soon as the device is up. It may lack IPv6, and then
+        // there is no file.
         std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1").or_log("disabling IPv6");
         // Programs may use every port without root. A container may have this file read-only.
         std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0").or_log("allowing low ports");

@@ -37,13 +37,16 @@ fn keep_mounts_private() -> io::Result<()> {
     Ok(mount_change(c"/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?)
 }
 
-/// Makes the next process that this thread spawns from `command` the first of a new PID namespace, with its own `/proc`.
+/// Makes the next process that this thread spawns from `command` the first of a new PID namespace, with its
+/// own `/proc`.
 ///
-/// A thread can do this only once. The end of the thread kills the process, and with it all others in its namespace.
+/// A thread can do this only once. The end of the thread kills the process, and with it all others in its
+/// namespace.
 pub(crate) fn isolate_processes(command: &mut Command) -> io::Result<()> {
     unshare(UnshareFlags::NEWPID).map_err(doing("creating a PID namespace"))?;
     #[expect(unsafe_code, reason = "only the new process itself can mount its `/proc`")]
-    // SAFETY: Between fork and exec only system calls are allowed. These functions make one each, and allocate nothing.
+    // SAFETY: Between fork and exec only system calls are allowed. These functions make one each, and
+    // allocate nothing.
     unsafe {
         command.pre_exec(|| {
             set_parent_process_death_signal(Some(Signal::KILL))?;
@@ -99,7 +102,8 @@ pub(super) fn await_single_thread() -> io::Result<()> {
 
 /// Moves this process into a user namespace in which it has the privileges that it lacks outside.
 ///
-/// The user keeps its id, since some programs refuse to run as root. This works only while the process has one thread.
+/// The user keeps its id, since some programs refuse to run as root. This works only while the process has
+/// one thread.
 pub(super) fn enter_user_namespace() -> io::Result<()> {
     let (user, group) = (geteuid().as_raw(), getegid().as_raw());
     await_single_thread()?;

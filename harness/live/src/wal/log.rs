@@ -126,7 +126,8 @@ impl Log {
         Ok((log, restored))
     }
 
-    /// Appends a record. [`write`](Log::write) gives it to the operating system, and [`sync`](Log::sync) makes it durable.
+    /// Appends a record. [`write`](Log::write) gives it to the operating system, and [`sync`](Log::sync)
+    /// makes it durable.
     pub(crate) fn append(&mut self, payload: &[u8]) {
         segment::push_record(&mut self.buffer, payload);
     }
@@ -240,8 +241,8 @@ fn restore(dir: &Path, folder: &File, synced: SyncedEnd) -> Result<(u64, Restore
         let role = segment::read_header(&bytes, number);
         let whole = role.as_ref().is_ok_and(|_| first_damage(&bytes).is_none());
         if number > synced.segment && (dropping || !whole) {
-            // A segment is synced before it gets its name, so only a power failure can have damaged it. No visible effect
-            // depends on its records.
+            // A segment is synced before it gets its name, so only a power failure can have damaged it. No
+            // visible effect depends on its records.
             dropping = true;
             restored.dropped += bytes.len() as u64;
             std::fs::remove_file(&path).map_err(at(&path))?;

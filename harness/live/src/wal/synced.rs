@@ -82,11 +82,12 @@ impl SyncedFile {
     }
 }
 
-/// Simulates a power failure: loses or damages the part of the log in `dir` that was not synced. Returns the lost bytes.
+/// Simulates a power failure: loses or damages the part of the log in `dir` that was not synced. Returns the
+/// lost bytes.
 ///
-/// The process must be dead. The operating system writes its page cache to the disk in any order. So the rest of the last
-/// synced segment may be missing, end anywhere, or contain random bytes from anywhere on. A later segment either exists as a
-/// whole or not at all. The synced part never changes.
+/// The process must be dead. The operating system writes its page cache to the disk in any order. So the rest
+/// of the last synced segment may be missing, end anywhere, or contain random bytes from anywhere on. A later
+/// segment either exists as a whole or not at all. The synced part never changes.
 pub(crate) fn lose_unsynced(dir: &Path, rng: &mut Rng) -> io::Result<u64> {
     let (numbers, unfinished) = match segment::list(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),

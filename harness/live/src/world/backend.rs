@@ -1,4 +1,5 @@
-//! The ways to run a node. The rest of the world uses [`NodeBackend`], and does not know which one a node has.
+//! The ways to run a node. The rest of the world uses [`NodeBackend`], and does not know which one a node
+//! has.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Brings a program up: its roles in order, the checks of readiness and leadership, and the setup of the cluster.
+//! Brings a program up: its roles in order, the checks of readiness and leadership, and the setup of the
+//! cluster.
 
 use std::io::{self, Write};
 use std::path::Path;

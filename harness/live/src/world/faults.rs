@@ -172,7 +172,8 @@ impl FaultActions for LiveWorld {
     }
 
     fn await_settings(&mut self, nodes: &[NodeId]) {
-        // A node that does not answer has not acknowledged the setting. `verify_healed` finds out what is wrong with it.
+        // A node that does not answer has not acknowledged the setting. `verify_healed` finds out what is
+        // wrong with it.
         self.await_orders(nodes, SETTING_TIMEOUT);
     }
 

@@ -109,8 +109,8 @@ pub struct LiveWorld {
 /// Statistics of the network and the nodes.
 #[derive(Clone, Debug, Default)]
 pub struct Network {
-    /// The messages of each link by fate. `kernel_dropped` counts those that the kernel dropped because a buffer was full,
-    /// on the way to the switch or at the receiver. They do not count as delivered.
+    /// The messages of each link by fate. `kernel_dropped` counts those that the kernel dropped because a
+    /// buffer was full, on the way to the switch or at the receiver. They do not count as delivered.
     pub links: BTreeMap<Link, LinkCounts>,
     /// The driver counters of each node, over all incarnations. A process that was killed may have counted a
     /// little more than it had reported.
@@ -133,8 +133,8 @@ pub(crate) fn doing(context: impl Into<String>) -> impl FnOnce(io::Error) -> Wor
 impl LiveWorld {
     /// Starts every node and waits until all are ready.
     ///
-    /// Returns an error with the last lines of its log if a node ends, writes invalid output or is not ready in time. Then
-    /// the other nodes are ended.
+    /// Returns an error with the last lines of its log if a node ends, writes invalid output or is not ready
+    /// in time. Then the other nodes are ended.
     pub fn start(config: Config) -> Result<LiveWorld, WorldError> {
         LiveWorld::start_unless(config, &AtomicBool::new(false))
     }
@@ -320,7 +320,8 @@ impl LiveWorld {
         Ok((network?, journal))
     }
 
-    /// The findings in the output of each node. They are complete after [`shutdown`](Self::shutdown), even if that fails.
+    /// The findings in the output of each node. They are complete after [`shutdown`](Self::shutdown), even if
+    /// that fails.
     pub fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
         self.states.values().map(|state| (state.node, state.watch.findings())).collect()
     }

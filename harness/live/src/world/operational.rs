@@ -1,6 +1,8 @@
-//! The faults of operating a program: stops, rolling restarts, damaged files, failing syncs and slow processes.
+//! The faults of operating a program: stops, rolling restarts, damaged files, failing syncs and slow
+//! processes.
 //!
-//! Clients run in the thread of the world, so nothing here waits. Each fault advances whenever the world handles events.
+//! Clients run in the thread of the world, so nothing here waits. Each fault advances whenever the world
+//! handles events.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};

@@ -465,7 +465,8 @@ impl LiveWorld {
             }
             state.machine.stop();
         }
-        // Another process may have inherited a pipe and keep it open. Then the thread that reads it is left running.
+        // Another process may have inherited a pipe and keep it open. Then the thread that reads it is left
+        // running.
         let until = self.clock.now() + self.config.ready_timeout;
         while self.threads.iter().any(|thread| !thread.is_finished()) && self.clock.now() < until {
             std::thread::sleep(Duration::from_millis(1));

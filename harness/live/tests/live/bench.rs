@@ -1,4 +1,5 @@
-//! Measures the harness against a system that replies at once: `cargo test --release -p rashomon-live --test live -- bench`.
+//! Measures the harness against a system that replies at once:
+//! `cargo test --release -p rashomon-live --test live -- bench`.
 
 use std::io::Write;
 use std::process::ExitCode;

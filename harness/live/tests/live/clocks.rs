@@ -25,8 +25,8 @@ fn clock(skew: Skew) -> Disruption {
     Disruption::Clock { nodes: nodes(&[1]), skew }
 }
 
-/// The least and the most seconds by which n1's wall clock can be ahead. It is read between two readings of the correct
-/// clock.
+/// The least and the most seconds by which n1's wall clock can be ahead. It is read between two readings of
+/// the correct clock.
 fn ahead(cluster: &mut TestCluster) -> (f64, f64) {
     let before = cluster.world.now();
     let body = cluster.eventually(1, &json!({"type": "time"}));
@@ -92,7 +92,8 @@ fn timers_follow_a_slow_clock() {
     cluster.ok(1, &json!({"type": "set_timer", "after": 30}));
     assert!(timer(&mut cluster) >= since + Duration::from_millis(300));
     let (least, most) = ahead(&mut cluster);
-    // It loses nine tenths of the time. When exactly it became slow is unknown, because the order takes time to arrive.
+    // It loses nine tenths of the time. When exactly it became slow is unknown, because the order takes time
+    // to arrive.
     let lost = cluster.world.now().since(slowing).as_secs_f64() * 0.9;
     let sure = fired.since(slowed).as_secs_f64() * 0.9;
     assert!(-least >= sure && -most <= lost, "{least} to {most} s ahead, but {sure} to {lost} s were lost");

@@ -96,7 +96,8 @@ fn a_read_waits_for_the_records_that_it_returns() {
     let mut cluster = TestCluster::start(1);
     let slow = cluster.inject(&slow(&[1], 150));
     cluster.begin(1, &json!({"type": "write", "value": "seen"}));
-    // The read of another client is a later step. It returns the record, so it must wait until the record is durable.
+    // The read of another client is a later step. It returns the record, so it must wait until the record is
+    // durable.
     let mut read = cluster.ok(1, &json!({"type": "read"}));
     while read["values"] == json!([]) {
         read = cluster.ok(1, &json!({"type": "read"}));

@@ -24,7 +24,8 @@ tests![
     the_setup_sees_the_disk_of_a_node: check_own_disks,
 ];
 
-/// A program with a child, and with a daemon that has left its parent and its process group. None reacts to SIGTERM.
+/// A program with a child, and with a daemon that has left its parent and its process group. None reacts to
+/// SIGTERM.
 const SERVER: &str = r#"trap '' TERM
 rm -f "$1/daemon" "$1/child"
 echo $$ > "$1/server"
@@ -175,7 +176,8 @@ fn a_program_uses_the_wrong_clock_of_its_machine() {
 }
 
 fn a_clock_changes_below_a_parent_that_sends_signals() {
-    // An init process such as `tini` forwards each SIGCONT at some later moment. This one sends it all the time.
+    // An init process such as `tini` forwards each SIGCONT at some later moment. This one sends it all the
+    // time.
     let mut cluster = cluster("sleep 1000 & echo serving; while kill -CONT $!; do :; done");
     let skew = Skew::Ahead(Duration::from_hours(1));
     for _ in 0..10 {

@@ -219,7 +219,8 @@ pub(crate) fn run_harness(dir: &Path) -> ExitCode {
     }
 }
 
-/// Starts another harness and kills it. Before that, `pids` gets its folder and its first line, and returns what must end with it.
+/// Starts another harness and kills it. Before that, `pids` gets its folder and its first line, and returns
+/// what must end with it.
 pub(crate) fn kill_harness(name: &str, pids: impl FnOnce(&Path, &str) -> Vec<i32>) {
     let (dir, mut command) = (tempfile::tempdir().unwrap(), Command::new("/proc/self/exe"));
     command.arg(name).arg(dir.path()).stdin(Stdio::null()).stdout(Stdio::piped());

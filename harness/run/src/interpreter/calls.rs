@@ -78,7 +78,8 @@ impl Interpreter<'_> {
         let (op, malformed) = self.completion_of(process, &open, outcome);
         let op = if open.is_recorded { self.write(op)? } else { op };
         if !self.is_recording && op.kind == Kind::Fail {
-            // An object may be full, so the write at the end must also try new keys. Indeterminate operations retire a key.
+            // An object may be full, so the write at the end must also try new keys. Indeterminate operations
+            // retire a key.
             self.clients.update(open.thread, &Op { kind: Kind::Info, ..op.clone() });
         } else {
             self.clients.update(open.thread, &op);

@@ -1,9 +1,9 @@
 //! The phases of a run after its time limit.
 //!
-//! Open operations have one more deadline to end; the rest becomes `info`. The interpreter heals every fault and verifies that.
-//! After the scenarios with clients and its settle time, the system must be *healthy*: every key can be read, the invariants about
-//! recovery hold, a new write succeeds, and no request is left unanswered. The system's [`Recovery`](rashomon_core::Recovery)
-//! sets the limits.
+//! Open operations have one more deadline to end; the rest becomes `info`. The interpreter heals every fault
+//! and verifies that. After the scenarios with clients and its settle time, the system must be *healthy*:
+//! every key can be read, the invariants about recovery hold, a new write succeeds, and no request is left
+//! unanswered. The system's [`Recovery`](rashomon_core::Recovery) sets the limits.
 
 use std::time::Duration;
 
@@ -184,8 +184,8 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Waits until the nodes have answered every request that they got, if they promise that. A client that gives up or retries
-    /// hides a lost request.
+    /// Waits until the nodes have answered every request that they got, if they promise that. A client that
+    /// gives up or retries hides a lost request.
     pub(crate) fn await_answers(&mut self, timeout: Duration) -> Step {
         let end = self.calm_from() + timeout;
         while self.plan.system.always_answers

@@ -1,4 +1,5 @@
-//! The probes of reference systems, and the events of systems that are known only from outside. Both trigger faults.
+//! The probes of reference systems, and the events of systems that are known only from outside. Both trigger
+//! faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -305,8 +305,8 @@ impl Faults {
         }
     }
 
-    /// Carries out a command, and returns the events for the history. The schedule contains the intent before the
-    /// action.
+    /// Carries out a command, and returns the events for the history. The schedule contains the intent before
+    /// the action.
     pub(super) fn carry_out(
         &mut self,
         order: FaultCommand,
@@ -398,7 +398,8 @@ fn is_instant(disruption: &Disruption) -> bool {
     disruption.kind().spec().downtime == Downtime::Restart
 }
 
-/// The event of a fault in the history: `start-kill` or `stop-kill`, before and after the action, as in Jepsen.
+/// The event of a fault in the history: `start-kill` or `stop-kill`, before and after the action, as in
+/// Jepsen.
 fn op(time: Time, verb: &str, disruption: &Disruption, description: &str) -> Op {
     Op {
         index: 0,

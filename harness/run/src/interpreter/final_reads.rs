@@ -28,8 +28,8 @@ struct Reader {
 }
 
 impl Interpreter<'_> {
-    /// Reads every key through every node that serves it and was not `killed`, with one new process for each node. Returns
-    /// how many reads succeeded.
+    /// Reads every key through every node that serves it and was not `killed`, with one new process for each
+    /// node. Returns how many reads succeeded.
     pub(crate) fn final_reads(&mut self, killed: &[NodeId]) -> Step<usize> {
         let mut readers = self.readers(killed);
         let (start, timeout) = (self.calm_from(), self.recovery.timeout());
@@ -103,7 +103,8 @@ impl Interpreter<'_> {
         readers
     }
 
-    /// Decides what a reader does after this completion. Returns whether it has finished a key with a success.
+    /// Decides what a reader does after this completion. Returns whether it has finished a key with a
+    /// success.
     fn advance(
         &self,
         reader: &mut Reader,

@@ -1,4 +1,5 @@
-//! Violations that no checker finds in a history: malformed replies, crashes, and a system that does not serve its clients.
+//! Violations that no checker finds in a history: malformed replies, crashes, and a system that does not
+//! serve its clients.
 
 use std::time::Duration;
 
@@ -119,7 +120,8 @@ impl Interpreter<'_> {
         Late { deadline, from: until - period, until, delay, damaged: self.world.damaged() }
     }
 
-    /// Records an observation. Returns whether the verdict will have an excuse for it, so that the run can go on.
+    /// Records an observation. Returns whether the verdict will have an excuse for it, so that the run can go
+    /// on.
     fn observe(&mut self, check: &str, symptom: Symptom, anomaly: Anomaly) -> bool {
         let excuse_for = |symptom: &Symptom| {
             excuse(symptom, Guarantees::of(self.plan), &self.record.faults).map(|used| (used.excuse, used.id))
@@ -215,7 +217,8 @@ impl Interpreter<'_> {
         rashomon_live::program::secrets::redact(&format!("request: {request}"))
     }
 
-    /// The request and the error of an operation that did not succeed, and the last output at its node. Begins with a line break.
+    /// The request and the error of an operation that did not succeed, and the last output at its node.
+    /// Begins with a line break.
     pub(super) fn evidence(&self, invocation: &Invocation, op: &Op) -> String {
         let output = node_of(op).map(|node| self.world.last_output(node)).unwrap_or_default();
         format!(

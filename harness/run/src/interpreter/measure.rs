@@ -1,7 +1,8 @@
 //! A run whose outages, recoveries, latencies and costs are measured.
 //!
-//! It differs from other runs in three ways. It begins when the system serves clients. Requests that were due while all clients
-//! were busy are sent later, and not skipped. And clients go on after the last fault until the system has recovered.
+//! It differs from other runs in three ways. It begins when the system serves clients. Requests that were due
+//! while all clients were busy are sent later, and not skipped. And clients go on after the last fault until
+//! the system has recovered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -99,7 +100,8 @@ impl Meter {
         }
     }
 
-    /// Whether reads and writes have succeeded for a while after `since` and until just now, and none is stuck.
+    /// Whether reads and writes have succeeded for a while after `since` and until just now, and none is
+    /// stuck.
     fn is_calm(&self, since: Time, now: Time) -> bool {
         let (first, last) = self.served;
         let is_recent =
@@ -113,7 +115,8 @@ impl Meter {
 }
 
 impl Interpreter<'_> {
-    /// Warms the system up, and returns its usage so far. `None` if the run is not measured: listed operations have no rate.
+    /// Warms the system up, and returns its usage so far. `None` if the run is not measured: listed
+    /// operations have no rate.
     pub(super) fn prepare_measurement(&mut self) -> Step<Option<Usage>> {
         let Some(measure) = self.plan.measure.filter(|_| !self.is_exhausted) else { return Ok(None) };
         self.clients.set_mean(self.mean_interval());

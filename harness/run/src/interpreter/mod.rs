@@ -1,10 +1,11 @@
 //! Drives a world: invokes the workload's operations, injects the nemesis's faults, and records everything.
 //!
-//! Only the interpreter assigns an index and a time. It records an invocation before it sends the request, and a
-//! completion after it has parsed the reply. It keeps open operations only, so its memory does not grow with the
-//! length of a run.
+//! Only the interpreter assigns an index and a time. It records an invocation before it sends the request,
+//! and a completion after it has parsed the reply. It keeps open operations only, so its memory does not grow
+//! with the length of a run.
 //!
-//! A run is: start (`warm_up.rs`), the workload under faults, and then healing, scenarios and final reads (`ending.rs`).
+//! A run is: start (`warm_up.rs`), the workload under faults, and then healing, scenarios and final reads
+//! (`ending.rs`).
 
 mod warm_up;
 
@@ -75,7 +76,8 @@ pub enum InterpreterError {
     /// The record could not be written.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// No request succeeded before the first fault. The text has the last request, its error and the output around it.
+    /// No request succeeded before the first fault. The text has the last request, its error and the output
+    /// around it.
     #[error("{0}")]
     NoService(String),
 }
@@ -103,7 +105,8 @@ pub struct Interpreter<'a> {
     events: events::SeenEvents,
     /// Whether new operations are written to the history.
     is_recording: bool,
-    /// Whether the workload has no new write for the end: it only repeats a list of operations, or it has closed.
+    /// Whether the workload has no new write for the end: it only repeats a list of operations, or it has
+    /// closed.
     is_exhausted: bool,
     /// When the last operation succeeded, while the workload runs under the plan's faults.
     last_ok: Option<Time>,

@@ -92,7 +92,8 @@ impl Interpreter<'_> {
             return Ok(());
         }
         state.last_ack = op.time;
-        // An older write says nothing about the present, and would block a reader at a node that was paused meanwhile.
+        // An older write says nothing about the present, and would block a reader at a node that was paused
+        // meanwhile.
         if open.invoked <= self.faults.changed {
             return Ok(());
         }

@@ -101,7 +101,8 @@ pub struct Record {
     pub(crate) has_failed: bool,
     /// The faults that may excuse an observation.
     pub(crate) faults: Vec<InjectedFault>,
-    /// The circumstances of the workload's closing phase, for a missed timeout and for a single late operation.
+    /// The circumstances of the workload's closing phase, for a missed timeout and for a single late
+    /// operation.
     pub(crate) closing: Option<[Late; 2]>,
     /// The operations from the end of the warm-up to the time limit, and the writes among them.
     pub(crate) operations: Work,

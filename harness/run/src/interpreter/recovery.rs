@@ -68,7 +68,8 @@ impl Progress {
             return false;
         }
         self.failures += 1;
-        // After an idle time, the first operations may fail because their connections or sessions have expired.
+        // After an idle time, the first operations may fail because their connections or sessions have
+        // expired.
         let failing_for = span.start.since(*self.failing_since.get_or_insert(span.start));
         span.start > since + timeout && failing_for >= timeout / 4
     }

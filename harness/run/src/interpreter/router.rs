@@ -44,8 +44,8 @@ impl Router {
 
     /// The nodes that serve a request, in the order in which a client tries them.
     ///
-    /// The order starts at the node that the workload has `named`, or else at the client's `home`. A pinned request
-    /// goes to the first node only.
+    /// The order starts at the node that the workload has `named`, or else at the client's `home`. A pinned
+    /// request goes to the first node only.
     pub(super) fn route(
         &self,
         home: NodeId,
@@ -62,7 +62,8 @@ impl Router {
         if is_pinned { vec![first] } else { NodeId::starting_at(first, nodes) }
     }
 
-    /// The nodes that serve a request, or all nodes if none does. Avoided nodes are left out if there are others.
+    /// The nodes that serve a request, or all nodes if none does. Avoided nodes are left out if there are
+    /// others.
     pub(crate) fn serving(&self, body: &Body) -> Vec<NodeId> {
         let mut nodes = self.roles.serving(body.get("type").and_then(Value::as_str).unwrap_or_default());
         if nodes.is_empty() {

@@ -1,7 +1,8 @@
 //! The warm-up of a black-box system, before the first fault.
 //!
-//! A node that accepts connections may still be electing a leader, and a wrong system file makes every request fail. So the run
-//! waits until requests succeed. Then it learns which nodes serve clients: a node that does so now must do so at the end.
+//! A node that accepts connections may still be electing a leader, and a wrong system file makes every
+//! request fail. So the run waits until requests succeed. Then it learns which nodes serve clients: a node
+//! that does so now must do so at the end.
 
 use std::time::Duration;
 
@@ -64,7 +65,8 @@ impl Interpreter<'_> {
         Err(InterpreterError::NoService(text).into())
     }
 
-    /// Sends a read to each node alone, to see whether it serves the read itself, refers to another node, or does neither.
+    /// Sends a read to each node alone, to see whether it serves the read itself, refers to another node, or
+    /// does neither.
     fn learn_fallbacks(&mut self) -> Step {
         let reads = self.clients.inner().final_reads();
         let read = reads.iter().find(|read| self.writes.has_key(read.key.as_ref())).or(reads.first());
@@ -87,7 +89,8 @@ impl Interpreter<'_> {
                 read.f
             );
             self.record.notes.push(Note::new(NoteKind::NodesDoNotServe, text));
-            // Only a node that fails for every key has another role. Otherwise these are followers, or have other shards.
+            // Only a node that fails for every key has another role. Otherwise these are followers, or have
+            // other shards.
             let mut has_own_role = others.len() + 1 < servers.len();
             for read in reads.iter().take(TRIES * 2) {
                 has_own_role = has_own_role && self.unserved(read, &servers, usual)? == exempt;
@@ -122,7 +125,8 @@ impl Interpreter<'_> {
         Ok(nodes)
     }
 
-    /// Waits for the end of all open operations. A client program that starts can take longer than their deadline.
+    /// Waits for the end of all open operations. A client program that starts can take longer than their
+    /// deadline.
     fn await_open(&mut self) -> Step<Vec<Completed>> {
         let mut completed = Vec::new();
         while !self.pool.is_idle() {

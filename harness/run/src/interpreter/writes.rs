@@ -99,10 +99,11 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Lets the clients continue until a new write succeeds: at every node, if every node accepted writes before. Returns the end
-    /// of a sentence that says so.
+    /// Lets the clients continue until a new write succeeds: at every node, if every node accepted writes
+    /// before. Returns the end of a sentence that says so.
     ///
-    /// Checkers expect that nothing changes after the final reads, so these operations are not in the history.
+    /// Checkers expect that nothing changes after the final reads, so these operations are not in the
+    /// history.
     pub(super) fn await_write(&mut self) -> Step<&'static str> {
         if self.is_exhausted || self.writes.nodes.is_empty() || self.record.ended == Ended::Complete {
             return Ok("");

@@ -1,4 +1,5 @@
-//! Faults for a system whose timing is unknown: each lasts until the system has reacted, and the next waits for its recovery.
+//! Faults for a system whose timing is unknown: each lasts until the system has reacted, and the next waits
+//! for its recovery.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -75,7 +76,8 @@ pub struct ClosedLoop {
     at_least: Option<Duration>,
     reserve: Duration,
     cycles: Cycles,
-    /// The kinds that have not had their plain cycle, those that get another one, and the retries that are left.
+    /// The kinds that have not had their plain cycle, those that get another one, and the retries that are
+    /// left.
     pending: Vec<FaultKind>,
     again: Vec<FaultKind>,
     retries: Vec<FaultKind>,

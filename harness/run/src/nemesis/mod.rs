@@ -1,7 +1,7 @@
 //! Decides which faults are injected when.
 //!
-//! A [`FaultScheduler`] does not know the world. It gets probes and the time, and returns [`FaultCommand`]s, which
-//! the interpreter carries out. So its decisions can be tested without a process.
+//! A [`FaultScheduler`] does not know the world. It gets probes and the time, and returns [`FaultCommand`]s,
+//! which the interpreter carries out. So its decisions can be tested without a process.
 
 mod bag;
 mod choices;

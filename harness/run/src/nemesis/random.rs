@@ -15,11 +15,13 @@ use super::bag::Bag;
 use super::choices::Choices;
 use crate::plan::{LEAST_LATE, Random, SLOW_BEFORE_POWER_OFF, Timetable};
 
-/// The maximum number of active faults, unless the plan says otherwise. With many more, no operation would succeed.
+/// The maximum number of active faults, unless the plan says otherwise. With many more, no operation would
+/// succeed.
 const MAX_ACTIVE: u8 = 2;
 /// How often a kind of fault that has not taken effect gets an extra turn.
 const MAX_RETRIES: usize = 3;
-/// How long a restart is active. Its effect is what the nodes miss while they boot, and that is counted when it ends.
+/// How long a restart is active. Its effect is what the nodes miss while they boot, and that is counted when
+/// it ends.
 const RESTART: Duration = Duration::from_millis(50);
 /// How long a triggered fault waits for its probe.
 const TIMEOUT: Duration = Duration::from_millis(500);
@@ -122,7 +124,8 @@ impl RandomFaults {
         self.next_start = self.next_start.map(|_| now);
     }
 
-    /// Injects a kind again as soon as all kinds have had their turn. It may have nothing to affect, so the tries are limited.
+    /// Injects a kind again as soon as all kinds have had their turn. It may have nothing to affect, so the
+    /// tries are limited.
     pub(super) fn retry(&mut self, kind: FaultKind) {
         if let Some(turn) = self.retries.iter().position(|other| *other == kind) {
             self.retries.swap_remove(turn);
@@ -349,8 +352,9 @@ impl RandomFaults {
     }
 }
 
-/// Whether an event that happens for the `count`th time causes a fault. The faults of a kind of event grow only with the
-/// logarithm of its count, so rare kinds get almost as many as common ones. A higher `rarity` gives fewer.
+/// Whether an event that happens for the `count`th time causes a fault. The faults of a kind of event grow
+/// only with the logarithm of its count, so rare kinds get almost as many as common ones. A higher `rarity`
+/// gives fewer.
 fn is_hit(count: u32, rarity: u32, rng: &mut Rng) -> bool {
     rng.random_ratio(1, count.saturating_add(1).saturating_mul(rarity))
 }

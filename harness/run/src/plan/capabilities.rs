@@ -75,7 +75,8 @@ impl Capabilities {
         world
     }
 
-    /// Whether the world can inject faults of this kind. `of_clients` says whether they affect the links of clients.
+    /// Whether the world can inject faults of this kind. `of_clients` says whether they affect the links of
+    /// clients.
     pub(crate) fn supports(&self, kind: FaultKind, of_clients: bool) -> Result<(), String> {
         let support = match kind.spec().needs {
             Need::Processes => &Ok(()),

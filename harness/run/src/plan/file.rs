@@ -145,8 +145,8 @@ pub struct PlanFile {
 pub struct Simulation {
     /// The latencies of the simulation.
     pub timing: Timing,
-    /// Whether messages and records are converted to JSON and back, as on a real network and disk. This makes a
-    /// simulation several times slower.
+    /// Whether messages and records are converted to JSON and back, as on a real network and disk. This makes
+    /// a simulation several times slower.
     pub through_json: bool,
     /// Whether the [limits](rashomon_core::Context::limit) of the nodes are small.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -204,26 +204,30 @@ pub struct RecordedFault {
 pub struct Random {
     /// The kinds to draw from. An empty list means no faults.
     pub kinds: Vec<FaultKind>,
-    /// The mean time from the start of one fault to the start of the next. The default depends on the time limit.
+    /// The mean time from the start of one fault to the start of the next. The default depends on the time
+    /// limit.
     pub interval: Option<Duration>,
-    /// Whether half of the faults that change messages affect those of clients instead of those between nodes.
+    /// Whether half of the faults that change messages affect those of clients instead of those between
+    /// nodes.
     pub clients: bool,
-    /// How late a message may arrive because of a fault. The default is three times the longest timeout of the system.
+    /// How late a message may arrive because of a fault. The default is three times the longest timeout of
+    /// the system.
     pub late: Option<Duration>,
-    /// Whether events trigger faults: right after a probe, on the node that emitted it, and again at the same node.
-    /// Rare probes and syncs then cause further faults.
+    /// Whether events trigger faults: right after a probe, on the node that emitted it, and again at the same
+    /// node. Rare probes and syncs then cause further faults.
     pub triggered: bool,
     /// The maximum number of active faults; by default 2.
     pub at_once: Option<u8>,
-    /// Whether `duplicate` and `reorder` make a few messages late all the time, instead of many for a while. With
-    /// `clock`, each node then has its own clock rate all the time.
+    /// Whether `duplicate` and `reorder` make a few messages late all the time, instead of many for a while.
+    /// With `clock`, each node then has its own clock rate all the time.
     pub delayed_messages: bool,
     /// Whether a kind of fault that has not taken effect gets extra turns. A sweep relies on other seeds
     /// instead.
     pub retries: bool,
     /// Whether faults wait for the system to react and to recover, instead of following an interval.
     pub closed_loop: bool,
-    /// In a closed loop, the run ends when each kind has had its cycle, but not before this time. By default it ends at the time limit.
+    /// In a closed loop, the run ends when each kind has had its cycle, but not before this time. By default
+    /// it ends at the time limit.
     pub at_least: Option<Duration>,
 }
 

@@ -37,8 +37,8 @@ pub(crate) fn is_applicable(kind: FaultKind, system: &System, nodes: u16) -> boo
 pub struct KindList {
     /// Every kind, in order.
     pub kinds: Vec<FaultKind>,
-    /// The kinds that come only from `all` or `default`. A plan leaves these out if they are not possible. For any
-    /// other kind, that is an error.
+    /// The kinds that come only from `all` or `default`. A plan leaves these out if they are not possible.
+    /// For any other kind, that is an error.
     pub implied: Vec<FaultKind>,
 }
 
@@ -64,8 +64,9 @@ impl KindList {
     }
 }
 
-/// Parses a list like `partition,kill` for a system with these `custom` faults. `none` means no faults, `default`
-/// the default ones, `packet` the faults of single messages, and `all` every kind that is not operational.
+/// Parses a list like `partition,kill` for a system with these `custom` faults. `none` means no faults,
+/// `default` the default ones, `packet` the faults of single messages, and `all` every kind that is not
+/// operational.
 pub fn parse_kinds(text: &str, custom: &[FaultKind]) -> Result<KindList, KindListError> {
     let mut implied = Vec::new();
     let mut kinds = Vec::new();

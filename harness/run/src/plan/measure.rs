@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Measure {
-    /// Makes the run a trial. It begins with a steady state of this length, and ends when it has recovered from its faults.
+    /// Makes the run a trial. It begins with a steady state of this length, and ends when it has recovered
+    /// from its faults.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     #[arg(skip)]
     pub steady: Option<Duration>,

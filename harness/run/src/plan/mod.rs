@@ -1,8 +1,8 @@
 //! Plans: what a run does. A plan is validated once, when it is parsed.
 //!
-//! A plan file is a JSON object. Every field except `version` is optional. Flags override the file, and the file
-//! overrides the plan of a bug. A run stores its plan in the same format, so the `plan.json` of any run is a plan
-//! file.
+//! A plan file is a JSON object. Every field except `version` is optional. Flags override the file, and the
+//! file overrides the plan of a bug. A run stores its plan in the same format, so the `plan.json` of any run
+//! is a plan file.
 
 mod capabilities;
 mod check;
@@ -132,7 +132,8 @@ impl Faults {
     }
 }
 
-/// The time limit of a plan that has none. A closed loop gets time to wait for a slow system, and usually ends much earlier.
+/// The time limit of a plan that has none. A closed loop gets time to wait for a slow system, and usually
+/// ends much earlier.
 fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
     nemesis.closed_loop().map_or(DEFAULT_TIME_LIMIT, |random| {
         let waits = system.recovery.timeout.min(Duration::from_hours(1)) * 2;
@@ -267,7 +268,8 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Fa
     overlay(drawn, asked)
 }
 
-/// Adds a liveness check to a drawn plan. A system is live only if it keeps up with its clients and its timeouts are long enough.
+/// Adds a liveness check to a drawn plan. A system is live only if it keeps up with its clients and its
+/// timeouts are long enough.
 fn with_liveness(mut drawn: PlanFile, system: &System) -> PlanFile {
     for option in system.options.iter().filter(|option| option.unit == Unit::Milliseconds) {
         drawn.options.remove(option.name);
@@ -276,7 +278,8 @@ fn with_liveness(mut drawn: PlanFile, system: &System) -> PlanFile {
     PlanFile { liveness: Some(true), rate: Some(50), simulation, ..drawn }
 }
 
-/// Some seeds have one node or two, if the system can run with so few. Then a quorum is one node alone, or all of them.
+/// Some seeds have one node or two, if the system can run with so few. Then a quorum is one node alone, or
+/// all of them.
 fn small_cluster(drawn: &PlanFile, system: &System) -> Option<u16> {
     let profile = Profile::of(drawn.seed?);
     let (_, nodes) =
@@ -325,11 +328,12 @@ fn onto_own_plans(
 }
 
 impl Plan {
-    /// Builds a plan from flags and an optional file with its name and text. `fresh_seed` is the default seed.
+    /// Builds a plan from flags and an optional file with its name and text. `fresh_seed` is the default
+    /// seed.
     ///
-    /// `base` has the defaults for fields that neither sets, and replaces the plans of bugs except for their workloads. The
-    /// plan of a system's known flaw has the lowest priority. An error names the line of the file that contains the wrong token, or else
-    /// the command line.
+    /// `base` has the defaults for fields that neither sets, and replaces the plans of bugs except for their
+    /// workloads. The plan of a system's known flaw has the lowest priority. An error names the line of the
+    /// file that contains the wrong token, or else the command line.
     pub fn assemble(
         flags: PlanFile,
         file: Option<(PlanFile, &str, &str)>,

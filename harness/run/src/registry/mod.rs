@@ -1,6 +1,7 @@
 //! Finds systems, workloads and checkers by name.
 //!
-//! This crate contains no system. A program adds its systems with [`extend`]; the unit tests get the built-in ones.
+//! This crate contains no system. A program adds its systems with [`extend`]; the unit tests get the built-in
+//! ones.
 
 mod programs;
 
@@ -138,7 +139,8 @@ pub fn names() -> Vec<&'static str> {
     systems().iter().map(|entry| entry.info.name).chain(programs::names()).collect()
 }
 
-/// Runs a node process of this system, or one that hosts a program. The outer error says that there is no such system.
+/// Runs a node process of this system, or one that hosts a program. The outer error says that there is no
+/// such system.
 pub fn run_node(system: &str, config: &Path) -> Result<Result<(), NodeError>, UnknownSystem> {
     Ok(match system {
         supervisor::SUPERVISOR => supervisor::run(config).map(|never| match never {}),

@@ -1,4 +1,5 @@
-//! The verdict on the assertions of a program. It is made when the nodes have ended, so their last output counts too.
+//! The verdict on the assertions of a program. It is made when the nodes have ended, so their last output
+//! counts too.
 
 use std::collections::BTreeMap;
 

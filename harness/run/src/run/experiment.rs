@@ -14,7 +14,8 @@ use crate::progress::{Event, NoObserver, Observer, Phase};
 /// A starved system gets this multiple of its recovery timeout.
 const MORE_TIME: u32 = 3;
 
-/// Repeats a run in its folder `experiment`, and returns the new verdict. `None` if there is nothing to settle.
+/// Repeats a run in its folder `experiment`, and returns the new verdict. `None` if there is nothing to
+/// settle.
 pub(super) fn run(
     original: &Plan,
     repeats: u8,

@@ -17,8 +17,8 @@ use crate::follow::Follower;
 use crate::plan::Plan;
 use crate::progress::{Logged, Observer};
 
-/// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its failure.
-/// A run on an exclusive cluster first waits for the end of any other.
+/// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its
+/// failure. A run on an exclusive cluster first waits for the end of any other.
 pub fn live(
     plan: &Plan,
     settings: &Settings,
@@ -109,8 +109,8 @@ fn needs_own_disk(kind: FaultKind) -> bool {
 
 /// The id of a new run.
 ///
-/// Runs with the same seed may overlap, in one process or in several, so each needs its own: a node drops messages that carry
-/// the id of another run.
+/// Runs with the same seed may overlap, in one process or in several, so each needs its own: a node drops
+/// messages that carry the id of another run.
 pub(super) fn fresh_id(plan: &Plan) -> RunId {
     static RUNS: AtomicU64 = AtomicU64::new(0);
     let number = RUNS.fetch_add(1, Ordering::Relaxed) << 32;

@@ -339,7 +339,8 @@ fn execute(
     Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, held })
 }
 
-/// Runs the checkers. Returns their verdicts, the history, and whether that is only an excerpt of a long history.
+/// Runs the checkers. Returns their verdicts, the history, and whether that is only an excerpt of a long
+/// history.
 fn check_history(
     folder: &RunFolder,
     plan: &Plan,

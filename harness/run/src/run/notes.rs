@@ -70,7 +70,8 @@ pub(super) fn logs(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
     }
 }
 
-/// The numbers by which Maelstrom grades efficiency. `messages` went between servers, which includes its services.
+/// The numbers by which Maelstrom grades efficiency. `messages` went between servers, which includes its
+/// services.
 pub(super) fn efficiency(messages: u64, ops: u64, checkers: &[Verdict]) -> Verdict {
     let per_op = messages as f64 / ops.max(1) as f64;
     let latencies = checkers.iter().find_map(|verdict| {

@@ -83,7 +83,8 @@ pub(crate) struct SimulatedRun {
     pub(crate) network: Network,
 }
 
-/// Runs `source` in virtual time and checks it, without writing files. Traces events from `trace_from` on, if given.
+/// Runs `source` in virtual time and checks it, without writing files. Traces events from `trace_from` on, if
+/// given.
 pub(crate) fn simulate(
     source: Source<'_>,
     limits: Limits,

@@ -1,7 +1,7 @@
 //! Ends a simulation that is stuck.
 //!
-//! A node that loops in one step and emits nothing never returns to the simulator. A thread cannot be stopped from outside, so
-//! the process ends. Otherwise a sweep would hang, and not even name the seed.
+//! A node that loops in one step and emits nothing never returns to the simulator. A thread cannot be stopped
+//! from outside, so the process ends. Otherwise a sweep would hang, and not even name the seed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};

@@ -1,7 +1,8 @@
 //! `bad-requests`: no client may crash a node, or make it lose a request.
 //!
-//! Workloads send only requests that make sense. So at the end of a run, their last requests are sent again, each with an extreme
-//! value in one field. The system may accept or refuse them. Their effect is unknown, so neither checkers nor invariants see them.
+//! Workloads send only requests that make sense. So at the end of a run, their last requests are sent again,
+//! each with an extreme value in one field. The system may accept or refuse them. Their effect is unknown, so
+//! neither checkers nor invariants see them.
 
 use std::time::Duration;
 

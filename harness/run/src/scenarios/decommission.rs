@@ -1,7 +1,8 @@
-//! `decommission`: nodes are removed while clients continue, and switched off. The others must serve the clients, and have all data.
+//! `decommission`: nodes are removed while clients continue, and switched off. The others must serve the
+//! clients, and have all data.
 //!
-//! Half of the time the removed nodes restart first, and must not come back as members. An eventually consistent system gets its
-//! settle time to move their data.
+//! Half of the time the removed nodes restart first, and must not come back as members. An eventually
+//! consistent system gets its settle time to move their data.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! `failover`: the leader and as many other nodes as the system tolerates are killed, and the final reads are repeated.
+//! `failover`: the leader and as many other nodes as the system tolerates are killed, and the final reads are
+//! repeated.
 //!
 //! A cluster that has left a replica behind looks healthy to its clients, and stops at the next failure.
 

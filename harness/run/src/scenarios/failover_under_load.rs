@@ -1,4 +1,5 @@
-//! `failover-under-load`: nodes are killed while clients continue, and stay down. The others must serve the clients, and recover.
+//! `failover-under-load`: nodes are killed while clients continue, and stay down. The others must serve the
+//! clients, and recover.
 //!
 //! A restarted node often repairs problems that the others could not. So only this scenario reveals a system
 //! that waits forever for a dead node. Each round uses other nodes and other moments.
@@ -39,8 +40,8 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     Ok(())
 }
 
-/// Injects faults of the network while the killed nodes stay down, and heals only these. No process restarts, since
-/// that would set its timers again.
+/// Injects faults of the network while the killed nodes stay down, and heals only these. No process restarts,
+/// since that would set its timers again.
 fn disturb(run: &mut Interpreter<'_>, killed: &[NodeId], rng: &mut Rng) -> Step {
     let kinds = vec![FaultKind::Partition, FaultKind::Isolate, FaultKind::Loss];
     let interval = Some(Duration::from_millis(rng.random_range(200..=1200)));
@@ -60,8 +61,9 @@ fn disturb(run: &mut Interpreter<'_>, killed: &[NodeId], rng: &mut Rng) -> Step 
     run.await_service(&format!("{}, and later faults were healed", after(killed)))
 }
 
-/// Kills one node, and then more while the system reacts. Half of the time the first one returns, and is killed again while
-/// it catches up. The other nodes at most restart, so the system must be able to continue with them.
+/// Kills one node, and then more while the system reacts. Half of the time the first one returns, and is
+/// killed again while it catches up. The other nodes at most restart, so the system must be able to continue
+/// with them.
 fn kill_one_by_one(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Vec<NodeId>> {
     run.scenario.trigger = Some(Trigger::default());
     run.run_clients(WARM_UP)?;
@@ -98,7 +100,8 @@ fn kill_one_by_one(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Vec<NodeId>
     Ok(killed)
 }
 
-/// Runs the clients until one of the next unusual probes, or a little longer. Returns the node that emitted it.
+/// Runs the clients until one of the next unusual probes, or a little longer. Returns the node that emitted
+/// it.
 fn await_unusual_probe(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Option<NodeId>> {
     arm_trigger(run, rng.random_range(1..=6));
     run.run_clients_until(LONGEST_GAP, &|run| run.scenario.trigger.as_ref().is_some_and(Trigger::has_fired))?;

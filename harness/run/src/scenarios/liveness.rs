@@ -1,4 +1,5 @@
-//! `liveness` and `every-node-serves`: clients continue without faults, and a system that has recovered must serve them.
+//! `liveness` and `every-node-serves`: clients continue without faults, and a system that has recovered must
+//! serve them.
 
 use std::time::Duration;
 

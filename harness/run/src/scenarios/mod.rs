@@ -130,7 +130,8 @@ pub(crate) struct ScenarioState {
     pub(crate) last_requests: std::collections::BTreeMap<String, rashomon_core::rpc::Body>,
 }
 
-/// Runs the scenarios of the plan that belong to this stage. None runs after a check has failed, or the run has ended early.
+/// Runs the scenarios of the plan that belong to this stage. None runs after a check has failed, or the run
+/// has ended early.
 pub(crate) fn run(run: &mut Interpreter<'_>, now: Stage) -> Step {
     for scenario in run.plan.scenarios.iter().copied().filter(|scenario| stage(*scenario) == now) {
         let (name, record) = (scenario.name(), &run.record);

@@ -1,4 +1,5 @@
-//! `outage`: up to a majority of the nodes are killed while clients continue. The others must answer every request that they got.
+//! `outage`: up to a majority of the nodes are killed while clients continue. The others must answer every
+//! request that they got.
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;

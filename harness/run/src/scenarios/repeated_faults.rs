@@ -1,4 +1,5 @@
-//! `repeated-faults`: the system recovers without clients, and then the faults return for a moment, several times.
+//! `repeated-faults`: the system recovers without clients, and then the faults return for a moment, several
+//! times.
 //!
 //! The next request or fault often frees a stuck node. So a stuck node is visible only when the faults end,
 //! and once per run is too rare. In every fourth round, clients also pause during the faults.

@@ -137,7 +137,8 @@ mod tests {
 
     use super::*;
 
-    /// Checks writes, each with the milliseconds at which it began and ended. The check begins at 1000. Node 1 answers.
+    /// Checks writes, each with the milliseconds at which it began and ended. The check begins at 1000. Node
+    /// 1 answers.
     fn problem(writes: impl IntoIterator<Item = (u64, u64, Kind)>) -> Option<String> {
         observed(NodeId(1), writes).problem()
     }

@@ -1,6 +1,7 @@
 //! `shrink-and-grow`: all nodes but one leave and join again, and the final reads are repeated.
 //!
-//! In between all nodes restart. The system must then refuse to remove its last member, and to add a node that does not exist.
+//! In between all nodes restart. The system must then refuse to remove its last member, and to add a node
+//! that does not exist.
 
 use std::time::Duration;
 

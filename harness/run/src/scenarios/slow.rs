@@ -1,7 +1,8 @@
-//! `slow-network` and `slow-disks`: one client must be served while every message, or every sync, takes longer.
+//! `slow-network` and `slow-disks`: one client must be served while every message, or every sync, takes
+//! longer.
 //!
-//! A system that gives up a round before the answers can arrive never finishes one. With slow disks a step can outlast a lease or a
-//! timeout, while heartbeats go on.
+//! A system that gives up a round before the answers can arrive never finishes one. With slow disks a step
+//! can outlast a lease or a timeout, while heartbeats go on.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use rashomon_core::{Disruption, Fault, FaultKind, Link, Rng, Target};
 use super::service::SERVED;
 use crate::interpreter::{Interpreter, Step};
 
-/// The time to recover from a restart with slow links or disks. A new leader may need a round trip for each part of a long log.
+/// The time to recover from a restart with slow links or disks. A new leader may need a round trip for each
+/// part of a long log.
 const SLOW_RECOVERY: Duration = Duration::from_mins(1);
 /// Multiplier of the client timeout while disks are slow.
 const TIMEOUT_FACTOR: u32 = 5;
@@ -41,7 +43,8 @@ pub(super) fn disks(run: &mut Interpreter<'_>, sync: Duration, rng: &mut Rng) ->
 
 /// Lets one client continue until it is served. Clients that compete would need longer than their time limit.
 ///
-/// Half of the time all nodes restart first, so that they must also elect a leader and recover under the fault.
+/// Half of the time all nodes restart first, so that they must also elect a leader and recover under the
+/// fault.
 fn serve_one_client(run: &mut Interpreter<'_>, factor: u32, after: &str, rng: &mut Rng) -> Step {
     let mut grace = run.grace();
     if run.plan.system.durable && rng.random_bool(0.5) {

@@ -1,8 +1,8 @@
 //! Schedules: a run as a list of operations, faults and messages with their times.
 //!
-//! A plan says how to make random decisions; a schedule contains their results. In simulation it determines the whole
-//! run, so it can be shortened and repeated exactly. Against real processes only its faults can be repeated at their
-//! times.
+//! A plan says how to make random decisions; a schedule contains their results. In simulation it determines
+//! the whole run, so it can be shortened and repeated exactly. Against real processes only its faults can be
+//! repeated at their times.
 
 mod clients;
 mod file;
@@ -27,11 +27,11 @@ const MARGIN: Duration = Duration::from_millis(1);
 /// A run as explicit lists of operations, faults and messages.
 #[derive(Clone, Debug)]
 pub struct Schedule {
-    /// The system, its size, the seed and the time limit. Its nemesis contains the recorded faults. Its rate and
-    /// number of clients are those of the original run, and matter only against real processes.
+    /// The system, its size, the seed and the time limit. Its nemesis contains the recorded faults. Its rate
+    /// and number of clients are those of the original run, and matter only against real processes.
     pub plan: Plan,
-    /// Whether operations are drawn from the seed, instead of listed. The run then ends like any other, with scenarios and final
-    /// reads, and its faults may be drawn as well.
+    /// Whether operations are drawn from the seed, instead of listed. The run then ends like any other, with
+    /// scenarios and final reads, and its faults may be drawn as well.
     pub generated: bool,
     /// The operations of clients, in order of time.
     pub ops: Vec<ScheduledOp>,
@@ -55,7 +55,8 @@ pub struct ScheduledOp {
 }
 
 impl Schedule {
-    /// The schedule of a finished run of `plan`. Final reads are operations like the others, and a failover is a fault.
+    /// The schedule of a finished run of `plan`. Final reads are operations like the others, and a failover
+    /// is a fault.
     pub fn of(plan: &Plan, history: &History, entries: &[ScheduleEntry]) -> Schedule {
         let names = crate::registry::workload(&plan.workload).map_or(&[][..], |workload| workload.ops);
         let invokes = history.ops().iter().filter(|op| op.kind == Kind::Invoke);

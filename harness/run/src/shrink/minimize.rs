@@ -1,7 +1,7 @@
 //! Delta debugging: finds a minimal failing part of a list.
 //!
-//! After Zeller and Hildebrandt, *Simplifying and Isolating Failure-Inducing Input* (2002), in the variant that only
-//! removes: large pieces first, then smaller ones, then single items until each one is needed.
+//! After Zeller and Hildebrandt, *Simplifying and Isolating Failure-Inducing Input* (2002), in the variant
+//! that only removes: large pieces first, then smaller ones, then single items until each one is needed.
 
 /// Runs a number of candidates and returns the first that still fails.
 pub(super) type First<'a, T> = &'a dyn Fn(usize, &(dyn Fn(usize) -> Vec<T> + Sync)) -> Option<usize>;

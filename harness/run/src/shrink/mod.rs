@@ -1,12 +1,14 @@
 //! Shrinks a failing run to a minimal one that fails in the same way.
 //!
-//! The run becomes a [`Schedule`] of its faults and operations. Each attempt removes or simplifies something and runs
-//! the rest again. If the same checker still finds an anomaly of the same name, the simpler run replaces the old one.
-//! Attempts remove whole faults first, then clients and operations, then nodes and links of the remaining faults,
-//! idle time between events, and finally the effects of faults on single messages: see `shrink/passes`.
+//! The run becomes a [`Schedule`] of its faults and operations. Each attempt removes or simplifies something
+//! and runs the rest again. If the same checker still finds an anomaly of the same name, the simpler run
+//! replaces the old one. Attempts remove whole faults first, then clients and operations, then nodes and
+//! links of the remaining faults, idle time between events, and finally the effects of faults on single
+//! messages: see `shrink/passes`.
 //!
-//! The result depends only on the run and the number of attempts. Attempts run in parallel, but the first one in
-//! order that fails is used, whichever ends first. The time limit is real time, so a faster machine shrinks further.
+//! The result depends only on the run and the number of attempts. Attempts run in parallel, but the first one
+//! in order that fails is used, whichever ends first. The time limit is real time, so a faster machine
+//! shrinks further.
 //!
 //! All this needs a simulation. [`live`] shrinks runs of real processes.
 

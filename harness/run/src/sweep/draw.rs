@@ -21,7 +21,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(15);
 
 /// The drawn plan of a seed.
 ///
-/// In a run that is shorter than usual, faults follow each other faster, and those that would not fit are left out.
+/// In a run that is shorter than usual, faults follow each other faster, and those that would not fit are
+/// left out.
 pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFile {
     let mut rng = Seed(seed).split("swarm").rng();
     let profile = Profile::of(seed);
@@ -97,7 +98,8 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
     }
 }
 
-/// Late messages matter if something has changed meanwhile. So they come with faults that change leaders, processes and members.
+/// Late messages matter if something has changed meanwhile. So they come with faults that change leaders,
+/// processes and members.
 fn kinds_with_delayed_messages(seed: u64, profile: &Profile) -> Vec<FaultKind> {
     use FaultKind::{Duplicate, Isolate, Kill, Membership, Partition, Pause, PowerOff, Reorder, Restart};
     let mut rng = Seed(seed).split("stragglers").rng();

@@ -1,7 +1,8 @@
 //! Some profiles go beyond the usual sizes.
 //!
-//! A usual run is short and small, so it never fills a message or overflows a counter, and its faults end before the longest
-//! backoff. Each of these seeds makes one thing large, since all at once would take too long to simulate.
+//! A usual run is short and small, so it never fills a message or overflows a counter, and its faults end
+//! before the longest backoff. Each of these seeds makes one thing large, since all at once would take too
+//! long to simulate.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -65,7 +66,8 @@ fn set_times(drawn: &mut PlanFile, time_limit: Duration, interval: Option<Durati
     }
 }
 
-/// Raises some options above their range. The system must refuse to start with such a value, or else work with it.
+/// Raises some options above their range. The system must refuse to start with such a value, or else work
+/// with it.
 fn with_large_counts(mut drawn: PlanFile, system: &System, rng: &mut Rng) -> PlanFile {
     // An option with one value is part of what the system promises, as the size of a quorum is.
     let counts =

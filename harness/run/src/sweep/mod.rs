@@ -48,7 +48,8 @@ pub struct Sweep {
     pub failures: Vec<FailedSeed>,
 }
 
-/// Gets the verdict on each seed from `run`, `jobs` at a time. No seed is begun after the first failure that `is_last`.
+/// Gets the verdict on each seed from `run`, `jobs` at a time. No seed is begun after the first failure that
+/// `is_last`.
 pub fn sweep(
     seeds: impl Iterator<Item = u64> + Send,
     jobs: usize,
@@ -93,7 +94,8 @@ pub fn not_run(plan: &Plan, reason: String) -> RunVerdict {
     }
 }
 
-/// Whether a run is unknown only because it proves nothing, as when a fault that its seed drew never took effect.
+/// Whether a run is unknown only because it proves nothing, as when a fault that its seed drew never took
+/// effect.
 pub fn is_vacuous(verdict: &RunVerdict) -> bool {
     let mut causes = verdict
         .checkers

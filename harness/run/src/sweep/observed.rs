@@ -1,6 +1,7 @@
 //! Applies a profile to a system that is observed from outside.
 //!
-//! A real run takes as long as a thousand simulated ones. So it has more kinds of fault, and a closed loop times them.
+//! A real run takes as long as a thousand simulated ones. So it has more kinds of fault, and a closed loop
+//! times them.
 
 use std::num::NonZeroU64;
 use std::time::Duration;

@@ -1,6 +1,7 @@
 //! The kinds of run in a sweep, and how often each is drawn.
 //!
-//! A hash of the seed selects the profile. So every range of seeds, and every shard of a sweep, gets the same share of each.
+//! A hash of the seed selects the profile. So every range of seeds, and every shard of a sweep, gets the same
+//! share of each.
 
 use rand::seq::IndexedRandom;
 use rashomon_core::Seed;

@@ -1,10 +1,12 @@
 //! Decides the verdict on a run.
 //!
-//! Worlds and the interpreter record facts and excuse nothing. [`decide`] is a pure function of those facts, the
-//! guarantees of the system and the results of the checkers. Each exit of a program and each missed deadline is:
+//! Worlds and the interpreter record facts and excuse nothing. [`decide`] is a pure function of those facts,
+//! the guarantees of the system and the results of the checkers. Each exit of a program and each missed
+//! deadline is:
 //!
 //! - *allowed*, if an excuse covers it completely;
-//! - *inconclusive*, if a fault or a starved machine may explain it. A second run, the experiment, then tests that;
+//! - *inconclusive*, if a fault or a starved machine may explain it. A second run, the experiment, then tests
+//!   that;
 //! - a *violation* in every other case.
 
 mod observation;
@@ -47,7 +49,8 @@ impl Guarantees {
     }
 }
 
-/// The verdict on a run. `experiment` is the verdict on its repetition without the suspected causes of its failures.
+/// The verdict on a run. `experiment` is the verdict on its repetition without the suspected causes of its
+/// failures.
 pub(crate) fn decide(
     mut checkers: Vec<Verdict>,
     mut record: Record,

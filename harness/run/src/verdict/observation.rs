@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use rashomon_core::{Anomaly, Class, FaultId, FaultKind, NodeId, ProcessExit, Time};
 
-/// A failure that an excuse may cover. Safety violations and malformed replies never have an excuse, so they are not
-/// represented here.
+/// A failure that an excuse may cover. Safety violations and malformed replies never have an excuse, so they
+/// are not represented here.
 #[derive(Clone, Debug)]
 pub(crate) struct Observation {
     /// The row of the verdict to which the failure belongs.

@@ -2,8 +2,9 @@
 //!
 //! `cargo run --release -p rashomon-sim --example speed`
 //!
-//! A *step* is one input of a state machine: a start, a message, a timer or a request, with all its effects. The system
-//! does almost nothing, so this measures the world alone. `rashomon sim` shows the speed of whole runs.
+//! A *step* is one input of a state machine: a start, a message, a timer or a request, with all its effects.
+//! The system does almost nothing, so this measures the world alone. `rashomon sim` shows the speed of whole
+//! runs.
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 mod token;

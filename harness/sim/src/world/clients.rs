@@ -1,7 +1,7 @@
 //! The clients. Each open call is an [`Attempts`] with at most one request in progress.
 //!
-//! The outcome rules are the core's. A dead process refuses a request at once. A request in progress when its process dies,
-//! or not answered in time, has an unknown outcome, and a late answer is ignored.
+//! The outcome rules are the core's. A dead process refuses a request at once. A request in progress when its
+//! process dies, or not answered in time, has an unknown outcome, and a late answer is ignored.
 //!
 //! The switch can deliver a request twice, as if a proxy had repeated it. Such a proxy forwards the first
 //! success, or an indeterminate error. It forwards a refusal only if every copy was refused. Otherwise the
@@ -112,7 +112,8 @@ impl SimWorld {
         let (latency, seed) = (self.config.timing.client, self.seeds.client.split_number(2 * attempt));
         let fate = self.route(link, &mut arrivals, |_, copy| latency.draw(seed_of_copy(seed, copy)));
         if !self.clients.policy.sessions {
-            // The connection removes duplicates, as TCP does. Only a client that retries sends a request twice.
+            // The connection removes duplicates, as TCP does. Only a client that retries sends a request
+            // twice.
             arrivals.truncate(1);
         }
         let host = &mut self.hosts[usize::from(node.0) - 1];
@@ -184,7 +185,8 @@ impl SimWorld {
         }
     }
 
-    /// A node answers a ticket. The answer is ignored if the client has given up, or has the answer to another copy.
+    /// A node answers a ticket. The answer is ignored if the client has given up, or has the answer to
+    /// another copy.
     pub(super) fn reply(
         &mut self,
         node: NodeId,

@@ -69,8 +69,8 @@ struct Seeds {
 
 /// A cluster in virtual time.
 ///
-/// Everything happens in [`poll`](World::poll), which stops as soon as there is an event to return. So its caller sees every
-/// probe before any node gets its next input.
+/// Everything happens in [`poll`](World::poll), which stops as soon as there is an event to return. So its
+/// caller sees every probe before any node gets its next input.
 pub struct SimWorld {
     system: AnySystem,
     config: Config,
@@ -96,7 +96,8 @@ pub struct SimWorld {
 }
 
 impl SimWorld {
-    /// Starts every node at time zero. Returns an error if the configuration is invalid or a node does not start.
+    /// Starts every node at time zero. Returns an error if the configuration is invalid or a node does not
+    /// start.
     pub fn start(system: &AnySystem, config: Config) -> Result<SimWorld, WorldError> {
         let invalid = |reason: String| WorldError::Io {
             context: "starting the cluster".to_owned(),
@@ -159,7 +160,8 @@ impl SimWorld {
         }
     }
 
-    /// Removes and returns the traced events so far. The trace is empty unless the configuration asks for one.
+    /// Removes and returns the traced events so far. The trace is empty unless the configuration asks for
+    /// one.
     pub fn take_trace(&mut self) -> Trace {
         self.tracer.take()
     }

@@ -11,7 +11,8 @@ use crate::config::{Config, Override};
 use crate::host::{Envelope, Input};
 use crate::trace;
 
-/// The size that the switch assumes for every message. So a run is the same whether messages are encoded or not.
+/// The size that the switch assumes for every message. So a run is the same whether messages are encoded or
+/// not.
 const TYPICAL_BYTES: usize = 256;
 /// Names the faults that affected a message, for traces.
 pub(super) fn fate_names(config: &Config, link: Link, fate: &Fate) -> Vec<String> {

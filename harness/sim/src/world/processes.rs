@@ -112,8 +112,8 @@ impl SimWorld {
         }
     }
 
-    /// A process continues after a pause: it handles the inputs that waited and fires the timers that are late. On a real
-    /// machine either may come first, so the seed decides.
+    /// A process continues after a pause: it handles the inputs that waited and fires the timers that are
+    /// late. On a real machine either may come first, so the seed decides.
     pub(super) fn resume(&mut self, node: NodeId) {
         let at = self.now;
         self.tracer.record(at, || TraceEvent::Resumed { at, node });

@@ -20,7 +20,8 @@ fn on(links: &[Link], rule: LinkRule) -> Disruption {
     Disruption::Links { kind: FaultKind::Isolate, links: links.to_vec(), rule }
 }
 
-/// The system promises to remember sessions, though it executes every request that arrives. Clients make one attempt.
+/// The system promises to remember sessions, though it executes every request that arrives. Clients make one
+/// attempt.
 fn with_sessions(seed: u64) -> Config {
     let config = Config::new(3, Seed(seed));
     let policy = Policy { attempt: config.policy.deadline, ..config.policy };

@@ -92,8 +92,8 @@ fn a_wiped_node_returns_without_its_log() {
     assert_eq!(cluster.values(1), [2]);
 }
 
-/// Writes to n1 while its disk is slow, and injects a fault before the record is durable. Returns the log afterwards, the lost
-/// bytes and the outcome of the write.
+/// Writes to n1 while its disk is slow, and injects a fault before the record is durable. Returns the log
+/// afterwards, the lost bytes and the outcome of the write.
 fn interrupted(seed: u64, request: &str, fault: &Disruption) -> (Vec<u64>, u64, Outcome) {
     let mut cluster = cluster(seed);
     cluster.ok(1, json!({"type": "write", "value": 1}));

@@ -51,7 +51,8 @@ pub(super) fn complete(
     Ok(())
 }
 
-/// Whether all operations name process 0 and complete, although they overlap. Jepsen's own tests have such histories.
+/// Whether all operations name process 0 and complete, although they overlap. Jepsen's own tests have such
+/// histories.
 fn is_one_process_for_all(entries: &[Entry]) -> bool {
     let begins = |entry: &Entry| entry.op.kind == Kind::Invoke;
     entries.iter().all(|entry| entry.process == ProcessField::Known && entry.op.process == Process::Client(0))
@@ -76,7 +77,8 @@ fn number_named_processes(entries: &mut [Entry], notes: &mut Vec<String>) {
     notes.push("processes with names were numbered in the order of their names".to_owned());
 }
 
-/// Gives an invocation a free process, and a completion that of the first open op like it. Returns the number of processes.
+/// Gives an invocation a free process, and a completion that of the first open op like it. Returns the number
+/// of processes.
 fn assign_processes(entries: &mut [Entry]) -> Result<usize, HistoryError> {
     let mut open: Vec<Option<(String, Value)>> = Vec::new();
     for Entry { op, line, .. } in entries.iter_mut().filter(|entry| entry.is_client()) {
@@ -101,8 +103,9 @@ fn assign_processes(entries: &mut [Entry]) -> Result<usize, HistoryError> {
     Ok(open.len())
 }
 
-/// Adds missing invocations, and returns their number. Each is as early as its process allows, so nothing is claimed about
-/// real time that the file does not say. Only a final read is known to begin after the operations before it.
+/// Adds missing invocations, and returns their number. Each is as early as its process allows, so nothing is
+/// claimed about real time that the file does not say. Only a final read is known to begin after the
+/// operations before it.
 fn add_invocations(entries: &mut Vec<Entry>, has_invocations: bool) -> usize {
     let mut last: BTreeMap<Process, usize> = BTreeMap::new();
     let mut added: Vec<(usize, Entry)> = Vec::new();

@@ -1,7 +1,7 @@
 //! Jepsen's histories: in EDN, in JSON, and as lines of text.
 //!
-//! Each format is parsed into [`Entry`] values. What a file leaves out, such as processes, invocations or keys, is then
-//! inferred from all entries together, and a note says so.
+//! Each format is parsed into [`Entry`] values. What a file leaves out, such as processes, invocations or
+//! keys, is then inferred from all entries together, and a note says so.
 
 mod op;
 mod text;

@@ -266,12 +266,15 @@ pub(super) fn text_of(value: &Value) -> String {
     }
 }
 
-/// The value of an op, with the fields that Jepsen's workloads write beside it and their checkers need. Removes these
-/// from `fields`:
+/// The value of an op, with the fields that Jepsen's workloads write beside it and their checkers need.
+/// Removes these from `fields`:
 ///
-/// - `position` and `link`, of a register whose operations follow each other: an object of `value`, `position`, `link`;
-/// - `seek-to-beginning?`, of an assignment of logs to a consumer: an object of `keys` and `seek-to-beginning`;
-/// - `rebalance-log`: the keys that were taken from a consumer or given to it, as a micro-op `["rebalance", keys]`.
+/// - `position` and `link`, of a register whose operations follow each other: an object of `value`,
+///   `position`, `link`;
+/// - `seek-to-beginning?`, of an assignment of logs to a consumer: an object of `keys` and
+///   `seek-to-beginning`;
+/// - `rebalance-log`: the keys that were taken from a consumer or given to it, as a micro-op
+///   `["rebalance", keys]`.
 fn merge_extra_fields(value: Value, f: &str, fields: &mut Map<String, Value>) -> Value {
     let mut take =
         |name: &str| fields.remove(name).filter(|value| !matches!(value, Value::Null | Value::Bool(false)));

@@ -1,4 +1,5 @@
-//! Ops as lines of text, `process type f value error`: alone in `history.txt`, and among other lines in a log.
+//! Ops as lines of text, `process type f value error`: alone in `history.txt`, and among other lines in a
+//! log.
 
 use std::io::BufRead;
 

@@ -77,8 +77,8 @@ pub(super) fn interpret(entries: &mut [Entry], format: Format, notes: &mut Vec<S
     }
 }
 
-/// Marks the final reads of a set or counter, if it ends as Maelstrom's tests do: each process that has not crashed reads
-/// after the last update. Returns whether it does.
+/// Marks the final reads of a set or counter, if it ends as Maelstrom's tests do: each process that has not
+/// crashed reads after the last update. Returns whether it does.
 fn infer_final_reads(entries: &mut [&mut Entry]) -> bool {
     let update = entries.iter().rposition(|entry| entry.op.f != "read");
     let Some(update) = update.filter(|last| matches!(entries[*last].op.f.as_str(), "add" | "broadcast"))
@@ -130,7 +130,8 @@ fn split_keys(entries: &mut [&mut Entry]) -> bool {
     any
 }
 
-/// Whether every read is invoked with `[key nil]`; without reads, whether every cas is invoked with `[key [from to]]`.
+/// Whether every read is invoked with `[key nil]`; without reads, whether every cas is invoked with
+/// `[key [from to]]`.
 fn has_untagged_pairs(entries: &[&mut Entry]) -> bool {
     let invoked = |f: &'static str| {
         entries.iter().map(|entry| &entry.op).filter(move |op| op.kind == Kind::Invoke && op.f == f)

@@ -19,11 +19,11 @@ const MAX_POINTS: usize = 16_000;
 pub(crate) struct Latency {
     /// The width of a bucket, in microseconds.
     width: u64,
-    /// p50, p95, p99 and max of the successful operations that ended in the bucket, in microseconds; null if there were
-    /// none.
+    /// p50, p95, p99 and max of the successful operations that ended in the bucket, in microseconds; null if
+    /// there were none.
     quantiles: [Vec<Option<u64>>; 4],
-    /// For `ok`, `fail` and `info`, four numbers for each point: start, latency, index of the operation, and the number
-    /// of operations that the point represents.
+    /// For `ok`, `fail` and `info`, four numbers for each point: start, latency, index of the operation, and
+    /// the number of operations that the point represents.
     points: [Vec<u64>; 3],
     /// Operations that the points represent.
     ended: u64,

@@ -1,8 +1,8 @@
 //! The data for the scripts. Its size is limited, however long the history is.
 //!
-//! Up to [`detail::MAX`] operations are listed one by one: those of the anomaly, those near it, those with an unknown
-//! outcome, and those near the start or end of a fault. The others are only counted. Rates and quantiles are exact and include
-//! all operations; the points of latencies are thinned by a fine grid.
+//! Up to [`detail::MAX`] operations are listed one by one: those of the anomaly, those near it, those with an
+//! unknown outcome, and those near the start or end of a fault. The others are only counted. Rates and
+//! quantiles are exact and include all operations; the points of latencies are thinned by a fine grid.
 
 mod operations;
 
@@ -122,8 +122,8 @@ impl Data {
     /// The data as JSON for a script element: without `<`, so that no text can end the element.
     pub(crate) fn json(&self) -> String {
         let text = serde_json::to_string(self).expect("strings, numbers and lists always become JSON");
-        // JSON has these characters only in strings, where the escapes mean the same. Older browsers reject the line
-        // separators in scripts.
+        // JSON has these characters only in strings, where the escapes mean the same. Older browsers reject
+        // the line separators in scripts.
         text.replace('<', "\\u003c").replace('\u{2028}', "\\u2028").replace('\u{2029}', "\\u2029")
     }
 }

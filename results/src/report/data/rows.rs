@@ -8,7 +8,8 @@ use serde::Serialize;
 /// Maximum number of rows drawn.
 const MAX: usize = 64;
 
-/// A row: one client thread. If an operation ends with an unknown outcome, the thread continues as a new process.
+/// A row: one client thread. If an operation ends with an unknown outcome, the thread continues as a new
+/// process.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     /// The first process of the thread.
@@ -41,8 +42,8 @@ impl Rows {
 /// The first and the last index of a process.
 type Range = (u64, u64);
 
-/// Assigns processes to rows: by thread if the number of threads is known, otherwise to any free row. The rows of the
-/// operations in `core` are always drawn.
+/// Assigns processes to rows: by thread if the number of threads is known, otherwise to any free row. The
+/// rows of the operations in `core` are always drawn.
 pub(crate) fn assign<'a>(
     history: &History,
     threads: Option<u64>,
@@ -102,8 +103,8 @@ pub(crate) fn assign<'a>(
     Rows { drawn: rows, of, hidden: (all.len() - kept.len()) as u64 }
 }
 
-/// The processes of a thread have numbers that differ by multiples of the number of threads. `None` if two processes of
-/// one thread overlap: then the number of threads is wrong.
+/// The processes of a thread have numbers that differ by multiples of the number of threads. `None` if two
+/// processes of one thread overlap: then the number of threads is wrong.
 fn by_thread(ranges: &BTreeMap<u64, Range>, threads: u64) -> Option<BTreeMap<u64, usize>> {
     let mut last: BTreeMap<u64, u64> = BTreeMap::new();
     let mut of = BTreeMap::new();

@@ -214,8 +214,9 @@ fn nodes(events: &[&TraceEvent]) -> Vec<NodeId> {
     nodes.into_iter().take(NODES).collect()
 }
 
-/// The clients that have a lane, and how many have none. Clients whose operations show the anomaly come first, then the
-/// most recent. If the run is not minimal, the others only get the space that the nodes leave.
+/// The clients that have a lane, and how many have none. Clients whose operations show the anomaly come
+/// first, then the most recent. If the run is not minimal, the others only get the space that the nodes
+/// leave.
 fn clients(pairs: &[Pair<'_>], core: &BTreeSet<u64>, is_minimal: bool, nodes: usize) -> (Vec<u64>, u64) {
     let mut clients: Vec<(bool, u64, u64)> = Vec::new();
     for (invoke, _) in pairs.iter().rev() {

@@ -110,7 +110,8 @@ impl Plot {
         Plot { layout: layout(&points, diagram.lanes.len()), arrows, marks, bars, lines }
     }
 
-    /// How far the label of an arrow must stay away from a lane, so that it clears the labels on the lane just above.
+    /// How far the label of an arrow must stay away from a lane, so that it clears the labels on the lane
+    /// just above.
     fn clearance(&self, diagram: &Diagram, lane: usize, y: f64) -> f64 {
         let is_above = |(mark, point): &(&Mark, &usize)| {
             let distance = y - self.y(**point);

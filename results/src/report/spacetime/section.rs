@@ -132,8 +132,8 @@ fn list(class: &str, entries: &[Entry]) -> Markup {
     }
 }
 
-/// Faults, then single messages that the network changed, then operations, and last the anomaly. In a minimal run the
-/// failure needs each of them; otherwise only the operations that show the anomaly are listed.
+/// Faults, then single messages that the network changed, then operations, and last the anomaly. In a minimal
+/// run the failure needs each of them; otherwise only the operations that show the anomaly are listed.
 fn causes(diagram: &Diagram, trace: &Trace, spans: &[FaultSpan], is_minimal: bool) -> Vec<Entry> {
     let faults = spans.iter().filter(|span| span.was_injected() && span.from <= diagram.end);
     let fault = |span: &FaultSpan| {

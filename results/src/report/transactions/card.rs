@@ -29,8 +29,8 @@ pub(crate) struct Line {
 }
 
 impl Card {
-    /// The transaction with this invocation, if the history has it. `is_marked` gets the number and the parts of each
-    /// micro-operation. Lines have at most `width` characters.
+    /// The transaction with this invocation, if the history has it. `is_marked` gets the number and the parts
+    /// of each micro-operation. Lines have at most `width` characters.
     pub(crate) fn find(
         history: &History,
         invoke: u64,
@@ -94,7 +94,8 @@ fn micro_ops<'a>((invoke, completion): Pair<'a>) -> Option<Vec<&'a [Value]>> {
     parts(ended.unwrap_or(invoke))
 }
 
-/// A micro-operation in short: `append x 3`, `r x [… 4 5 6]`. A long list is cut at its start, since reads differ at the end.
+/// A micro-operation in short: `append x 3`, `r x [… 4 5 6]`. A long list is cut at its start, since reads
+/// differ at the end.
 fn text(parts: &[Value], width: usize) -> String {
     let mut words: Vec<String> = Vec::new();
     for (number, part) in parts.iter().enumerate() {

@@ -153,8 +153,8 @@ fn transaction(member: &Member, number: Option<usize>, cycle: &Cycle, history: &
     }
 }
 
-/// Adds a box beside the ring for each transaction that is outside the cycle and explains the order of two writes. Returns
-/// the lines from all such transactions to the arrows.
+/// Adds a box beside the ring for each transaction that is outside the cycle and explains the order of two
+/// writes. Returns the lines from all such transactions to the arrows.
 fn read_lines(
     cycle: &Cycle,
     history: &History,
@@ -211,8 +211,8 @@ fn size(content: &Content) -> (f64, f64) {
 
 /// The centres of boxes of these sizes on a ring.
 ///
-/// Two boxes stand side by side. Otherwise one is at the top, pairs follow to the right and left of an ellipse, and the last
-/// box of an even number is at the bottom.
+/// Two boxes stand side by side. Otherwise one is at the top, pairs follow to the right and left of an
+/// ellipse, and the last box of an even number is at the bottom.
 fn centres(sizes: &[(f64, f64)]) -> Vec<Point> {
     let count = sizes.len();
     let widest = sizes.iter().map(|size| size.0).fold(0.0, f64::max);

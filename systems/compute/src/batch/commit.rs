@@ -1,7 +1,8 @@
 //! The commit coordinator: exactly one attempt puts its files into each partition of the output.
 //!
-//! A permission is a file in the store, and a commit is a transaction that this file guards. So the master can take a
-//! permission back from a worker that it cannot reach: it deletes the file, and then looks whether the commit came first.
+//! A permission is a file in the store, and a commit is a transaction that this file guards. So the master
+//! can take a permission back from a worker that it cannot reach: it deletes the file, and then looks whether
+//! the commit came first.
 
 use rashomon_kit::EpochId;
 use rashomon_kit::files::{Answer, Change, from_lines};

@@ -1,7 +1,8 @@
-//! What [`mapreduce`](crate::mapreduce) and [`spark`](crate::spark) share, as Hadoop and Spark do: jobs and rows, the store, the
-//! worker that runs tasks, and the protocol that commits output.
+//! What [`mapreduce`](crate::mapreduce) and [`spark`](crate::spark) share, as Hadoop and Spark do: jobs and
+//! rows, the store, the worker that runs tasks, and the protocol that commits output.
 //!
-//! Each of the two has its own [`Scheduler`](cluster::Scheduler), which decides what runs where, and what must run again.
+//! Each of the two has its own [`Scheduler`](cluster::Scheduler), which decides what runs where, and what
+//! must run again.
 
 pub(crate) mod config;
 pub(crate) mod job;

@@ -250,7 +250,8 @@ impl Execution {
         format!("temporary/{}/{}/{file}", self.task.job, self.id)
     }
 
-    /// Moves the files from `first` on into the output, and records the commit, unless the permission was revoked.
+    /// Moves the files from `first` on into the output, and records the commit, unless the permission was
+    /// revoked.
     fn commit(&self, first: usize, machine: &mut Machine, cx: &mut Cx<'_>) {
         let Task { job, partition, name, .. } = self.task;
         let end = if cx.has(COMMIT_FILE_BY_FILE) { first + 1 } else { OUTPUT_FILES };

@@ -146,7 +146,8 @@ impl Requests {
         }
     }
 
-    /// Answers what a copy of the store at `revision` can answer. `stored` finds an app in it, and `list` lists a tenant.
+    /// Answers what a copy of the store at `revision` can answer. `stored` finds an app in it, and `list`
+    /// lists a tenant.
     pub(crate) fn answer<C: Chapter>(
         &mut self,
         revision: u64,

@@ -1,7 +1,9 @@
-//! Connections between an elected master and its peers. Like TCP, each delivers messages once and in order until it breaks.
+//! Connections between an elected master and its peers. Like TCP, each delivers messages once and in order
+//! until it breaks.
 //!
-//! The master opens them, so peers need no service that names the leader. The id of a connection begins with the master's
-//! epoch, and a peer accepts only rising ids. So once it has accepted a connection, nothing from an earlier one reaches it.
+//! The master opens them, so peers need no service that names the leader. The id of a connection begins with
+//! the master's epoch, and a peer accepts only rising ids. So once it has accepted a connection, nothing from
+//! an earlier one reaches it.
 
 use rand::RngExt;
 use rashomon_core::NodeId;
@@ -101,7 +103,8 @@ impl<C: Connected> Peers<C> {
         Vec::new()
     }
 
-    /// Pings the peers. Returns those whose connection has broken or could not be opened, and connects to them again.
+    /// Pings the peers. Returns those whose connection has broken or could not be opened, and connects to
+    /// them again.
     pub(crate) fn tick(&mut self, cx: &mut Cx<'_, C>) -> Vec<NodeId> {
         let mut broken = Vec::new();
         for end in &mut self.ends {
@@ -127,7 +130,8 @@ impl<C: Connected> Uplink<C> {
         self.0.as_ref().map(|end| end.channel.id())
     }
 
-    /// Accepts a connection, if the packet opens one with an id above `latest`. The caller must persist the new id.
+    /// Accepts a connection, if the packet opens one with an id above `latest`. The caller must persist the
+    /// new id.
     pub(crate) fn accept(
         &mut self,
         from: NodeId,

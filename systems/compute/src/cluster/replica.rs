@@ -59,7 +59,8 @@ impl Replica {
         self.carry_out(effects, cx);
     }
 
-    /// Begins a linearizable read. When it is confirmed, the store has all that was committed before this call.
+    /// Begins a linearizable read. When it is confirmed, the store has all that was committed before this
+    /// call.
     pub(crate) fn read<C: Chapter>(&mut self, nonce: u64, cx: &mut Cx<'_, C>) {
         let request = kv::Request { id: None, ask: Ask::Query(Query::Read { key: String::new() }) };
         let effects = cx.inner(|cx| self.raft.on_request(Ticket(nonce), raft::Request::Store(request), cx));

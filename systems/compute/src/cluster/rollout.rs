@@ -1,4 +1,5 @@
-//! Which replicas an app must start and stop. A framework of Mesos and an application master of YARN decide this alike.
+//! Which replicas an app must start and stop. A framework of Mesos and an application master of YARN decide
+//! this alike.
 
 use rashomon_core::NodeId;
 use rashomon_kit::worker::{Instance, Kind, State};

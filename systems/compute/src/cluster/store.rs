@@ -140,7 +140,8 @@ impl StateMachine for Store {
     type Command = Write;
     type Chunk = (u64, Vec<Entry>);
 
-    // The hashes are only for the invariants of Raft, which its own chapter checks. So they leave out the values.
+    // The hashes are only for the invariants of Raft, which its own chapter checks. So they leave out the
+    // values.
     fn hash(write: &Write, hasher: Hasher) -> Hasher {
         hasher.text(&write.key)
     }

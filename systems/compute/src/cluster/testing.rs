@@ -78,7 +78,8 @@ impl<S: Chapter + System<Protocol = ClusterProtocol<S>>> Cluster<S> {
             .collect()
     }
 
-    /// Checks that this node explains bad requests, and that neither they nor a late request change what runs.
+    /// Checks that this node explains bad requests, and that neither they nor a late request change what
+    /// runs.
     pub(crate) fn assert_refuses_bad_requests(mut self, node: u16) {
         self.apply(node, &json!({"replicas": 2}));
         self.run(15);

@@ -28,7 +28,8 @@ impl Sender {
         self.confirmed + self.queue.len() > self.limit
     }
 
-    /// The message to send, if there is something new. It has all unconfirmed elements, so it may overtake earlier ones.
+    /// The message to send, if there is something new. It has all unconfirmed elements, so it may overtake
+    /// earlier ones.
     ///
     /// A retry is sent even without credits, since the message with new ones may be lost.
     pub(super) fn flush(&mut self, from: usize, is_retry: bool) -> Option<Input> {

@@ -33,7 +33,8 @@ impl Gate {
         Gate { inputs: vec![input; channels], barrier: EpochId::default(), watermark: 0 }
     }
 
-    /// The next element for the operator: a record, a higher watermark, or a barrier that all channels have delivered.
+    /// The next element for the operator: a record, a higher watermark, or a barrier that all channels have
+    /// delivered.
     pub(super) fn next(&mut self, cx: &Cx<'_>) -> Option<Element> {
         loop {
             let mut open = self
@@ -62,7 +63,8 @@ impl Gate {
         }
     }
 
-    /// Returns true for the last barrier of a checkpoint. A later checkpoint ends the alignment of an aborted one.
+    /// Returns true for the last barrier of a checkpoint. A later checkpoint ends the alignment of an aborted
+    /// one.
     fn align(&mut self, channel: usize, barrier: EpochId) -> bool {
         if barrier > self.barrier {
             self.barrier = barrier;

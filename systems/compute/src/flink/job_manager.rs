@@ -82,7 +82,8 @@ impl JobManager {
 
     fn restart(&mut self, cx: &mut Cx<'_>) {
         self.state = State::Restarting;
-        // A checkpoint that is recorded after this read would commit output that the new execution produces again.
+        // A checkpoint that is recorded after this read would commit output that the new execution produces
+        // again.
         if !self.is_completing() {
             cx.probe(Probe::Restarting);
             self.store.read(LATEST.to_owned(), Call::Recover, cx);

@@ -18,7 +18,8 @@ struct KeyState {
 pub(super) struct Operator {
     /// In the order of their keys.
     keys: Vec<KeyState>,
-    /// As in Flink, it is in no checkpoint. So after a recovery, a record that would be late can open its window again.
+    /// As in Flink, it is in no checkpoint. So after a recovery, a record that would be late can open its
+    /// window again.
     watermark: u64,
     /// The open transaction of the sink: the output since the last snapshot.
     pub(super) output: String,

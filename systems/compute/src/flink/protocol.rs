@@ -105,7 +105,8 @@ pub enum Message {
     Ping {
         execution: EpochId,
     },
-    /// Repeats the execution of the ping. `process` is a random number that changes when the subtasks are lost.
+    /// Repeats the execution of the ping. `process` is a random number that changes when the subtasks are
+    /// lost.
     Pong {
         execution: EpochId,
         process: u64,
@@ -206,7 +207,8 @@ pub enum Probe {
     Triggered { checkpoint: EpochId },
     /// It gives up a checkpoint that takes too long.
     Aborted { checkpoint: EpochId },
-    /// It has recorded a checkpoint, whose splits were `read` so far, and whose state has `counted` so many records.
+    /// It has recorded a checkpoint, whose splits were `read` so far, and whose state has `counted` so many
+    /// records.
     Completed { checkpoint: EpochId, savepoint: bool, splits: usize, read: u64, counted: u64 },
     /// An operator has received all barriers of a checkpoint.
     Aligned { checkpoint: EpochId, subtask: usize },

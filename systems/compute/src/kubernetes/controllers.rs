@@ -18,7 +18,8 @@ const EXPECTATION_TIMEOUT: u32 = 20;
 
 type Pods<'a> = [Cached<'a, Pod>];
 
-/// The pods that were created and are not in the cache yet, each with its key and age. They count, or each pass would add more.
+/// The pods that were created and are not in the cache yet, each with its key and age. They count, or each
+/// pass would add more.
 #[derive(Default)]
 pub(super) struct Expectations(Vec<(String, Spec, u32)>);
 
@@ -84,7 +85,8 @@ impl Pass<'_> {
         }
     }
 
-    /// Shrinks the old replica sets as far as availability allows, and grows the new one as far as the surge allows.
+    /// Shrinks the old replica sets as far as availability allows, and grows the new one as far as the surge
+    /// allows.
     fn deployment(&mut self, spec: &Spec, cx: &mut Cx<'_>) {
         let Spec { app, replicas, version, .. } = *spec;
         let (surge, unavailable) = (replicas.div_ceil(4), replicas / 4);
@@ -128,7 +130,8 @@ impl Pass<'_> {
         }
     }
 
-    /// Creates a pod when all before it are ready. The store has one pod for each name, however old this cache is.
+    /// Creates a pod when all before it are ready. The store has one pod for each name, however old this
+    /// cache is.
     fn stateful_set(&mut self, spec: &Spec, cx: &mut Cx<'_>) {
         let Spec { app, tenant, replicas, version, .. } = *spec;
         let own = self.pods.iter().filter(|pod| owns(spec, &pod.template));
@@ -162,7 +165,8 @@ impl Pass<'_> {
         );
     }
 
-    /// Begins to delete the pods of unreachable nodes. They may still run, so they stay until their kubelet returns.
+    /// Begins to delete the pods of unreachable nodes. They may still run, so they stay until their kubelet
+    /// returns.
     fn evict(&mut self, nodes: &FailureDetector, cx: &Cx<'_>) {
         for pod in self.pods.iter().filter(|pod| matches!(pod.phase, State::Pending | State::Running)) {
             if pod.node.is_some_and(|node| !nodes.is_alive(node)) {

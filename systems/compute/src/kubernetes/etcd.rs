@@ -44,7 +44,8 @@ impl Node<Protocol> for Etcd {
         match message {
             Message::Raft(message) => self.replica.on_message(from, message, cx),
             _ if self.replica.epoch().is_none() => {}
-            // The condition is checked again when the write is applied. This only keeps repetitions out of the log.
+            // The condition is checked again when the write is applied. This only keeps repetitions out of
+            // the log.
             Message::Write(write) if self.replica.store().admits(&write) => self.replica.write(write, cx),
             Message::GetRevision { reader, nonce } => {
                 self.reads.push((nonce, from, reader));

@@ -1,4 +1,5 @@
-//! The client of the API servers in a manager or a kubelet: a watch fills a queue, from which a cache is updated.
+//! The client of the API servers in a manager or a kubelet: a watch fills a queue, from which a cache is
+//! updated.
 
 use std::collections::BTreeMap;
 

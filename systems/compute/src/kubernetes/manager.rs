@@ -24,7 +24,8 @@ const NODE_TIMEOUT: u32 = 14;
 
 pub(super) struct Manager {
     informer: Informer,
-    /// Identifies this process. A restarted one has forgotten its assumed pods, so it must not continue the same term.
+    /// Identifies this process. A restarted one has forgotten its assumed pods, so it must not continue the
+    /// same term.
     identity: u64,
     /// The ticks since it saw the lease change. So the clocks of the managers need not agree.
     lease_age: u32,

@@ -1,26 +1,28 @@
-//! A cluster manager in which independent controllers move the cluster towards a desired state, through one shared store.
+//! A cluster manager in which independent controllers move the cluster towards a desired state, through one
+//! shared store.
 //!
 //! # The problem
 //!
-//! Users say what should run: three replicas of this, ten of that in a new version. Machines fail, messages get lost, and the
-//! manager itself restarts. A sequence of commands would break at any of these points. Borg (Verma et al., 2015, sections 3.3 and 4)
-//! therefore stores the desired state, and compares it with the actual one again and again. Omega (Schwarzkopf et al., 2013,
-//! section 3.4) lets several components do so at once, each with its own copy of the state. Kubernetes combines both. Its
-//! difficulty is that every decision is based on a cache, which may be old.
+//! Users say what should run: three replicas of this, ten of that in a new version. Machines fail, messages
+//! get lost, and the manager itself restarts. A sequence of commands would break at any of these points. Borg
+//! (Verma et al., 2015, sections 3.3 and 4) therefore stores the desired state, and compares it with the
+//! actual one again and again. Omega (Schwarzkopf et al., 2013, section 3.4) lets several components do so at
+//! once, each with its own copy of the state. Kubernetes combines both. Its difficulty is that every decision
+//! is based on a cache, which may be old.
 //!
 //! # The protocol
 //!
-//! **The store** is replicated by [`raft`](rashomon_consensus::raft). Each change has a *revision*. A write names the revision
-//! that its author has seen, and has no effect if the object has changed since. A name can be used again, so each object
-//! also has a *UID*. `etcd.rs`, `objects.rs`
+//! **The store** is replicated by [`raft`](rashomon_consensus::raft). Each change has a *revision*. A write
+//! names the revision that its author has seen, and has no effect if the object has changed since. A name can
+//! be used again, so each object also has a *UID*. `etcd.rs`, `objects.rs`
 //!
-//! **List and watch.** A client lists the objects once, and then receives their changes. Servers keep only recent changes, so
-//! a client that falls behind gets a new list. Two *API servers* watch the store, and all other nodes watch their caches. A
-//! consistent read asks the store for its revision, and waits until the cache has reached it. `watch.rs`, `api_server.rs`,
-//! `informer.rs`
+//! **List and watch.** A client lists the objects once, and then receives their changes. Servers keep only
+//! recent changes, so a client that falls behind gets a new list. Two *API servers* watch the store, and all
+//! other nodes watch their caches. A consistent read asks the store for its revision, and waits until the
+//! cache has reached it. `watch.rs`, `api_server.rs`, `informer.rs`
 //!
-//! **Managers** compete for a lease in the store. Its holder runs the scheduler and the controllers. The lease only saves work:
-//! it does not fence the writes of a former holder. `manager.rs`
+//! **Managers** compete for a lease in the store. Its holder runs the scheduler and the controllers. The
+//! lease only saves work: it does not fence the writes of a former holder. `manager.rs`
 //!
 //! **Controllers** each compare one kind of object with the pods. `controllers.rs`
 //!
@@ -32,13 +34,13 @@
 //! | endpoints   | lists the ready pods of each service                                                       |
 //! | node        | evicts the pods of a node that no longer renews its lease                                  |
 //!
-//! **The scheduler** takes pending pods by priority. It filters the nodes with room, scores them, and *binds* the pod to the
-//! best. If none has room, it preempts pods of lower priority (Borg, 3.2). It *assumes* that a binding succeeds, and counts it
-//! until its cache shows the result. `scheduler.rs`
+//! **The scheduler** takes pending pods by priority. It filters the nodes with room, scores them, and *binds*
+//! the pod to the best. If none has room, it preempts pods of lower priority (Borg, 3.2). It *assumes* that a
+//! binding succeeds, and counts it until its cache shows the result. `scheduler.rs`
 //!
-//! **A kubelet** runs the pods that are bound to its node, and reports their state. Deletion is *graceful*: a controller only
-//! marks the pod, and the kubelet removes it once it has stopped. Until then its name is taken, so a stateful set cannot create
-//! its successor. `kubelet.rs`
+//! **A kubelet** runs the pods that are bound to its node, and reports their state. Deletion is *graceful*: a
+//! controller only marks the pod, and the kubelet removes it once it has stopped. Until then its name is
+//! taken, so a stateful set cannot create its successor. `kubelet.rs`
 //!
 //! # What must hold
 //!
@@ -49,8 +51,8 @@
 //! | `one-per-ordinal` | a stateful pod starts only after its predecessor has ended     |
 //! | `endpoints-ready` | once the faults are over, the endpoints are the ready pods     |
 //!
-//! A service may have extra replicas. A stateful pod waits as long as its node is unreachable. The late binding of a former
-//! scheduler may overcommit a node, whose kubelet then rejects a pod.
+//! A service may have extra replicas. A stateful pod waits as long as its node is unreachable. The late
+//! binding of a former scheduler may overcommit a node, whose kubelet then rejects a pod.
 //!
 //! # What is left out
 //!
@@ -59,7 +61,8 @@
 //! # Departures
 //!
 //! - The scheduler and the controllers share a process, a cache and a lease.
-//! - Borg may preempt on the node with the best score. Like Kubernetes, this scheduler preempts only if no node has room.
+//! - Borg may preempt on the node with the best score. Like Kubernetes, this scheduler preempts only if no
+//!   node has room.
 //! - A write has no reply. Its author repeats it until the cache shows a change.
 //! - A server answers a compacted watch with a list, and not with an error that makes the client ask for one.
 //! - Pods die with their kubelet. It starts them again, except for tasks.

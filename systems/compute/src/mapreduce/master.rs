@@ -141,7 +141,8 @@ impl Scheduler for JobTracker {
         }
     }
 
-    /// Completed maps run again, since their output is on the lost disk. That of reduce tasks is in the store (3.3).
+    /// Completed maps run again, since their output is on the lost disk. That of reduce tasks is in the store
+    /// (3.3).
     fn on_worker_lost(&mut self, worker: NodeId, _cluster: &Cluster) {
         for output in self.0.iter_mut().flat_map(|phases| &mut phases.reduce.sources) {
             output.take_if(|output| output.node == worker);

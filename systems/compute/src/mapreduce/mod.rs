@@ -2,35 +2,37 @@
 //!
 //! # The problem
 //!
-//! A job that needs a thousand machines meets a broken one and a slow one every time. Its author wants to write two functions,
-//! and get the result that one reliable machine would give. If the functions are deterministic, any part of the work can simply
-//! be repeated. The hard part is that repeated work must count once: a worker that seems dead may still be writing.
+//! A job that needs a thousand machines meets a broken one and a slow one every time. Its author wants to
+//! write two functions, and get the result that one reliable machine would give. If the functions are
+//! deterministic, any part of the work can simply be repeated. The hard part is that repeated work must count
+//! once: a worker that seems dead may still be writing.
 //!
-//! This chapter follows Jeffrey Dean and Sanjay Ghemawat, *MapReduce: Simplified Data Processing on Large Clusters* (2004). Slots,
-//! early reducers, the commit permission and the recovery of the master are from Hadoop. The folder `batch` has the code that
-//! [Spark](crate::spark) uses too.
+//! This chapter follows Jeffrey Dean and Sanjay Ghemawat, *MapReduce: Simplified Data Processing on Large
+//! Clusters* (2004). Slots, early reducers, the commit permission and the recovery of the master are from
+//! Hadoop. The folder `batch` has the code that [Spark](crate::spark) uses too.
 //!
 //! # The protocol
 //!
 //! There are two masters, a store with atomic renames, and workers with a few *slots* each.
 //!
-//! A *map task* reads one split of the input. It merges rows with equal keys by a *combiner* (4.3), and writes one block for each
-//! reducer to its local disk. A *reduce task* pulls its block from every map task, sorts the rows, and reduces each key (3.1).
-//! `batch/worker.rs`, `batch/task.rs`
+//! A *map task* reads one split of the input. It merges rows with equal keys by a *combiner* (4.3), and
+//! writes one block for each reducer to its local disk. A *reduce task* pulls its block from every map task,
+//! sorts the rows, and reduces each key (3.1). `batch/worker.rs`, `batch/task.rs`
 //!
-//! The master gives each idle task an *attempt* in a free slot, preferably where its input is (3.4). Half of the reducers start
-//! when the first map has completed, and learn the other locations later.
+//! The master gives each idle task an *attempt* in a free slot, preferably where its input is (3.4). Half of
+//! the reducers start when the first map has completed, and learn the other locations later.
 //!
-//! A slow task gets a *backup* attempt if slots are left (3.6). The master pings the workers. When one is silent, or a reducer
-//! cannot fetch from it, its completed maps run again (3.3). If reducers then wait in all slots, the master preempts one.
-//! `master.rs`
+//! A slow task gets a *backup* attempt if slots are left (3.6). The master pings the workers. When one is
+//! silent, or a reducer cannot fetch from it, its completed maps run again (3.3). If reducers then wait in
+//! all slots, the master preempts one. `master.rs`
 //!
-//! A reduce attempt writes two temporary files, and asks for *permission to commit*. One attempt of each task gets it, and renames
-//! its files into the output in one step. Only its *counter* is added to that of the job (4.9). `batch/commit.rs`
+//! A reduce attempt writes two temporary files, and asks for *permission to commit*. One attempt of each task
+//! gets it, and renames its files into the output in one step. Only its *counter* is added to that of the job
+//! (4.9). `batch/commit.rs`
 //!
-//! The standby takes over when the master stops renewing its *epoch* in the store. The store refuses writes of earlier epochs. The new
-//! master revokes all permissions, and reads the jobs and their commits. It keeps committed reduce tasks, and runs all others
-//! again. `batch/master.rs`
+//! The standby takes over when the master stops renewing its *epoch* in the store. The store refuses writes
+//! of earlier epochs. The new master revokes all permissions, and reads the jobs and their commits. It keeps
+//! committed reduce tasks, and runs all others again. `batch/master.rs`
 //!
 //! # What must hold
 //!
@@ -39,23 +41,26 @@
 //! | `one-commit` | each partition of the output comes from one execution of its task (3.3) |
 //! | `jobs-end`   | after the faults, one master is active, and every job ends              |
 //!
-//! The main promise needs no probe: output and counter equal those of a sequential run (3.3). The checker `batch` verifies that.
-//! Tasks may run twice, and a part of the output is visible before the job succeeds. No promise depends on a clock.
+//! The main promise needs no probe: output and counter equal those of a sequential run (3.3). The checker
+//! `batch` verifies that. Tasks may run twice, and a part of the output is visible before the job succeeds.
+//! No promise depends on a clock.
 //!
 //! A test reproduces section 5.4: with one slow worker, a job takes longer without backup tasks.
 //!
 //! # What is left out
 //!
-//! - A job chooses among built-in functions, so there are no bad records to skip (4.6). A timer stands for their running time.
+//! - A job chooses among built-in functions, so there are no bad records to skip (4.6). A timer stands for
+//!   their running time.
 //! - The store is one node; `gfs` is a chapter of its own. While it is down, no job ends.
 //! - Output is never deleted, nor are the temporary files of an attempt that outlives its job.
 //!
 //! # Departures
 //!
-//! - In the paper, all attempts rename one file to the same name, which needs no permission. Here files are named by attempt, as
-//!   with many of Hadoop's committers.
+//! - In the paper, all attempts rename one file to the same name, which needs no permission. Here files are
+//!   named by attempt, as with many of Hadoop's committers.
 //! - The paper aborts a job when its master fails.
-//! - A worker has a replica of a split of a text once it has read it. Numbered rows are generated by their map task.
+//! - A worker has a replica of a split of a text once it has read it. Numbered rows are generated by their
+//!   map task.
 
 mod master;
 

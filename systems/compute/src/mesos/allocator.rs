@@ -96,8 +96,9 @@ impl Allocator {
         Some(offer)
     }
 
-    /// How much a framework is offered of resources that another wants too. Whole agents are too coarse to meet the weights.
-    /// So one that holds something, and would exceed its guaranteed share, gets room for only one task.
+    /// How much a framework is offered of resources that another wants too. Whole agents are too coarse to
+    /// meet the weights. So one that holds something, and would exceed its guaranteed share, gets room for
+    /// only one task.
     fn portion(&self, tenant: usize, free: Resources) -> Resources {
         let used = self.used(tenant);
         if used == Resources::default() || !self.config.shares.is_exceeded(tenant, used + free, self.total())
@@ -111,7 +112,8 @@ impl Allocator {
         })
     }
 
-    /// Counts a tick. Returns a framework above its guaranteed share, if another has waited too long for its own.
+    /// Counts a tick. Returns a framework above its guaranteed share, if another has waited too long for its
+    /// own.
     pub(super) fn tick(&mut self) -> Option<usize> {
         let (shares, total) = (self.config.shares, self.total());
         for tenant in 0..TENANTS {

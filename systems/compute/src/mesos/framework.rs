@@ -1,4 +1,5 @@
-//! The scheduler of a framework: it serves the clients of one tenant, and turns offers into the replicas of their apps.
+//! The scheduler of a framework: it serves the clients of one tenant, and turns offers into the replicas of
+//! their apps.
 
 use rashomon_core::rpc::RpcError;
 use rashomon_core::{Node, NodeId, Ticket};
@@ -122,7 +123,8 @@ impl Framework {
         }
     }
 
-    /// Answers all offers at once. Each task is on disk before it is launched, so that a restart cannot forget it.
+    /// Answers all offers at once. Each task is on disk before it is launched, so that a restart cannot
+    /// forget it.
     fn answer_offers(&mut self, cx: &mut Cx<'_>) {
         let (mut offers, mut tasks) = (Vec::new(), Vec::new());
         for Offer { id, agent, mut resources, .. } in std::mem::take(&mut self.offers) {

@@ -2,27 +2,29 @@
 //!
 //! # The problem
 //!
-//! Several frameworks share a cluster, and each knows best where its tasks should run. One scheduler for all would have to
-//! understand every one of them. Mesos (Hindman et al., 2011) divides the decision: the master decides *how much* each framework
-//! gets, and the framework decides *which* resources it takes. Now three parties have a view of each task, and these views must
-//! agree again after any of them has failed.
+//! Several frameworks share a cluster, and each knows best where its tasks should run. One scheduler for all
+//! would have to understand every one of them. Mesos (Hindman et al., 2011) divides the decision: the master
+//! decides *how much* each framework gets, and the framework decides *which* resources it takes. Now three
+//! parties have a view of each task, and these views must agree again after any of them has failed.
 //!
 //! # The protocol
 //!
-//! **Offers** (3.2). The master offers what is free on an agent to one framework, which answers with tasks. An offer counts as
-//! allocated, and is *rescinded* if the answer takes too long. A *filter* says which offers a framework can use (3.5).
-//! `master.rs`, `framework.rs`
+//! **Offers** (3.2). The master offers what is free on an agent to one framework, which answers with tasks.
+//! An offer counts as allocated, and is *rescinded* if the answer takes too long. A *filter* says which
+//! offers a framework can use (3.5). `master.rs`, `framework.rs`
 //!
-//! **Dominant resource fairness** (Ghodsi et al., 2011). The *dominant share* of a framework is the largest fraction that it has
-//! of any resource. The next offer goes to the framework with the lowest, divided by its weight. If a framework stays below its
-//! guaranteed share, the master *revokes* a task of one that is above (3.3). `allocator.rs`
+//! **Dominant resource fairness** (Ghodsi et al., 2011). The *dominant share* of a framework is the largest
+//! fraction that it has of any resource. The next offer goes to the framework with the lowest, divided by its
+//! weight. If a framework stays below its guaranteed share, the master *revokes* a task of one that is above
+//! (3.3). `allocator.rs`
 //!
-//! **Failover** (3.6). The masters elect a leader by [`raft`](rashomon_consensus::raft), which also replicates the *registry* of
-//! agent ids. Everything else is soft state: agents register with a new leader, and report their tasks. `registrar.rs`,
-//! `agent.rs`
+//! **Failover** (3.6). The masters elect a leader by [`raft`](rashomon_consensus::raft), which also
+//! replicates the *registry* of agent ids. Everything else is soft state: agents register with a new leader,
+//! and report their tasks. `registrar.rs`, `agent.rs`
 //!
-//! **Status updates.** An agent repeats the final state of a task until the framework has stored and acknowledged it. A launch
-//! is not repeated. So a framework *reconciles*: it asks the master about each task that it believes to be alive.
+//! **Status updates.** An agent repeats the final state of a task until the framework has stored and
+//! acknowledged it. A launch is not repeated. So a framework *reconciles*: it asks the master about each task
+//! that it believes to be alive.
 //!
 //! # What must hold
 //!
@@ -37,14 +39,16 @@
 //!
 //! # Why a lost task never runs
 //!
-//! Messages travel in order on connections, and a node that has accepted a connection ignores all earlier ones. The master
-//! reports a task as lost only if it has refused the launch, or if the agent has registered on its current connection. Then the
-//! master knows every task that arrived on an earlier one, and no other can still arrive. A framework's question follows its
-//! launch, and precedes its acknowledgement. So the master has neither missed nor forgotten the task.
+//! Messages travel in order on connections, and a node that has accepted a connection ignores all earlier
+//! ones. The master reports a task as lost only if it has refused the launch, or if the agent has registered
+//! on its current connection. Then the master knows every task that arrived on an earlier one, and no other
+//! can still arrive. A framework's question follows its launch, and precedes its acknowledgement. So the
+//! master has neither missed nor forgotten the task.
 //!
 //! # What is left out
 //!
-//! Executors, isolation, reservations, and filters that name agents. There are two frameworks, one for each tenant.
+//! Executors, isolation, reservations, and filters that name agents. There are two frameworks, one for each
+//! tenant.
 //!
 //! # Departures
 //!

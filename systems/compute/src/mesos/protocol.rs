@@ -70,7 +70,8 @@ pub(crate) enum Probe {
         agent: NodeId,
         id: u64,
     },
-    /// Before an offer, the allocator has `counted` this much of the agent, and offers and live tasks have `held` this much.
+    /// Before an offer, the allocator has `counted` this much of the agent, and offers and live tasks have
+    /// `held` this much.
     Offer {
         agent: NodeId,
         tenant: usize,

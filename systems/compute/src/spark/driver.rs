@@ -19,7 +19,8 @@ pub(super) struct DagScheduler {
 }
 
 impl DagScheduler {
-    /// Starts the missing tasks of a stage, or else those of its parents. Returns `None` if the job must wait.
+    /// Starts the missing tasks of a stage, or else those of its parents. Returns `None` if the job must
+    /// wait.
     fn submit(&mut self, position: usize, cluster: &mut Cluster, cx: &mut Cx<'_>) -> Option<()> {
         let stage = &self.lineage.stages[position];
         if stage.was_complete && stage.is_indeterminate() && !cx.has(PARTIAL_RERUN) {
@@ -110,7 +111,8 @@ impl DagScheduler {
         cluster.launch(executor, Task { name, ..task }, cx);
     }
 
-    /// Discards everything that was computed from an indeterminate stage. Returns `None` if the job fails instead.
+    /// Discards everything that was computed from an indeterminate stage. Returns `None` if the job fails
+    /// instead.
     fn roll_back(&mut self, position: usize, cluster: &mut Cluster, cx: &mut Cx<'_>) -> Option<()> {
         let Stage { id, job, .. } = self.lineage.stages[position];
         let affected = self.lineage.stages[position..]
@@ -216,7 +218,8 @@ impl Scheduler for DagScheduler {
                 if attempt.id >= stage.first_attempt {
                     stage.begin_attempt(cluster.attempts.next_id());
                 }
-                // Many tasks report one failure. Only the first may discard output, or it would hit the new output too.
+                // Many tasks report one failure. Only the first may discard output, or it would hit the new
+                // output too.
                 if !self.has_failed_since(lost.node, attempt.id) {
                     self.on_worker_lost(lost.node, cluster);
                 }

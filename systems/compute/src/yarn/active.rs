@@ -117,7 +117,8 @@ impl Active {
             if is_awaited && !self.completed.contains(&(id, placed.state)) {
                 self.completed.push((id, placed.state));
             }
-            // That list dies with this RM, so the node must remember the container until the AM has recorded its end.
+            // That list dies with this RM, so the node must remember the container until the AM has recorded
+            // its end.
             if cx.has(COMPLETION_FORGOTTEN) {
                 self.peers.send(placed.node, Call::Forget(id), cx);
             } else if !is_awaited && self.obsolete.iter().all(|(other, _)| other.instance.id != id) {
@@ -134,8 +135,8 @@ impl Active {
         }
     }
 
-    /// Returns whether it needs a read of the store, which then gets this nonce. A replaced RM lacks the containers that AMs have
-    /// recorded with its successor, and must not let a node forget those.
+    /// Returns whether it needs a read of the store, which then gets this nonce. A replaced RM lacks the
+    /// containers that AMs have recorded with its successor, and must not let a node forget those.
     pub(super) fn begin_read(&mut self, nonce: u64) -> bool {
         for (_, read) in &mut self.obsolete {
             read.get_or_insert(nonce);
@@ -201,7 +202,8 @@ impl Active {
         }
     }
 
-    /// Ends the attempts that are dead, unreachable or done. An app that needs an AM then requests a new one (3.6).
+    /// Ends the attempts that are dead, unreachable or done. An app that needs an AM then requests a new one
+    /// (3.6).
     fn supervise_attempts(&mut self, cx: &mut Cx<'_>) {
         for app in &mut self.apps {
             let Some(Container { placed: Placement { instance, node, .. }, .. }) = app.attempt else {

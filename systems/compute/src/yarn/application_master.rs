@@ -85,7 +85,8 @@ impl ApplicationMaster {
         }
     }
 
-    /// Late binding: the container gets a replica that is missing now, if possible one whose data is on that node.
+    /// Late binding: the container gets a replica that is missing now, if possible one whose data is on that
+    /// node.
     fn bind(&mut self, mut container: Container) -> Option<Container> {
         let spec = self.spec?;
         let missing = self.rollout(&spec).start.into_iter();

@@ -1,4 +1,5 @@
-//! What the RM knows about each application: its desired state, its attempt, and the containers in the registry.
+//! What the RM knows about each application: its desired state, its attempt, and the containers in the
+//! registry.
 
 use rashomon_core::NodeId;
 use rashomon_kit::worker::{Instance, Kind, Resources};
@@ -107,7 +108,8 @@ impl App {
         }
     }
 
-    /// Takes over a committed change of the registry. Returns the deletion of an old entry, if there are too many.
+    /// Takes over a committed change of the registry. Returns the deletion of an old entry, if there are too
+    /// many.
     pub(super) fn record(&mut self, container: Container) -> Option<Write> {
         self.containers.retain(|other| other.id() != container.id());
         self.containers.push(container);

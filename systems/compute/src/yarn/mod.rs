@@ -2,29 +2,32 @@
 //!
 //! # The problem
 //!
-//! In the first Hadoop, one process both divided the cluster and supervised every task. It limited the size of the cluster,
-//! and could run only one kind of job. YARN (Vavilapalli et al., 2013) separates the two duties. The *resource manager* (RM)
-//! knows only containers. Each application brings an *application master* (AM), which runs in a container itself. So the
-//! process that starts a container is not the one that has allocated it, and either can fail in between.
+//! In the first Hadoop, one process both divided the cluster and supervised every task. It limited the size
+//! of the cluster, and could run only one kind of job. YARN (Vavilapalli et al., 2013) separates the two
+//! duties. The *resource manager* (RM) knows only containers. Each application brings an *application master*
+//! (AM), which runs in a container itself. So the process that starts a container is not the one that has
+//! allocated it, and either can fail in between.
 //!
 //! # The protocol
 //!
-//! **Requests** (3.2). An AM asks for containers, each with the node that it prefers. Each tenant has a *queue* with a
-//! guaranteed capacity, and the queue that uses the least of it is served first. A queue may borrow idle capacity. To get that
-//! back, the RM asks an AM to give up a container, and kills it if the AM does not. `scheduler.rs`
+//! **Requests** (3.2). An AM asks for containers, each with the node that it prefers. Each tenant has a
+//! *queue* with a guaranteed capacity, and the queue that uses the least of it is served first. A queue may
+//! borrow idle capacity. To get that back, the RM asks an AM to give up a container, and kills it if the AM
+//! does not. `scheduler.rs`
 //!
-//! **Late binding** (3.3). The AM decides what to run in a container only when it has one. It stores that in a registry, and
-//! then presents the container's *token* to the node. `application_master.rs`
+//! **Late binding** (3.3). The AM decides what to run in a container only when it has one. It stores that in
+//! a registry, and then presents the container's *token* to the node. `application_master.rs`
 //!
-//! **A node manager** (3.4) starts a container once for each valid token. Its heartbeats report each container until the RM
-//! confirms that the AM knows how it ended. `node_manager.rs`
+//! **A node manager** (3.4) starts a container once for each valid token. Its heartbeats report each
+//! container until the RM confirms that the AM knows how it ended. `node_manager.rs`
 //!
-//! **AM restart** (3.6). If an AM dies or its node is unreachable, the RM starts a new *attempt*, and ignores the earlier one.
-//! The new attempt reads the registry, and takes over the containers. `applications.rs`
+//! **AM restart** (3.6). If an AM dies or its node is unreachable, the RM starts a new *attempt*, and ignores
+//! the earlier one. The new attempt reads the registry, and takes over the containers. `applications.rs`
 //!
-//! **RM restart.** Three RMs replicate apps, attempts and the registry by [`raft`](rashomon_consensus::raft). Allocations are soft
-//! state. A new leader learns them from the node managers, so containers keep running. It cannot learn of a token that was not
-//! used yet, so a node that registers again refuses all earlier tokens. `resource_manager.rs`, `active.rs`
+//! **RM restart.** Three RMs replicate apps, attempts and the registry by [`raft`](rashomon_consensus::raft).
+//! Allocations are soft state. A new leader learns them from the node managers, so containers keep running.
+//! It cannot learn of a token that was not used yet, so a node that registers again refuses all earlier
+//! tokens. `resource_manager.rs`, `active.rs`
 //!
 //! # What must hold
 //!
@@ -35,18 +38,20 @@
 //! | `one-per-ordinal` | a stateful container starts only after its predecessor has ended  |
 //! | `ids-unique`      | no two allocations have the same container id                     |
 //!
-//! Queues may exceed their capacity, a completion may be reported twice, and two attempts of an AM may run at once.
+//! Queues may exceed their capacity, a completion may be reported twice, and two attempts of an AM may run at
+//! once.
 //!
 //! # What is left out
 //!
-//! Racks, nested queues, reservations for large containers, limits on AMs, and the download of a container's files. Tokens are
-//! not signed, since no node lies.
+//! Racks, nested queues, reservations for large containers, limits on AMs, and the download of a container's
+//! files. Tokens are not signed, since no node lies.
 //!
 //! # Departures
 //!
-//! - The paper's RM kills all containers when it restarts. This one preserves them, as Hadoop does since version 2.6.
-//! - In the paper, YARN does not help a new AM to find its containers, and those of a silent node count as killed (3.6). Here they
-//!   are unreachable, and may return.
+//! - The paper's RM kills all containers when it restarts. This one preserves them, as Hadoop does since
+//!   version 2.6.
+//! - In the paper, YARN does not help a new AM to find its containers, and those of a silent node count as
+//!   killed (3.6). Here they are unreachable, and may return.
 //! - An AM shares the process and the connection of its node manager, and containers die with that process.
 //! - The registry is in the RM's store, and `list` reads it. A real AM keeps such state in HDFS or ZooKeeper.
 //! - The RM allocates on a timer, and not on each heartbeat. A request does not wait for its preferred node.

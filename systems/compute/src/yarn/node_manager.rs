@@ -1,4 +1,5 @@
-//! A node manager (3.4): it checks tokens, runs containers, and reports them. The AMs in its containers run inside it.
+//! A node manager (3.4): it checks tokens, runs containers, and reports them. The AMs in its containers run
+//! inside it.
 
 use rashomon_core::{Node, NodeId, Ticket};
 use rashomon_kit::worker::{Kind, Registration, State, Worker};

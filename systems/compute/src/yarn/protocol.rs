@@ -17,7 +17,8 @@ pub(super) type Cx<'a> = protocol::Cx<'a, Yarn>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Container {
     pub(super) placed: Placement,
-    /// The connection between the RM and the node on which it was allocated. It can start only while that lasts.
+    /// The connection between the RM and the node on which it was allocated. It can start only while that
+    /// lasts.
     pub(super) token: u64,
 }
 
@@ -64,7 +65,8 @@ pub(crate) enum Call {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum FromMaster {
     Register,
-    /// The preferred node of each container that it needs, after it has `received` so many on this connection.
+    /// The preferred node of each container that it needs, after it has `received` so many on this
+    /// connection.
     Ask {
         nodes: Vec<NodeId>,
         received: usize,
@@ -77,7 +79,8 @@ pub(crate) enum FromMaster {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ToMaster {
-    /// The registry has this. After `Register`, the RM sends all live containers of the app before the first `Update`.
+    /// The registry has this. After `Register`, the RM sends all live containers of the app before the first
+    /// `Update`.
     Recorded(Container),
     /// The desired state, and the unreachable nodes.
     Update(Spec, Vec<NodeId>),

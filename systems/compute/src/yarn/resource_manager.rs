@@ -66,7 +66,8 @@ impl ResourceManager {
         self.requests.answer(self.revision, |app| active.spec(app), list, cx);
     }
 
-    /// Writes the specs that wait. Two of one app may be on their way, so each expects the version that it replaces.
+    /// Writes the specs that wait. Two of one app may be on their way, so each expects the version that it
+    /// replaces.
     fn submit(&mut self, cx: &mut Cx<'_>) {
         for waiting in self.requests.iter() {
             if let (Request::Apply(spec), Some(active)) = (waiting.request, &self.active)

@@ -1,4 +1,5 @@
-//! The capacity scheduler (3.2): which request gets a container on which node, and which containers are preempted.
+//! The capacity scheduler (3.2): which request gets a container on which node, and which containers are
+//! preempted.
 
 use std::cmp::Reverse;
 
@@ -70,7 +71,8 @@ impl Scheduler {
         fitting.max_by_key(|(node, _)| (Some(*node) == preferred, room(*node).cpu)).copied()
     }
 
-    /// Allocates one container: in the queue that uses the least of its capacity, to the app with the highest priority.
+    /// Allocates one container: in the queue that uses the least of its capacity, to the app with the highest
+    /// priority.
     pub(super) fn allocate(&mut self, apps: &[App], cx: &mut Cx<'_>) -> Option<Container> {
         let (shares, total) = (self.config.shares, self.total());
         let possible = apps.iter().filter_map(|app| {
@@ -93,7 +95,8 @@ impl Scheduler {
         Some(Container { placed, token })
     }
 
-    /// Marks the newest borrowed container for preemption, if requests within a queue's capacity are still unserved.
+    /// Marks the newest borrowed container for preemption, if requests within a queue's capacity are still
+    /// unserved.
     pub(super) fn preempt(&mut self, apps: &[App]) -> Option<Instance> {
         let (shares, total) = (self.config.shares, self.total());
         let is_leaving = |held: &Allocation| held.placed.state == State::Running && held.stop_in.is_some();

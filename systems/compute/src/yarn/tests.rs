@@ -7,7 +7,8 @@ use super::Yarn;
 use crate::cluster::protocol::Timer;
 use crate::cluster::testing::Cluster;
 
-/// The paper's experiment with queues of 80% and 20%. No task ends by itself here, so only preemption returns capacity.
+/// The paper's experiment with queues of 80% and 20%. No task ends by itself here, so only preemption returns
+/// capacity.
 #[test]
 fn preemption_returns_borrowed_capacity_before_tasks_end() {
     for (kill_after, expected) in [(3, [16, 4]), (10_000, [0, 20])] {

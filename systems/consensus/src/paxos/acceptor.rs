@@ -28,7 +28,8 @@ impl Acceptor {
         self.promised = self.promised.max(ballot);
     }
 
-    /// Remembers an accepted value. To accept in a ballot is also to promise it. Returns whether the vote is new.
+    /// Remembers an accepted value. To accept in a ballot is also to promise it. Returns whether the vote is
+    /// new.
     pub(super) fn remember(&mut self, vote: Vote) -> bool {
         self.raise(vote.ballot);
         let is_new = vote.slot > self.base && self.votes.get(&vote.slot) != Some(&vote);
@@ -79,8 +80,8 @@ impl PaxosNode {
         }
         self.yield_to(ballot, cx);
         if is_new {
-            // The new proposer gets time to lead. A repeated request gives it no more, since a proposer that does not
-            // receive the answers would otherwise keep all others waiting.
+            // The new proposer gets time to lead. A repeated request gives it no more, since a proposer that
+            // does not receive the answers would otherwise keep all others waiting.
             self.reset_election_timer(cx);
         }
         let votes = batch_of_votes(self.acceptor.votes.range(from..).map(|(_, vote)| vote));
@@ -108,8 +109,8 @@ impl PaxosNode {
 
     /// Accepts values in a ballot that no promise forbids, and informs every learner.
     ///
-    /// There is nothing to remember for a slot that is discarded, since later leaders are informed that it is chosen. The
-    /// acceptor reports that it accepted all the same, as if it had kept the vote.
+    /// There is nothing to remember for a slot that is discarded, since later leaders are informed that it is
+    /// chosen. The acceptor reports that it accepted all the same, as if it had kept the vote.
     pub(super) fn accept(&mut self, ballot: Ballot, first: Slot, values: Vec<Value>, cx: &mut Cx<'_>) {
         let is_promise = ballot > self.acceptor.promised;
         self.acceptor.raise(ballot);

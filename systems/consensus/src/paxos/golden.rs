@@ -25,7 +25,8 @@ fn cluster(nodes: u16, bugs: &[&str], options: &[(&str, u64)]) -> Scenario<Paxos
         })
 }
 
-/// Two proposers and one slot: n1 wrote 1 there, which only n2 accepted, and n3 wrote 2, which only n4 accepted.
+/// Two proposers and one slot: n1 wrote 1 there, which only n2 accepted, and n3 wrote 2, which only n4
+/// accepted.
 fn contest(bugs: &[&str]) -> Scenario<Paxos> {
     let mut cluster = cluster(5, bugs, &[]);
     cluster.comment("n1 leads; its proposal reaches only n2");

@@ -1,7 +1,7 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported first. A missing
-//! probe never violates an invariant.
+//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
+//! first. A missing probe never violates an invariant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,7 +57,8 @@ fn proposals_end() -> Invariant<Probe> {
     )
 }
 
-/// A leader with a lower ballot keeps the others from an election, although they may refuse all that it proposes.
+/// A leader with a lower ballot keeps the others from an election, although they may refuse all that it
+/// proposes.
 fn leader_is_highest() -> Invariant<Probe> {
     Invariant::once_recovered(
         "leader-is-highest",
@@ -282,7 +283,8 @@ fn answers_survive() -> Invariant<Probe> {
     )
 }
 
-/// Any vote may be the only one that shows a later leader what is chosen. Only a vote of a higher ballot may replace it.
+/// Any vote may be the only one that shows a later leader what is chosen. Only a vote of a higher ballot may
+/// replace it.
 fn votes_are_kept() -> Invariant<Probe> {
     // The ballot of the last vote of each acceptor, and the quorum of each leader.
     let mut voted: BTreeMap<(Slot, NodeId), Ballot> = BTreeMap::new();
@@ -367,7 +369,8 @@ fn applied_in_order() -> Invariant<Probe> {
 
 /// No node is sent again what it has learned, and its snapshot replaces the votes that it has discarded.
 fn progress_is_kept() -> Invariant<Probe> {
-    // For each node: its last snapshot, its last applied slot, and the later slots that it knows to be chosen.
+    // For each node: its last snapshot, its last applied slot, and the later slots that it knows to be
+    // chosen.
     let mut nodes: BTreeMap<NodeId, (Slot, Slot, BTreeSet<Slot>)> = BTreeMap::new();
     Invariant::new(
         "progress-is-kept",

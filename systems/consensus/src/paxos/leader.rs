@@ -1,7 +1,8 @@
 //! The proposer that leads: phase 2 for one slot after the other (3), and the requests of clients.
 //!
-//! Reads take a slot like every command, which is the simplest way to make them linearizable: the answer is the state at a
-//! position that was taken after the request arrived. This costs a round of phase 2, and needs no lease or clock.
+//! Reads take a slot like every command, which is the simplest way to make them linearizable: the answer is
+//! the state at a position that was taken after the request arrived. This costs a round of phase 2, and needs
+//! no lease or clock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,11 +16,12 @@ use super::proposer::Role;
 use super::protocol::{Ballot, Message, Operation, Probe, Slot, Timer, Value, Vote, batches};
 use super::system::Cx;
 
-/// The most requests that may wait at a leader, so that one that is cut off does not collect them without limit.
+/// The most requests that may wait at a leader, so that one that is cut off does not collect them without
+/// limit.
 const MAX_WAITING: usize = 4096;
 
-/// How many windows of requests may wait for a slot. Each takes a round trip. In a longer queue, clients time out and send their
-/// requests again, so the queue never shrinks and every answer comes too late.
+/// How many windows of requests may wait for a slot. Each takes a round trip. In a longer queue, clients time
+/// out and send their requests again, so the queue never shrinks and every answer comes too late.
 const MAX_QUEUED_WINDOWS: usize = 4;
 
 /// The most slots that are repeated to one acceptor at a time.
@@ -46,7 +48,8 @@ pub(super) struct Waiting {
 /// What a node knows while it leads.
 #[derive(Debug)]
 pub(super) struct Leadership {
-    /// Values were chosen for all slots up to here before it led. It proposes nothing for them, and may have to learn them.
+    /// Values were chosen for all slots up to here before it led. It proposes nothing for them, and may have
+    /// to learn them.
     base: Slot,
     /// The slot of its next proposal.
     next: Slot,
@@ -80,8 +83,8 @@ impl Leadership {
         self.open.remove(&slot);
     }
 
-    /// Records that the node continues from a snapshot up to a slot. Reads before it cannot be answered any more, since the
-    /// state of their own slots is unknown.
+    /// Records that the node continues from a snapshot up to a slot. Reads before it cannot be answered any
+    /// more, since the state of their own slots is unknown.
     pub(super) fn skip_to(&mut self, slot: Slot, cx: &mut Cx<'_>) {
         self.open = self.open.split_off(&slot.next());
         let later = self.waiting.split_off(&slot.next());
@@ -92,8 +95,9 @@ impl Leadership {
 }
 
 impl PaxosNode {
-    /// Starts to lead. A quorum has promised, so the value to propose is known for every slot after `base`: the one that was
-    /// accepted in the highest ballot (P2c), or a no-op in a gap before the last of those (3).
+    /// Starts to lead. A quorum has promised, so the value to propose is known for every slot after `base`:
+    /// the one that was accepted in the highest ballot (P2c), or a no-op in a gap before the last of those
+    /// (3).
     pub(super) fn lead(&mut self, base: Slot, votes: &BTreeMap<Slot, Vote>, cx: &mut Cx<'_>) {
         let ballot = self.proposer.ballot;
         // The node may have applied more while it collected promises.
@@ -120,8 +124,8 @@ impl PaxosNode {
         self.repeat(cx);
     }
 
-    /// Phase 2a: proposes values for the next slots. The other acceptors get them before this node's own has them on disk: it
-    /// is an acceptor like the others. `votes` are those whose values it adopted.
+    /// Phase 2a: proposes values for the next slots. The other acceptors get them before this node's own has
+    /// them on disk: it is an acceptor like the others. `votes` are those whose values it adopted.
     fn propose(&mut self, values: Vec<Value>, votes: &BTreeMap<Slot, Vote>, cx: &mut Cx<'_>) {
         let ballot = self.proposer.ballot;
         let Role::Leading(leadership) = &mut self.proposer.role else { return };
@@ -142,7 +146,8 @@ impl PaxosNode {
         }
     }
 
-    /// Handles a request if the node leads. Otherwise it has no effect, and the answer names the leader if it is known.
+    /// Handles a request if the node leads. Otherwise it has no effect, and the answer names the leader if it
+    /// is known.
     pub(super) fn serve(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
         let hint = self.proposer.leader.filter(|leader| *leader != self.config.me);
         let Role::Leading(leadership) = &mut self.proposer.role else {
@@ -158,8 +163,8 @@ impl PaxosNode {
 
     /// Proposes queued requests, as many as the window allows.
     ///
-    /// A repeated request is proposed again. Whether it was run before is decided when it is applied, by the session table,
-    /// which is the same on every node at that slot.
+    /// A repeated request is proposed again. Whether it was run before is decided when it is applied, by the
+    /// session table, which is the same on every node at that slot.
     pub(super) fn propose_queued(&mut self, cx: &mut Cx<'_>) {
         let origin = self.proposer.ballot;
         let Role::Leading(leadership) = &mut self.proposer.role else { return };
@@ -230,7 +235,8 @@ impl PaxosNode {
         for open in leadership.open.values_mut() {
             open.due = true;
         }
-        // It is not known for sure which node has the slots up to the base, so the leader asks one after the other.
+        // It is not known for sure which node has the slots up to the base, so the leader asks one after the
+        // other.
         leadership.heartbeats += 1;
         let (base, peers) = (leadership.base, self.config.nodes.len() - 1);
         let next = leadership.heartbeats.checked_rem(peers).and_then(|turn| self.config.peers().nth(turn));
@@ -239,8 +245,8 @@ impl PaxosNode {
         }
     }
 
-    /// Steps down if no quorum answers, or if the node cannot learn the slots up to its base. The nodes that have them may be
-    /// gone, and another ballot may not need them. Safety does not depend on this.
+    /// Steps down if no quorum answers, or if the node cannot learn the slots up to its base. The nodes that
+    /// have them may be gone, and another ballot may not need them. Safety does not depend on this.
     pub(super) fn check_quorum(&mut self, cx: &mut Cx<'_>) {
         let applied = self.learner.applied;
         let Role::Leading(leadership) = &mut self.proposer.role else { return };

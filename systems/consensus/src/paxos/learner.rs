@@ -1,8 +1,10 @@
-//! The learner: it counts which acceptors accepted a value, asks others for what it missed, and applies chosen values (2.3).
+//! The learner: it counts which acceptors accepted a value, asks others for what it missed, and applies
+//! chosen values (2.3).
 //!
-//! Every node takes snapshots of its state. A snapshot replaces what was accepted and chosen up to the snapshot before, so
-//! that a node that lags a little is still served from the log. An acceptor that discards votes must continue to say that
-//! these slots are chosen: to a new leader, silence would mean that they are free.
+//! Every node takes snapshots of its state. A snapshot replaces what was accepted and chosen up to the
+//! snapshot before, so that a node that lags a little is still served from the log. An acceptor that discards
+//! votes must continue to say that these slots are chosen: to a new leader, silence would mean that they are
+//! free.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +28,8 @@ const HORIZON: usize = 1 << 14;
 pub(super) struct Learner {
     /// The acceptors that accepted a value in each ballot, for slots that are not known to be chosen.
     tallies: BTreeMap<Slot, BTreeMap<Ballot, BTreeSet<NodeId>>>,
-    /// The chosen values of all slots from the previous snapshot up to the last applied one, and perhaps of later ones.
+    /// The chosen values of all slots from the previous snapshot up to the last applied one, and perhaps of
+    /// later ones.
     chosen: BTreeMap<Slot, Value>,
     /// The last applied slot.
     pub(super) applied: Slot,
@@ -63,8 +66,8 @@ impl Learner {
 impl PaxosNode {
     /// Counts an acceptor for a ballot. A value that a quorum accepted in one ballot is chosen (2.2).
     ///
-    /// The node takes the value from its own acceptor: a ballot has only one for a slot, and higher ballots have the same
-    /// (P2b). If its acceptor missed the value, the node learns it from another.
+    /// The node takes the value from its own acceptor: a ballot has only one for a slot, and higher ballots
+    /// have the same (P2b). If its acceptor missed the value, the node learns it from another.
     pub(super) fn on_accepted(
         &mut self,
         acceptor: NodeId,
@@ -76,7 +79,8 @@ impl PaxosNode {
         self.record_accepted(acceptor, ballot, first, count);
         let counted = if cx.has(ACCEPTS_COUNTED_ACROSS_BALLOTS) { Ballot::default() } else { ballot };
         let mut end = first.plus(count);
-        // A leader counts all answers to its own proposals, however far it lags, because it does not ask for them again.
+        // A leader counts all answers to its own proposals, however far it lags, because it does not ask for
+        // them again.
         if ballot != self.proposer.ballot {
             end = end.min(self.learner.applied.plus(cx.limit(HORIZON, 16)));
         }
@@ -109,7 +113,8 @@ impl PaxosNode {
 
     /// Asks a node that knows the log up to `chosen` for what is missing here.
     ///
-    /// Each heartbeat and each useful answer leads to one question, so lost ones are repeated and do not multiply.
+    /// Each heartbeat and each useful answer leads to one question, so lost ones are repeated and do not
+    /// multiply.
     pub(super) fn catch_up(&mut self, from: NodeId, chosen: Slot, cx: &mut Cx<'_>) {
         let applied = self.learner.applied;
         if chosen > applied {
@@ -222,7 +227,8 @@ impl PaxosNode {
     pub(super) fn on_state(&mut self, from: NodeId, chunk: SnapshotChunk<Slot>, cx: &mut Cx<'_>) {
         let applied = self.learner.applied;
         if chunk.id <= applied {
-            // The sender lacks the snapshot that this node began to fetch from another one. Its log has the rest.
+            // The sender lacks the snapshot that this node began to fetch from another one. Its log has the
+            // rest.
             if self.learner.incoming.missing().is_some_and(|(at, _)| at > applied) {
                 cx.send(from, Message::Learn { from: applied.next() });
             }

@@ -1,4 +1,5 @@
-//! The proposer on its way to lead: it begins ballots, collects promises, and yields to higher ballots (2.2, 2.4).
+//! The proposer on its way to lead: it begins ballots, collects promises, and yields to higher ballots (2.2,
+//! 2.4).
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,8 @@ use super::node::PaxosNode;
 use super::protocol::{Ballot, Message, Probe, Report, Slot, Timer, Vote};
 use super::system::Cx;
 
-/// How often the election timeout doubles at most, with each lost ballot: competing proposers must leave each other time.
+/// How often the election timeout doubles at most, with each lost ballot: competing proposers must leave each
+/// other time.
 const MAX_DOUBLINGS: u32 = 3;
 
 /// What a proposer knows. It is not on disk: see [`PaxosNode::next_ballot`].
@@ -42,19 +44,22 @@ pub(super) enum Role {
 /// The promises so far.
 #[derive(Debug)]
 pub(super) struct Preparation {
-    /// For each acceptor, the first slot of the next part of its promise; `None` when the promise is complete.
+    /// For each acceptor, the first slot of the next part of its promise; `None` when the promise is
+    /// complete.
     parts: BTreeMap<NodeId, Option<Slot>>,
     /// Whether a part has arrived since the last heartbeat, and more follow.
     has_progress: bool,
-    /// Values are chosen for all slots up to here, since the proposer has applied them or an acceptor has discarded them.
+    /// Values are chosen for all slots up to here, since the proposer has applied them or an acceptor has
+    /// discarded them.
     pub(super) base: Slot,
     /// For each slot, the accepted value with the highest ballot.
     pub(super) votes: BTreeMap<Slot, Vote>,
 }
 
 impl PaxosNode {
-    /// A ballot that this node has never used. Its own acceptor has promised, on disk, each earlier one before any other
-    /// node knew of it. So the promise is at least as high as every ballot that the node used before a restart.
+    /// A ballot that this node has never used. Its own acceptor has promised, on disk, each earlier one
+    /// before any other node knew of it. So the promise is at least as high as every ballot that the node
+    /// used before a restart.
     fn next_ballot(&self, cx: &Cx<'_>) -> Ballot {
         let promised = self.acceptor.promised;
         if cx.has(BALLOT_REUSED) && promised.node == self.config.me && promised > self.proposer.ballot {
@@ -64,7 +69,8 @@ impl PaxosNode {
         Ballot { round: highest.round + 1, node: self.config.me }
     }
 
-    /// Phase 1a: begins a ballot. It lasts until the node learns of a higher one, and its requests are repeated.
+    /// Phase 1a: begins a ballot. It lasts until the node learns of a higher one, and its requests are
+    /// repeated.
     pub(super) fn begin_ballot(&mut self, cx: &mut Cx<'_>) {
         let ballot = self.next_ballot(cx);
         self.proposer.ballot = ballot;
@@ -85,7 +91,8 @@ impl PaxosNode {
 
     /// Asks every acceptor for the next part of its promise.
     ///
-    /// Long promises can take longer than an election timeout. Other nodes would then interrupt each ballot with one of their own.
+    /// Long promises can take longer than an election timeout. Other nodes would then interrupt each ballot
+    /// with one of their own.
     pub(super) fn request_promises(&mut self, cx: &mut Cx<'_>) {
         let Role::Preparing(preparation) = &mut self.proposer.role else { return };
         if std::mem::take(&mut preparation.has_progress) {
@@ -98,7 +105,8 @@ impl PaxosNode {
         }
     }
 
-    /// Adds a part of a promise. The votes cannot change between two parts, because the acceptor has promised.
+    /// Adds a part of a promise. The votes cannot change between two parts, because the acceptor has
+    /// promised.
     pub(super) fn on_promise(
         &mut self,
         acceptor: NodeId,

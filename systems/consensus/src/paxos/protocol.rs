@@ -1,4 +1,5 @@
-//! What the nodes of multi-Paxos exchange, and what a node has on disk. Requests and replies are those of the store.
+//! What the nodes of multi-Paxos exchange, and what a node has on disk. Requests and replies are those of the
+//! store.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -21,7 +22,8 @@ impl Protocol for PaxosProtocol {
     type Probe = Probe;
 }
 
-/// A proposal number: a round, and the node that began it, so that no two nodes ever use the same (2.2). Written `3.n1`.
+/// A proposal number: a round, and the node that began it, so that no two nodes ever use the same (2.2).
+/// Written `3.n1`.
 ///
 /// The default is below every ballot that a node begins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -69,7 +71,8 @@ impl TryFrom<String> for Ballot {
     }
 }
 
-/// A position in the log, from 1; 0 is before the first. Each slot is an instance of the consensus algorithm (3).
+/// A position in the log, from 1; 0 is before the first. Each slot is an instance of the consensus algorithm
+/// (3).
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Slot(pub u64);
 
@@ -105,8 +108,8 @@ pub enum Operation {
 /// What is proposed and chosen for a slot.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Value {
-    /// The ballot in which it was first proposed. A ballot proposes one value for a slot, so ballot and slot identify the
-    /// value. By this a leader recognises its own reads.
+    /// The ballot in which it was first proposed. A ballot proposes one value for a slot, so ballot and slot
+    /// identify the value. By this a leader recognises its own reads.
     pub origin: Ballot,
     /// Its content.
     #[serde(rename = "do")]
@@ -148,21 +151,23 @@ pub struct Vote {
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 pub enum Message {
-    /// Phase 1a: asks for a promise to accept nothing below this ballot, and for the votes from a slot on (2.2). It is for
-    /// all slots at once (3).
+    /// Phase 1a: asks for a promise to accept nothing below this ballot, and for the votes from a slot on
+    /// (2.2). It is for all slots at once (3).
     Prepare { ballot: Ballot, from: Slot },
     /// Phase 1b: the promise is made, and on disk. The report is about the slots that the request asked for.
     Promise { ballot: Ballot, from: Slot, report: Report },
     /// Phase 2a: asks to accept these values (2.2). The first one is for the slot `first`.
     Accept { ballot: Ballot, first: Slot, values: Vec<Value> },
-    /// Phase 2b, to every learner: so many values are accepted, and on disk (2.3). A ballot has one value for a slot, so the
-    /// values are not repeated.
+    /// Phase 2b, to every learner: so many values are accepted, and on disk (2.3). A ballot has one value for
+    /// a slot, so the values are not repeated.
     Accepted { ballot: Ballot, first: Slot, count: usize },
-    /// An acceptor refused a ballot, because it has promised another. The paper recommends this as an optimisation (2.2).
+    /// An acceptor refused a ballot, because it has promised another. The paper recommends this as an
+    /// optimisation (2.2).
     Preempted { promised: Ballot },
     /// A proposer still receives parts of long promises, so no other node should begin a ballot (2.4).
     Collecting { ballot: Ballot },
-    /// A leader is active, so that no other node tries to lead (2.4). It knows that all slots up to `chosen` are chosen.
+    /// A leader is active, so that no other node tries to lead (2.4). It knows that all slots up to `chosen`
+    /// are chosen.
     Heartbeat { ballot: Ballot, chosen: Slot },
     /// Answers a heartbeat, so that a leader that is cut off can notice.
     Following { ballot: Ballot },
@@ -172,7 +177,8 @@ pub enum Message {
     Chosen { first: Slot, values: Vec<Value>, end: Slot },
     /// A learner asks for a chunk of the snapshot up to the slot `at`.
     Fetch { at: Slot, offset: usize },
-    /// A chunk of a snapshot. It answers [`Message::Fetch`], or [`Message::Learn`] if the slots are discarded.
+    /// A chunk of a snapshot. It answers [`Message::Fetch`], or [`Message::Learn`] if the slots are
+    /// discarded.
     State(SnapshotChunk<Slot>),
 }
 
@@ -198,7 +204,8 @@ pub enum Timer {
     Quorum,
 }
 
-/// A record of a node's log on disk. All but the snapshot belong to the acceptor: the proof relies only on its memory (2.5).
+/// A record of a node's log on disk. All but the snapshot belong to the acceptor: the proof relies only on
+/// its memory (2.5).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
@@ -223,10 +230,11 @@ pub enum Record {
     reason = "`digest` is that of a value or a state; `origin` is the ballot of origin of a value"
 )]
 pub enum Probe {
-    /// A node starts. Its acceptor has discarded its votes up to `base`, and has later ones in these slots and ballots.
+    /// A node starts. Its acceptor has discarded its votes up to `base`, and has later ones in these slots
+    /// and ballots.
     Boot { promised: Ballot, base: Slot, votes: Vec<(RangeInclusive<Slot>, Ballot)>, applied: Slot },
-    /// The status of a node: its state, a slot for which it still proposes a value or owes an answer, the ballot that it has
-    /// promised, and whether it leads in that ballot.
+    /// The status of a node: its state, a slot for which it still proposes a value or owes an answer, the
+    /// ballot that it has promised, and whether it leads in that ballot.
     Status { applied: Slot, digest: Digest, pending: Option<Slot>, promised: Ballot, leads: bool },
     /// A proposer begins a ballot.
     Prepare { ballot: Ballot },
@@ -250,12 +258,13 @@ pub enum Probe {
     Restore { slot: Slot, digest: Digest },
 }
 
-/// The most bytes of JSON that the values of one message or record have. With the rest of the message and its frame, they
-/// stay below 8 KiB.
+/// The most bytes of JSON that the values of one message or record have. With the rest of the message and its
+/// frame, they stay below 8 KiB.
 const BATCH_BYTES: usize = 6 << 10;
 
 impl Value {
-    /// An upper bound of the length of its JSON. It is tight for long keys, since each part of a promise costs a round trip.
+    /// An upper bound of the length of its JSON. It is tight for long keys, since each part of a promise
+    /// costs a round trip.
     fn bytes(&self) -> usize {
         let escaped = |byte: u8| if byte < b' ' || byte == b'"' || byte == b'\\' { 6 } else { 1 };
         match &self.operation {

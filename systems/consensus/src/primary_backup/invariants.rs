@@ -1,7 +1,7 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported first. A missing
-//! probe never violates an invariant.
+//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
+//! first. A missing probe never violates an invariant.
 
 use std::collections::BTreeMap;
 
@@ -142,7 +142,8 @@ fn view_succession() -> Invariant<Probe> {
     )
 }
 
-/// The view service and the primary say which backup they count as complete. The backup itself says which state it has.
+/// The view service and the primary say which backup they count as complete. The backup itself says which
+/// state it has.
 fn backup_complete() -> Invariant<Probe> {
     // The latest view with its backup, and for each server the latest view whose state it may have.
     let mut latest: Option<(ViewNumber, NodeId)> = None;
@@ -240,7 +241,8 @@ fn committed_stays() -> Invariant<Probe> {
     )
 }
 
-/// An operation that the backup does not have, or that it acknowledged before it was on disk. The primary counted it.
+/// An operation that the backup does not have, or that it acknowledged before it was on disk. The primary
+/// counted it.
 fn copies_survive() -> Invariant<Probe> {
     // The last operation of each server, and the copies that primaries counted.
     let mut ends: BTreeMap<NodeId, OpNumber> = BTreeMap::new();
@@ -309,7 +311,8 @@ fn operations_stay() -> Invariant<Probe> {
     )
 }
 
-/// The primary says when a read arrives and when it is answered. The backup itself says when it was in the view.
+/// The primary says when a read arrives and when it is answered. The backup itself says when it was in the
+/// view.
 fn reads_confirmed() -> Invariant<Probe> {
     let mut arrivals: BTreeMap<(NodeId, u64), Time> = BTreeMap::new();
     let mut acknowledged: BTreeMap<NodeId, (ViewNumber, Time)> = BTreeMap::new();

@@ -48,7 +48,8 @@ struct Waiting {
 }
 
 impl Primary {
-    /// Refuses all requests that wait, since another server is the primary now. The backup may have executed commands.
+    /// Refuses all requests that wait, since another server is the primary now. The backup may have executed
+    /// commands.
     pub(super) fn resign(self, primary: Option<NodeId>, cx: &mut Cx<'_>) {
         cx.cancel_timer(Timer::Resend);
         for Waiting { ticket, round, .. } in self.waiting {
@@ -63,8 +64,8 @@ impl Primary {
 }
 
 impl Server {
-    /// Begins a view as its primary, or continues in it after a restart. Requests that wait since the view before
-    /// continue to wait, since this server was the primary then too.
+    /// Begins a view as its primary, or continues in it after a restart. Requests that wait since the view
+    /// before continue to wait, since this server was the primary then too.
     pub(super) fn lead(&mut self, cx: &mut Cx<'_>) {
         let mut primary = match std::mem::replace(&mut self.role, Role::Spare) {
             Role::Primary(primary) => primary,
@@ -104,11 +105,11 @@ impl Server {
 
     /// Executes a request, and holds its answer back.
     ///
-    /// A command is answered when the backup has it. A repeated command gets a number like any other: the session table,
-    /// which is the same at the primary and the backup, shows that it is a repetition.
+    /// A command is answered when the backup has it. A repeated command gets a number like any other: the
+    /// session table, which is the same at the primary and the backup, shows that it is a repetition.
     ///
-    /// A read is answered when the backup has everything that the answer reflects, and was still in the view after the read
-    /// arrived. Then no other server was primary.
+    /// A read is answered when the backup has everything that the answer reflects, and was still in the view
+    /// after the read arrived. Then no other server was primary.
     pub(super) fn serve(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
         let Role::Primary(primary) = &mut self.role else { return };
         if primary.waiting.len() >= cx.limit(MAX_WAITING, 8) {
@@ -189,7 +190,8 @@ impl Server {
         }
     }
 
-    /// The backup has all operations up to this one. If it answers a round, it was in the view after the round began.
+    /// The backup has all operations up to this one. If it answers a round, it was in the view after the
+    /// round began.
     pub(super) fn on_acknowledge(&mut self, number: OpNumber, round: Option<Round>, cx: &mut Cx<'_>) {
         let Role::Primary(primary) = &mut self.role else { return };
         // A round of an earlier process confirms nothing.
@@ -211,7 +213,8 @@ impl Server {
             primary.acknowledged = first.number;
         }
         if primary.acknowledged > before {
-            // Only progress leads to the next message. Otherwise each duplicate would add one more exchange that never ends.
+            // Only progress leads to the next message. Otherwise each duplicate would add one more exchange
+            // that never ends.
             more |= primary.unacknowledged.back().is_some_and(|last| last.number > primary.sent);
             self.commit(cx);
         }

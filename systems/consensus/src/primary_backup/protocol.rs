@@ -66,15 +66,16 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// An upper bound of the length of its JSON. It is tight for long keys, since each message costs a round trip.
+    /// An upper bound of the length of its JSON. It is tight for long keys, since each message costs a round
+    /// trip.
     pub(super) fn bytes(&self) -> usize {
         let escaped = |byte: u8| if byte < b' ' || byte == b'"' || byte == b'\\' { 6 } else { 1 };
         224 + self.proposal.command.key().bytes().map(escaped).sum::<usize>()
     }
 }
 
-/// A round of messages from a primary. The backup repeats it in its answer, which proves that the backup was in the view
-/// after the round began. A read needs that.
+/// A round of messages from a primary. The backup repeats it in its answer, which proves that the backup was
+/// in the view after the round began. A read needs that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
     /// A random number that identifies the primary's process.
@@ -88,14 +89,16 @@ pub struct Round {
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 pub enum Message {
-    /// Server to view service: the sender is alive, and has persisted this view. The ping of the view's primary acknowledges
-    /// the view. A backup with the state of the view is `complete`, and may be promoted.
+    /// Server to view service: the sender is alive, and has persisted this view. The ping of the view's
+    /// primary acknowledges the view. A backup with the state of the view is `complete`, and may be promoted.
     Ping { view: ViewNumber, complete: bool },
     /// View service to server: the present view.
     View(View),
-    /// Primary to backup: operations to execute, in order and without gaps. Without any, it only asks for an answer.
+    /// Primary to backup: operations to execute, in order and without gaps. Without any, it only asks for an
+    /// answer.
     Replicate { view: ViewNumber, operations: Vec<Operation>, round: Round },
-    /// Backup to primary: all operations up to this one are on disk. `round` is that of the request, if it had one.
+    /// Backup to primary: all operations up to this one are on disk. `round` is that of the request, if it
+    /// had one.
     Acknowledge { view: ViewNumber, number: OpNumber, round: Option<Round> },
     /// Primary to backup: a chunk of the state with which the view begins.
     Transfer { view: ViewNumber, chunk: SnapshotChunk<OpNumber> },
@@ -125,7 +128,8 @@ pub enum Record {
     Service { view: View, acknowledged: bool },
     /// Server: it enters a view.
     View(View),
-    /// Server: a chunk of its state. If it is the backup, `complete` says whether this is the state of its view.
+    /// Server: a chunk of its state. If it is the backup, `complete` says whether this is the state of its
+    /// view.
     State { complete: bool, chunk: SnapshotChunk<OpNumber> },
     /// Server: it executes an operation.
     Operation(Operation),
@@ -141,8 +145,8 @@ pub enum Record {
 pub enum Probe {
     /// A node starts, in this view. A server has executed the operations up to `op`.
     Boot { view: ViewNumber, op: OpNumber },
-    /// The view service forms a view. Its status has the present one. The flags say of the view before whether its primary had acknowledged it, and
-    /// whether its backup was complete.
+    /// The view service forms a view. Its status has the present one. The flags say of the view before
+    /// whether its primary had acknowledged it, and whether its backup was complete.
     View {
         view: ViewNumber,
         primary: Option<NodeId>,
@@ -162,7 +166,8 @@ pub enum Probe {
     Apply { view: ViewNumber, op: OpNumber, digest: Digest },
     /// A primary learns that the backup has all operations up to this one.
     Commit { view: ViewNumber, op: OpNumber, backup: Option<NodeId> },
-    /// A primary executes the read with this ticket, and holds its answer back. `waiting` counts the earlier answers that it holds.
+    /// A primary executes the read with this ticket, and holds its answer back. `waiting` counts the earlier
+    /// answers that it holds.
     Read { ticket: u64, backup: Option<NodeId>, waiting: usize },
     /// A backup sends an acknowledgement, and is in this view.
     Acknowledge { view: ViewNumber },

@@ -1,8 +1,8 @@
 //! The view service: it decides which servers are alive, and which of them are the primary and the backup.
 //!
-//! It keeps three rules. A view follows only one that its primary has acknowledged. So before a server serves, the primary
-//! of the view before has entered that view. The primary of a view was a member of the view before. And a backup is
-//! promoted only when it reports that it has the state of the view.
+//! It keeps three rules. A view follows only one that its primary has acknowledged. So before a server
+//! serves, the primary of the view before has entered that view. The primary of a view was a member of the
+//! view before. And a backup is promoted only when it reports that it has the state of the view.
 
 use std::collections::BTreeSet;
 

@@ -35,8 +35,9 @@ pub(super) const COMMIT_EARLIER_TERM: BugInfo = BugInfo {
     summary: "a leader commits entries of earlier terms by counting replicas: the trap of the paper's Figure 8, which \
               many first implementations fell into",
     anomaly: "a committed entry is overwritten by the leader of a later term",
-    // A leader must lose its lead between two messages to one follower, and the next leader must win with a log that ends
-    // in a term between theirs. A plan can target that instant in virtual time, but not against real processes.
+    // A leader must lose its lead between two messages to one follower, and the next leader must win with a
+    // log that ends in a term between theirs. A plan can target that instant in virtual time, but not against
+    // real processes.
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/commit-earlier-term.json")),
 };
@@ -78,8 +79,8 @@ pub(super) const READ_BEFORE_NOOP: BugInfo = BugInfo {
     summary: "a new leader uses its commit index as the read index before an entry of its own term is committed: a step of \
               ReadIndex that is easy to forget",
     anomaly: "a new leader serves a read that misses acknowledged writes",
-    // The round that confirms the read carries the very entry for whose commitment it should wait. So the window is only
-    // a few messages to a follower whose log needs repair.
+    // The round that confirms the read carries the very entry for whose commitment it should wait. So the
+    // window is only a few messages to a follower whose log needs repair.
     found_in: FoundIn::Sim,
     plan: None,
 };

@@ -28,7 +28,8 @@ impl Scenario<Raft> {
         })
     }
 
-    /// Lets a node try to become leader with the votes of these nodes. Its first heartbeats are not delivered yet.
+    /// Lets a node try to become leader with the votes of these nodes. Its first heartbeats are not delivered
+    /// yet.
     fn elect(&mut self, node: u16, voters: &[u16]) {
         self.fire(node, Timer::Election);
         let takes_part = |other: u16| other == node || voters.contains(&other);
@@ -186,7 +187,8 @@ fn figure_7() {
 
 /// Figure 8 up to (c): n1 has led terms 2 and 4, n5 term 3, and the entries of term 2 are on a majority.
 ///
-/// Every leader here starts its term with an entry, so the entries of term 2 are that one and a client's write.
+/// Every leader here starts its term with an entry, so the entries of term 2 are that one and a client's
+/// write.
 fn figure_8(bugs: &[&str]) -> Scenario<Raft> {
     let disks = vec![history(1, &[1]); 5];
     let mut cluster = Scenario::<Raft>::from_disks(disks, bugs, &[("batch", 2)]).in_short();
@@ -358,7 +360,8 @@ fn two_changes(bugs: &[&str]) -> Scenario<Raft> {
     cluster
 }
 
-/// n1 learns of the new term, and asks n4 and n5 for their votes: with its own, three of the five that it knows.
+/// n1 learns of the new term, and asks n4 and n5 for their votes: with its own, three of the five that it
+/// knows.
 fn elect_n1_again(cluster: &mut Scenario<Raft>) {
     cluster.comment("n1 learns of the new term, and asks n4 and n5 for their votes");
     cluster.forget_leader(&[4, 5]);

@@ -8,8 +8,8 @@ use rashomon_kit::kv::{Digest, Hasher, Machine};
 use super::protocol::{Entry, Index, Payload, Position, Prefix, Term};
 use super::state::StateMachine;
 
-/// The most bytes of JSON that the entries of one message have. With the rest of the message and its frame, they stay
-/// below 8 KiB.
+/// The most bytes of JSON that the entries of one message have. With the rest of the message and its frame,
+/// they stay below 8 KiB.
 const BATCH_BYTES: usize = 6 << 10;
 
 impl<M: StateMachine> Entry<M> {
@@ -40,8 +40,8 @@ struct Slot<M: StateMachine> {
 
 /// The log of one node.
 ///
-/// With each entry it keeps the *chain*, a digest of the whole log up to there. Log matching (5.3) then means: equal index
-/// and term, equal chain.
+/// With each entry it keeps the *chain*, a digest of the whole log up to there. Log matching (5.3) then
+/// means: equal index and term, equal chain.
 #[derive(Clone, Debug)]
 pub(super) struct Log<M: StateMachine = Machine> {
     base: Prefix,
@@ -165,7 +165,8 @@ impl<M: StateMachine> Log<M> {
         }
     }
 
-    /// The entries from `first` on that fit into one message: at most `count`, and at least one if there is one.
+    /// The entries from `first` on that fit into one message: at most `count`, and at least one if there is
+    /// one.
     pub(super) fn batch(&self, first: Index, count: usize) -> Vec<Entry<M>> {
         let mut bytes = 0;
         let skip = first.0.saturating_sub(self.base.last.index.0 + 1) as usize;

@@ -1,13 +1,14 @@
-//! The state machine of a node: it applies committed entries, answers clients, and takes and installs snapshots (7, 8).
+//! The state machine of a node: it applies committed entries, answers clients, and takes and installs
+//! snapshots (7, 8).
 //!
-//! *Reads* do not go through the log, and are linearizable all the same (8; dissertation 6.4). A leader that is cut off may
-//! have been replaced without knowing it, so its own state is not enough. It notes how far the log is committed: the *read
-//! index*. A round of heartbeats that starts after the read arrived confirms that it still leads. Then it answers as soon as
-//! its state has reached the read index. A new leader does not know what is committed until an entry of its own term is, so
-//! its read index is at least that entry's.
+//! *Reads* do not go through the log, and are linearizable all the same (8; dissertation 6.4). A leader that
+//! is cut off may have been replaced without knowing it, so its own state is not enough. It notes how far the
+//! log is committed: the *read index*. A round of heartbeats that starts after the read arrived confirms that
+//! it still leads. Then it answers as soon as its state has reached the read index. A new leader does not
+//! know what is committed until an entry of its own term is, so its read index is at least that entry's.
 //!
-//! *Snapshots* replace the beginning of the log on disk. Every node takes its own. The log keeps the entries since the
-//! snapshot before, so that a follower that lags a little is still served from the log.
+//! *Snapshots* replace the beginning of the log on disk. Every node takes its own. The log keeps the entries
+//! since the snapshot before, so that a follower that lags a little is still served from the log.
 
 use std::sync::Arc;
 
@@ -22,7 +23,8 @@ use super::protocol::{Answer, Index, Message, Payload, Prefix, Probe, Record, Re
 use super::state::StateMachine;
 use super::system::Cx;
 
-/// The most requests that may wait at a leader, so that one that is cut off does not collect them without limit.
+/// The most requests that may wait at a leader, so that one that is cut off does not collect them without
+/// limit.
 const MAX_WAITING: usize = 4096;
 
 /// A read that waits.
@@ -44,7 +46,8 @@ fn respond<M: StateMachine>(ticket: Ticket, result: Result<Reply, RpcError>, cx:
 }
 
 impl<M: StateMachine> RaftNode<M> {
-    /// Handles a request if the node leads. Otherwise it has no effect, and the answer names the leader if it is known.
+    /// Handles a request if the node leads. Otherwise it has no effect, and the answer names the leader if it
+    /// is known.
     pub(super) fn serve(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_, M>) {
         let Role::Leader(leadership) = &self.role else {
             let hint = self.leader.filter(|leader| *leader != self.config.me);
@@ -62,8 +65,9 @@ impl<M: StateMachine> RaftNode<M> {
         }
     }
 
-    /// Appends an entry, for a client if there is a ticket. A repeated command is appended again. Whether it was run before is decided when it
-    /// is applied, by the session table, which is the same on every node at that entry.
+    /// Appends an entry, for a client if there is a ticket. A repeated command is appended again. Whether it
+    /// was run before is decided when it is applied, by the session table, which is the same on every node at
+    /// that entry.
     pub(super) fn propose(
         &mut self,
         ticket: impl Into<Option<Ticket>>,
@@ -79,9 +83,11 @@ impl<M: StateMachine> RaftNode<M> {
         self.advance_commit(cx);
     }
 
-    /// Appends a command of the node itself if it leads. No client waits for it, and it can be lost with the leader.
+    /// Appends a command of the node itself if it leads. No client waits for it, and it can be lost with the
+    /// leader.
     ///
-    /// A command that waits in the log already is not appended again. Repetitions could arrive faster than entries are committed.
+    /// A command that waits in the log already is not appended again. Repetitions could arrive faster than
+    /// entries are committed.
     pub fn submit(&mut self, command: M::Command, cx: &mut Cx<'_, M>) {
         let mut waiting = (1..).map_while(|ahead| self.log.entry(self.applied.plus(ahead)));
         let is_repeated =
@@ -124,8 +130,8 @@ impl<M: StateMachine> RaftNode<M> {
         self.serve_reads(cx);
     }
 
-    /// Answers the reads that are confirmed, and starts a round for the others. Reads that arrive during a round share the
-    /// next one.
+    /// Answers the reads that are confirmed, and starts a round for the others. Reads that arrive during a
+    /// round share the next one.
     pub(super) fn serve_reads(&mut self, cx: &mut Cx<'_, M>) {
         loop {
             let Role::Leader(leadership) = &self.role else { return };
@@ -171,8 +177,8 @@ impl<M: StateMachine> RaftNode<M> {
     ) {
         let last = chunk.id.last;
         let answer = if last.index <= self.commit && !cx.has(STALE_SNAPSHOT_INSTALLED) {
-            // The node has all of this and perhaps more, and what it knows to be committed is in the log of every leader
-            // (5.4.3).
+            // The node has all of this and perhaps more, and what it knows to be committed is in the log of
+            // every leader (5.4.3).
             self.incoming = SnapshotReceiver::default();
             Answer::Matched(self.commit)
         } else {
@@ -194,7 +200,8 @@ impl<M: StateMachine> RaftNode<M> {
         let Ok(machine) = M::restore(&snapshot.chunks) else { return false };
         let last = snapshot.id.last;
         if self.log.term_at(last.index) == Some(last.term) {
-            // The log agrees with the snapshot. The entries after it may have been acknowledged, so they stay (7).
+            // The log agrees with the snapshot. The entries after it may have been acknowledged, so they stay
+            // (7).
             self.log.discard_to(last.index);
         } else {
             self.log = Log::starting_at(snapshot.id.clone());

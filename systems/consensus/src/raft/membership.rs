@@ -1,24 +1,27 @@
 //! The members of the cluster, and how they change while it serves (6; dissertation 4).
 //!
-//! A *configuration* is the set of servers that vote and whose copies count. It is an entry of the log, and a server uses
-//! the latest one in its log, committed or not. One server at a time is added or removed. Then any majority of the
-//! configuration before and any majority of the one after have a server in common, so servers that use either cannot elect
-//! two leaders (4.1). Three rules keep this true:
+//! A *configuration* is the set of servers that vote and whose copies count. It is an entry of the log, and a
+//! server uses the latest one in its log, committed or not. One server at a time is added or removed. Then
+//! any majority of the configuration before and any majority of the one after have a server in common, so
+//! servers that use either cannot elect two leaders (4.1). Three rules keep this true:
 //!
-//! - A change starts only when the one before it is committed: two uncommitted ones may differ by two servers.
-//! - A leader starts a change only when an entry of its own term is committed. The dissertation lacks this rule. Without
-//!   it, an uncommitted configuration of an earlier leader may still be in a log that could win an election; with it, no
-//!   majority would elect that log. (Ongaro, *bug in single-server membership changes*, to the list raft-dev, 10 July
-//!   2015.)
-//! - A leader that removes itself continues until that is committed, and does not count itself meanwhile (4.2.2).
+//! - A change starts only when the one before it is committed: two uncommitted ones may differ by two
+//!   servers.
+//! - A leader starts a change only when an entry of its own term is committed. The dissertation lacks this
+//!   rule. Without it, an uncommitted configuration of an earlier leader may still be in a log that could win
+//!   an election; with it, no majority would elect that log. (Ongaro, *bug in single-server membership
+//!   changes*, to the list raft-dev, 10 July 2015.)
+//! - A leader that removes itself continues until that is committed, and does not count itself meanwhile
+//!   (4.2.2).
 //!
-//! A new server *catches up* before it is added, for otherwise the cluster could commit nothing until it has (4.2.1). The
-//! leader sends it the log in rounds. A round ends when the server has what the log had when the round began. After a round
-//! that took less than an election timeout, the server is added. After ten that took longer, the change fails.
+//! A new server *catches up* before it is added, for otherwise the cluster could commit nothing until it has
+//! (4.2.1). The leader sends it the log in rounds. A round ends when the server has what the log had when the
+//! round began. After a round that took less than an election timeout, the server is added. After ten that
+//! took longer, the change fails.
 //!
-//! A server that was removed receives from no leader any more, and asks for pre-votes forever. Servers with an active leader
-//! refuse them, so it does no harm (4.2.3, 9.6). Servers answer others whether these belong to their configuration or not:
-//! it may be older than the active one (4.1).
+//! A server that was removed receives from no leader any more, and asks for pre-votes forever. Servers with
+//! an active leader refuse them, so it does no harm (4.2.3, 9.6). Servers answer others whether these belong
+//! to their configuration or not: it may be older than the active one (4.1).
 
 use std::collections::BTreeSet;
 
@@ -55,8 +58,8 @@ impl<M: StateMachine> RaftNode<M> {
         self.log.members().len() / 2 + 1
     }
 
-    /// Whether the node knows that it is removed. Until the configuration without it is committed, the cluster may still
-    /// need it as a leader (dissertation 4.2.2).
+    /// Whether the node knows that it is removed. Until the configuration without it is committed, the
+    /// cluster may still need it as a leader (dissertation 4.2.2).
     pub(super) fn is_removed(&self) -> bool {
         !self.log.members().contains(&self.config.me) && self.log.configured_at() <= self.commit
     }
@@ -85,7 +88,8 @@ impl<M: StateMachine> RaftNode<M> {
                 }
                 self.configure(members, ticket, cx);
             }
-            // The membership is as requested if this node still leads. An entry that changes nothing proves that.
+            // The membership is as requested if this node still leads. An entry that changes nothing proves
+            // that.
             MembershipChange::Add(_) | MembershipChange::Remove(_) => self.propose(ticket, Payload::Noop, cx),
         }
     }

@@ -191,15 +191,16 @@ impl<M: StateMachine> RaftNode<M> {
         }
     }
 
-    /// Whether the node could vote for this candidate in `term`: it has no other vote in that term, and the candidate's
-    /// log has all committed entries (5.4.1).
+    /// Whether the node could vote for this candidate in `term`: it has no other vote in that term, and the
+    /// candidate's log has all committed entries (5.4.1).
     fn would_vote(&self, candidate: NodeId, term: Term, last: Position, cx: &Cx<'_, M>) -> bool {
         let free = term > self.term || term == self.term && self.vote.is_none_or(|vote| vote == candidate);
         let mine = self.log.last();
         free && if cx.has(VOTE_BY_LENGTH_ALONE) { last.index >= mine.index } else { last >= mine }
     }
 
-    /// Answers whether it would vote for the sender. It would not while a leader is active, since that leader can serve.
+    /// Answers whether it would vote for the sender. It would not while a leader is active, since that leader
+    /// can serve.
     fn on_pre_vote(&mut self, from: NodeId, asked: Term, last: Position, cx: &mut Cx<'_, M>) {
         let has_leader = self.leader_is_active || matches!(self.role, Role::Leader(_));
         let granted = !has_leader && self.would_vote(from, asked, last, cx);

@@ -34,7 +34,8 @@ pub struct Index(pub u64);
 
 /// An index of the log, and the term of the entry there.
 ///
-/// Positions are ordered by term first, then by index. The greater one is "more up-to-date" in the paper's words (5.4.1).
+/// Positions are ordered by term first, then by index. The greater one is "more up-to-date" in the paper's
+/// words (5.4.1).
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     /// The term of the entry.
@@ -95,8 +96,8 @@ pub struct Entry<M: StateMachine = Machine> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound = "", rename_all = "snake_case")]
 pub enum Payload<M: StateMachine = Machine> {
-    /// Nothing. A leader starts its term with such an entry, because only an entry of its own term shows it what is
-    /// committed (5.4.2, 8).
+    /// Nothing. A leader starts its term with such an entry, because only an entry of its own term shows it
+    /// what is committed (5.4.2, 8).
     Noop,
     /// A client's command runs.
     Run(M::Command),
@@ -110,7 +111,8 @@ impl<M: StateMachine> fmt::Debug for Entry<M> {
     }
 }
 
-/// The beginning of a log, without its entries. It identifies a snapshot, and stands for entries that are discarded.
+/// The beginning of a log, without its entries. It identifies a snapshot, and stands for entries that are
+/// discarded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prefix {
     /// The last entry.
@@ -123,26 +125,27 @@ pub struct Prefix {
 
 /// A message with its sender's term. It may be lost, delayed or repeated, so every handler is idempotent.
 ///
-/// A leader numbers its rounds of heartbeats, and an answer repeats the number. Answers of a majority prove that the node
-/// still led after the round had begun, which is what a read needs (8; dissertation 6.4).
+/// A leader numbers its rounds of heartbeats, and an answer repeats the number. Answers of a majority prove
+/// that the node still led after the round had begun, which is what a read needs (8; dissertation 6.4).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound = "", rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 pub enum Message<M: StateMachine = Machine> {
-    /// Asks whether the receiver would vote for the sender in `term`, which has not begun. A node that cannot win does
-    /// not disturb a leader that can still serve (dissertation 9.6).
+    /// Asks whether the receiver would vote for the sender in `term`, which has not begun. A node that cannot
+    /// win does not disturb a leader that can still serve (dissertation 9.6).
     PreVote { term: Term, last: Position },
     /// Answers a pre-vote for the term `asked`. It promises nothing and is not on disk.
     PreVoted { term: Term, asked: Term, granted: bool },
-    /// `RequestVote`: asks for a vote (5.2). The sender's log ends at `last`, by which voters protect committed entries
-    /// (5.4.1).
+    /// `RequestVote`: asks for a vote (5.2). The sender's log ends at `last`, by which voters protect
+    /// committed entries (5.4.1).
     Vote { term: Term, last: Position },
     /// Answers a request for a vote.
     Voted { term: Term, granted: bool },
-    /// `AppendEntries`: entries that follow `prev`, where the logs must agree, and the leader's commit index. Without
-    /// entries it is a heartbeat (5.3).
+    /// `AppendEntries`: entries that follow `prev`, where the logs must agree, and the leader's commit index.
+    /// Without entries it is a heartbeat (5.3).
     Append { term: Term, prev: Position, entries: Vec<Entry<M>>, commit: Index, round: u64 },
-    /// `InstallSnapshot`: a chunk of a snapshot, for a follower that needs entries which the leader has discarded (7).
+    /// `InstallSnapshot`: a chunk of a snapshot, for a follower that needs entries which the leader has
+    /// discarded (7).
     Install { term: Term, chunk: SnapshotChunk<Prefix, M::Chunk>, round: u64 },
     /// A follower answers its leader.
     Answer { term: Term, answer: Answer, round: u64 },
@@ -157,8 +160,9 @@ pub enum Message<M: StateMachine = Machine> {
 pub enum Answer {
     /// Up to this index, the follower's log agrees with the leader's and is on disk.
     Matched(Index),
-    /// The logs do not agree at `prev`. The follower has an entry of `term` there, and `first` is its first one of that
-    /// term. Or its log is too short, and `first` is the end. So the leader skips a term at a time (5.3).
+    /// The logs do not agree at `prev`. The follower has an entry of `term` there, and `first` is its first
+    /// one of that term. Or its log is too short, and `first` is the end. So the leader skips a term at a
+    /// time (5.3).
     Conflict { prev: Index, term: Option<Term>, first: Index },
     /// This many chunks of the snapshot up to `last` have arrived.
     Received { last: Position, chunks: usize },
@@ -186,8 +190,8 @@ impl<M: StateMachine> Message<M> {
 pub enum Timer {
     /// No leader was active for a whole election timeout: try to become leader (5.2).
     Election,
-    /// The leader was inactive for the shortest election timeout: from now on this node would vote for another
-    /// (dissertation 9.6). A timer decides this and not the wall clock, which may jump.
+    /// The leader was inactive for the shortest election timeout: from now on this node would vote for
+    /// another (dissertation 9.6). A timer decides this and not the wall clock, which may jump.
     LeaderInactive,
     /// A leader sends heartbeats; a candidate repeats its requests.
     Heartbeat,
@@ -197,7 +201,8 @@ pub enum Timer {
     CatchUp,
 }
 
-/// A record of a node's log on disk: a change of the paper's persistent state (Figure 2), or a part of a checkpoint.
+/// A record of a node's log on disk: a change of the paper's persistent state (Figure 2), or a part of a
+/// checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound = "", rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
@@ -231,22 +236,24 @@ pub enum Probe {
     Vote { term: Term, candidate: NodeId, last: Position },
     /// A node becomes leader with these votes. Its log ends at `last`.
     Leader { term: Term, last: Position, voters: BTreeSet<NodeId> },
-    /// A node appends entries. `index` and `term` are those of the last one, and `chain` is the digest of the whole log.
-    /// `members` is the configuration that the node uses from now on. A leader has had no answers from a majority for
-    /// `isolated` election timeouts.
+    /// A node appends entries. `index` and `term` are those of the last one, and `chain` is the digest of the
+    /// whole log. `members` is the configuration that the node uses from now on. A leader has had no answers
+    /// from a majority for `isolated` election timeouts.
     Append { index: Index, term: Term, chain: Digest, members: BTreeSet<NodeId>, isolated: u32 },
     /// A node in `term` that knows `commit` removes its entries from an index on.
     Truncate { term: Term, from: Index, commit: Index },
     /// The leader of the term `during` commits this entry, and all before it. These nodes have it on disk.
     Commit { index: Index, term: Term, during: Term, copies: BTreeSet<NodeId> },
-    /// A leader that knows `commit` replaces the configuration `before`, which is at the index `before_index`.
+    /// A leader that knows `commit` replaces the configuration `before`, which is at the index
+    /// `before_index`.
     Configuration { members: BTreeSet<NodeId>, before: BTreeSet<NodeId>, before_index: Index, commit: Index },
     /// A node applies an entry. `digest` is that of its state afterwards.
     Apply { index: Index, term: Term, digest: Digest },
-    /// A leader answers a read from its state after this entry. `round` is its latest round of heartbeats, and
-    /// `answered` the latest one that any follower answered.
+    /// A leader answers a read from its state after this entry. `round` is its latest round of heartbeats,
+    /// and `answered` the latest one that any follower answered.
     Read { index: Index, round: u64, answered: u64 },
-    /// A node takes a snapshot up to this entry, with the digest and the configuration of the log up to there.
+    /// A node takes a snapshot up to this entry, with the digest and the configuration of the log up to
+    /// there.
     Snapshot { index: Index, term: Term, chain: Digest, members: BTreeSet<NodeId> },
     /// A node continues from a snapshot, after a start or from its leader.
     Restore { index: Index, term: Term, digest: Digest },

@@ -1,4 +1,5 @@
-//! Replication: how a leader sends its log, how a follower repairs its own, and what is committed (5.3, 5.4.2).
+//! Replication: how a leader sends its log, how a follower repairs its own, and what is committed (5.3,
+//! 5.4.2).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -23,12 +24,13 @@ pub(super) struct Progress<M: StateMachine> {
     matched: Index,
     /// `nextIndex`: the next entry to send. It is a guess, which conflicts correct.
     next: Index,
-    /// The last of the entries that were sent and not acknowledged. No more are sent before the acknowledgement or the
-    /// next heartbeat: one batch per round trip is enough, and nothing piles up.
+    /// The last of the entries that were sent and not acknowledged. No more are sent before the
+    /// acknowledgement or the next heartbeat: one batch per round trip is enough, and nothing piles up.
     in_flight: Option<Index>,
     /// The latest round of heartbeats that it answered.
     pub(super) round: u64,
-    /// How many heartbeats were due since its last answer, or since the membership changed. Only probes use it.
+    /// How many heartbeats were due since its last answer, or since the membership changed. Only probes use
+    /// it.
     pub(super) silent: u32,
     /// The snapshot that it is receiving.
     transfer: Option<SnapshotSender<Prefix, M::Chunk>>,
@@ -74,8 +76,8 @@ pub(super) struct Leadership<M: StateMachine> {
 }
 
 impl<M: StateMachine> Leadership<M> {
-    /// Refuses all requests that wait. A write is in the log, and another leader may commit it, so its outcome is
-    /// unknown. A read had no effect.
+    /// Refuses all requests that wait. A write is in the log, and another leader may commit it, so its
+    /// outcome is unknown. A read had no effect.
     pub(super) fn refuse_waiting(self, leader: Option<NodeId>, cx: &mut Cx<'_, M>) {
         for ticket in self.writes.into_values() {
             let error = RpcError::new(ErrorCode::Crash, "no longer the leader; it may yet be committed");
@@ -89,7 +91,8 @@ impl<M: StateMachine> Leadership<M> {
 }
 
 impl<M: StateMachine> RaftNode<M> {
-    /// Starts to lead, with an entry of its own term. As soon as that is committed, the leader knows what else is (8).
+    /// Starts to lead, with an entry of its own term. As soon as that is committed, the leader knows what
+    /// else is (8).
     pub(super) fn lead(&mut self, cx: &mut Cx<'_, M>) {
         let last = self.log.last();
         let voters = if let Role::Candidate(voters) = &self.role { voters.clone() } else { BTreeSet::new() };
@@ -188,7 +191,8 @@ impl<M: StateMachine> RaftNode<M> {
         }
     }
 
-    /// Sends an `AppendEntries`. It has no entries if others are in flight or the follower needs a snapshot first.
+    /// Sends an `AppendEntries`. It has no entries if others are in flight or the follower needs a snapshot
+    /// first.
     pub(super) fn send_append(&mut self, to: NodeId, cx: &mut Cx<'_, M>) {
         let Role::Leader(leadership) = &mut self.role else { return };
         let Some(progress) = leadership.followers.get_mut(&to) else { return };
@@ -274,8 +278,8 @@ impl<M: StateMachine> RaftNode<M> {
         self.serve_reads(cx);
     }
 
-    /// The greatest value that a quorum of the latest configuration has reached, given those of the followers and the
-    /// leader's `own`. A leader that is not a member does not count itself (dissertation 4.2.2).
+    /// The greatest value that a quorum of the latest configuration has reached, given those of the followers
+    /// and the leader's `own`. A leader that is not a member does not count itself (dissertation 4.2.2).
     pub(super) fn reached_by_quorum<T: Ord + Copy>(
         &self,
         followers: &BTreeMap<NodeId, Progress<M>>,
@@ -311,8 +315,8 @@ impl<M: StateMachine> RaftNode<M> {
 
     /// Steps down if less than a quorum answered for a whole election timeout (dissertation 6.2).
     ///
-    /// Safety does not need this. It lets the clients of a leader that is cut off go elsewhere, and frees followers that
-    /// receive from a leader which does not receive from them.
+    /// Safety does not need this. It lets the clients of a leader that is cut off go elsewhere, and frees
+    /// followers that receive from a leader which does not receive from them.
     pub(super) fn check_quorum(&mut self, cx: &mut Cx<'_, M>) {
         let Role::Leader(leadership) = &mut self.role else { return };
         let active = std::mem::take(&mut leadership.active);

@@ -1,7 +1,7 @@
 //! The state machine that a cluster replicates.
 //!
-//! The system `raft` replicates registers and sets. Another chapter can replicate a state machine of its own, inside its
-//! nodes: `sharding` does.
+//! The system `raft` replicates registers and sets. Another chapter can replicate a state machine of its own,
+//! inside its nodes: `sharding` does.
 
 use std::fmt::Debug;
 
@@ -17,8 +17,8 @@ use super::system::Cx;
 
 /// A state machine: the same commands in the same order lead to the same state on every node.
 ///
-/// Clients send the requests of the [store](rashomon_kit::kv). The machine may have further commands, which its nodes send.
-/// The context is there for seeded bugs.
+/// Clients send the requests of the [store](rashomon_kit::kv). The machine may have further commands, which
+/// its nodes send. The context is there for seeded bugs.
 pub trait StateMachine: Clone + Debug + Default + Send + 'static {
     /// What an entry of the log does.
     type Command: From<Proposal> + Clone + Debug + Eq + Serialize + DeserializeOwned + Send;

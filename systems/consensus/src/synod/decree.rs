@@ -51,8 +51,8 @@ impl Decree {
 
     /// Answers a client if the value is known. Otherwise the proposer finds out.
     ///
-    /// A repeated request proposes the same value again, here or at another node. That changes nothing, since a value is
-    /// chosen once, however often it is proposed.
+    /// A repeated request proposes the same value again, here or at another node. That changes nothing, since
+    /// a value is chosen once, however often it is proposed.
     pub(super) fn on_request(&mut self, ticket: Ticket, value: Option<Value>, cx: &mut Cx<'_>) {
         if self.clients.len() >= cx.limit(MAX_WAITING, 2) {
             cx.refuse(ticket, RpcError::unavailable("too many clients wait for this decree", None));
@@ -83,8 +83,8 @@ impl Decree {
 
     /// Counts an acceptance. The value that a majority accepted in one ballot is chosen (2.2).
     ///
-    /// The last acceptance of each acceptor is enough. A learner may miss the majority of an older ballot because one of
-    /// its acceptors has accepted again. That costs time, and the result is still correct.
+    /// The last acceptance of each acceptor is enough. A learner may miss the majority of an older ballot
+    /// because one of its acceptors has accepted again. That costs time, and the result is still correct.
     pub(super) fn on_accepted(&mut self, acceptor: NodeId, vote: Vote, cx: &mut Cx<'_>) {
         let Learner { votes, chosen } = &mut self.learner;
         if chosen.is_some() || votes.get(&acceptor).is_some_and(|last| last.ballot >= vote.ballot) {

@@ -1,7 +1,7 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported first. A missing
-//! probe never violates an invariant.
+//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
+//! first. A missing probe never violates an invariant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,8 +94,8 @@ fn chosen_is_kept() -> Invariant<Probe> {
     )
 }
 
-/// An acceptor accepts nothing in a lower ballot after its promise, so everything that it accepted below the ballot was in
-/// its answer to the proposer.
+/// An acceptor accepts nothing in a lower ballot after its promise, so everything that it accepted below the
+/// ballot was in its answer to the proposer.
 fn highest_is_adopted() -> Invariant<Probe> {
     // What each acceptor accepted.
     let mut accepted: BTreeMap<(String, NodeId, Ballot), Value> = BTreeMap::new();
@@ -167,7 +167,8 @@ fn promises_never_fall() -> Invariant<Probe> {
         "promises-never-fall",
         "the ballot that an acceptor has promised never falls, also not in a restart (2.2, 2.5)",
         move |_, node, probe| {
-            // To accept in a ballot is also to promise it. `nothing-below-promise` checks whether the acceptor may.
+            // To accept in a ballot is also to promise it. `nothing-below-promise` checks whether the
+            // acceptor may.
             let (Probe::Promise { key, ballot }
             | Probe::Accept { key, ballot, .. }
             | Probe::Restore { key, promised: ballot, .. }) = probe
@@ -275,7 +276,8 @@ fn answers_survive() -> Invariant<Probe> {
     )
 }
 
-/// A promise of the same ballot satisfies `answers-survive`, but only a vote shows later proposers what may be chosen.
+/// A promise of the same ballot satisfies `answers-survive`, but only a vote shows later proposers what may
+/// be chosen.
 fn votes_survive() -> Invariant<Probe> {
     // The ballot in which each acceptor accepted last. Like the acceptors, it keeps every key.
     let mut last: BTreeMap<(NodeId, String), Option<Ballot>> = BTreeMap::new();

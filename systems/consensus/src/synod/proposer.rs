@@ -12,8 +12,8 @@ use super::decree::Decree;
 use super::protocol::{Message, Probe, Timer, Value, Vote};
 use crate::paxos::Ballot;
 
-/// How often the waiting time doubles at most, with each lost ballot: competing proposers must leave each other time
-/// (2.4).
+/// How often the waiting time doubles at most, with each lost ballot: competing proposers must leave each
+/// other time (2.4).
 const MAX_DOUBLINGS: u32 = 4;
 /// It does not grow beyond this, since clients wait meanwhile.
 const LONGEST_WAIT: Duration = Duration::from_secs(4);
@@ -59,8 +59,9 @@ impl Decree {
         }
     }
 
-    /// A ballot that this node has never used. Its own acceptor has promised, on disk, each earlier one before any other
-    /// node knew of it. So the promise is at least as high as every ballot that the node used before a restart.
+    /// A ballot that this node has never used. Its own acceptor has promised, on disk, each earlier one
+    /// before any other node knew of it. So the promise is at least as high as every ballot that the node
+    /// used before a restart.
     fn next_ballot(&self, cx: &Cx<'_>) -> Ballot {
         let promised = self.acceptor.promised;
         if cx.has(BALLOT_REUSED) && promised.node == cx.me() && promised > self.proposer.ballot {
@@ -82,7 +83,8 @@ impl Decree {
         self.on_promise(cx.me(), ballot, self.acceptor.accepted, cx);
     }
 
-    /// Counts a promise. A majority of them shows which value the proposer must propose, or that it may choose (P2c).
+    /// Counts a promise. A majority of them shows which value the proposer must propose, or that it may
+    /// choose (P2c).
     pub(super) fn on_promise(
         &mut self,
         acceptor: NodeId,

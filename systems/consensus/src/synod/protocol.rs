@@ -36,7 +36,8 @@ pub struct Vote {
     pub value: Value,
 }
 
-/// A step of the algorithm (2.2) for the decree of one key. Each names its ballot, so a late message is recognised.
+/// A step of the algorithm (2.2) for the decree of one key. Each names its ballot, so a late message is
+/// recognised.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "`key`, `ballot` and `value` mean the same in every message")]
@@ -49,8 +50,8 @@ pub enum Message {
     Accept { key: String, ballot: Ballot, value: Value },
     /// Phase 2b, to every learner: the proposal is accepted, and on disk (2.3).
     Accepted { key: String, ballot: Ballot, value: Value },
-    /// An acceptor ignored a request because it has promised a higher ballot. The paper recommends this answer as an
-    /// optimisation.
+    /// An acceptor ignored a request because it has promised a higher ballot. The paper recommends this
+    /// answer as an optimisation.
     Preempted { key: String, promised: Ballot },
 }
 
@@ -77,7 +78,8 @@ pub enum Record {
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "`key`, `ballot` and `value` mean the same as in messages")]
 pub enum Probe {
-    /// The acceptor of a node that starts remembers this decree: its promise, and the ballot in which it accepted last.
+    /// The acceptor of a node that starts remembers this decree: its promise, and the ballot in which it
+    /// accepted last.
     Restore { key: String, promised: Ballot, accepted: Option<Ballot> },
     /// A node starts. It has reported every decree that it remembers.
     Boot,
@@ -87,8 +89,8 @@ pub enum Probe {
     Prepare { key: String, ballot: Ballot },
     /// An acceptor promises a ballot.
     Promise { key: String, ballot: Ballot },
-    /// A proposer proposes a value. These acceptors had `promised` the ballot, and the value is the one accepted in the
-    /// ballot `adopted`; without one it is the client's.
+    /// A proposer proposes a value. These acceptors had `promised` the ballot, and the value is the one
+    /// accepted in the ballot `adopted`; without one it is the client's.
     Propose { key: String, ballot: Ballot, value: Value, promised: Vec<NodeId>, adopted: Option<Ballot> },
     /// An acceptor accepts a proposal.
     Accept { key: String, ballot: Ballot, value: Value },

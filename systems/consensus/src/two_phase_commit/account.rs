@@ -28,8 +28,8 @@ pub type AccountId = (String, AccountNumber);
 pub struct Account {
     /// The amount, never negative.
     pub balance: i64,
-    /// The transfers from and to it, in the order in which they took effect. So a reader can check of each transfer
-    /// whether it is in both accounts.
+    /// The transfers from and to it, in the order in which they took effect. So a reader can check of each
+    /// transfer whether it is in both accounts.
     pub transfers: Vec<u32>,
 }
 

@@ -108,7 +108,8 @@ impl Coordinator {
         cx.set_timer(Timer::GiveUp(id), self.config.give_up);
     }
 
-    /// Asks the participants that have not answered: first to execute, and when all have executed, for their votes.
+    /// Asks the participants that have not answered: first to execute, and when all have executed, for their
+    /// votes.
     fn ask_participants(&self, id: TransactionId, cx: &mut Cx<'_>) {
         let Some(Undecided { operation, participants, .. }) = self.undecided.get(&id) else { return };
         let executing = participants.values().any(|stage| *stage == Stage::Executing);
@@ -192,8 +193,8 @@ impl Coordinator {
         }
     }
 
-    /// Aborts a transaction, if it is undecided. This needs no record: a transaction that is not on disk is presumed
-    /// aborted.
+    /// Aborts a transaction, if it is undecided. This needs no record: a transaction that is not on disk is
+    /// presumed aborted.
     fn abort(&mut self, id: TransactionId, error: RpcError, cx: &mut Cx<'_>) {
         let Some(undecided) = self.undecided.remove(&id) else { return };
         cx.cancel_timer(Timer::GiveUp(id));
@@ -209,8 +210,8 @@ impl Coordinator {
         }
     }
 
-    /// Sends the decision on a transaction that is not undecided. If it has committed and a participant needs to know,
-    /// it is on disk. So any other is presumed aborted.
+    /// Sends the decision on a transaction that is not undecided. If it has committed and a participant needs
+    /// to know, it is on disk. So any other is presumed aborted.
     fn send_decision(&self, to: NodeId, id: TransactionId, cx: &mut Cx<'_>) {
         let decision = if self.committed.contains_key(&id) { Decision::Commit } else { Decision::Abort };
         cx.send(to, Message::Decide { transaction: id, decision });

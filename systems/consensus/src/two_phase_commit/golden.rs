@@ -22,7 +22,8 @@ impl Scenario<TwoPhaseCommit> {
         self.request(1, &format!(r#"{{"type":"transfer","key":"b",{fields},"session":1,"sequence":{id}}}"#));
     }
 
-    /// Lets a participant wait for a decision. It asks for it when the timer fires for the second time after its vote.
+    /// Lets a participant wait for a decision. It asks for it when the timer fires for the second time after
+    /// its vote.
     fn inquire(&mut self, participant: u16, times: usize) {
         for _ in 0..times {
             self.fire(participant, Timer::Inquire);

@@ -1,11 +1,11 @@
-//! What must hold of the nodes, checked with their probes. AC1 to AC4 are properties of atomic commitment from Bernstein,
-//! Hadzilacos and Goodman, section 7.3.
+//! What must hold of the nodes, checked with their probes. AC1 to AC4 are properties of atomic commitment
+//! from Bernstein, Hadzilacos and Goodman, section 7.3.
 //!
-//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported first. A missing
-//! probe never violates an invariant.
+//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
+//! first. A missing probe never violates an invariant.
 //!
-//! AC5 says that all nodes decide once all failures are repaired. Only a simulation can check that by the nodes themselves.
-//! Against real processes, the checker `atomic-commitment` checks it by the final reads.
+//! AC5 says that all nodes decide once all failures are repaired. Only a simulation can check that by the
+//! nodes themselves. Against real processes, the checker `atomic-commitment` checks it by the final reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -178,7 +178,8 @@ fn begun_once() -> Invariant<Probe> {
     })
 }
 
-/// A request to vote names only the incarnation. After a second execution, the vote could be for one whose locks are gone.
+/// A request to vote names only the incarnation. After a second execution, the vote could be for one whose
+/// locks are gone.
 fn executed_once() -> Invariant<Probe> {
     let mut executed: BTreeMap<(TransactionId, NodeId, u32), bool> = BTreeMap::new();
     let promise = "an incarnation of a participant executes a transaction at most once";
@@ -201,8 +202,8 @@ enum Step {
     End,
 }
 
-/// Two-phase locking, and the rules for forced records. A probe waits for the record before it, so a message that does not
-/// wait shows in the times, even without a crash.
+/// Two-phase locking, and the rules for forced records. A probe waits for the record before it, so a message
+/// that does not wait shows in the times, even without a crash.
 fn steps_in_order() -> Invariant<Probe> {
     let mut locked: BTreeMap<(TransactionId, NodeId), Time> = BTreeMap::new();
     let mut transactions: BTreeMap<TransactionId, Vec<(Step, Time, NodeId)>> = BTreeMap::new();

@@ -1,8 +1,8 @@
 //! The participant: it keeps some of the accounts, executes its part of each transaction, and votes.
 //!
-//! Locks are shared to read and exclusive to change. A transaction that cannot get its locks at once does not wait for
-//! them: it is refused and aborts. Without waiting there is no deadlock, neither at one participant nor across several.
-//! (Bernstein, Hadzilacos and Goodman 1987, section 3.5, call this *no waiting*.)
+//! Locks are shared to read and exclusive to change. A transaction that cannot get its locks at once does not
+//! wait for them: it is refused and aborts. Without waiting there is no deadlock, neither at one participant
+//! nor across several. (Bernstein, Hadzilacos and Goodman 1987, section 3.5, call this *no waiting*.)
 
 use std::collections::BTreeMap;
 
@@ -285,7 +285,8 @@ impl Account {
 struct Locks(BTreeMap<TransactionId, (Vec<AccountId>, bool)>);
 
 impl Locks {
-    /// Locks these accounts for a transaction that has no locks yet. Returns false if one of them is not free.
+    /// Locks these accounts for a transaction that has no locks yet. Returns false if one of them is not
+    /// free.
     fn acquire(&mut self, by: TransactionId, accounts: Vec<AccountId>, exclusive: bool) -> bool {
         let conflicts = |(locked, alone): &(Vec<AccountId>, bool)| {
             (exclusive || *alone) && locked.iter().any(|account| accounts.contains(account))

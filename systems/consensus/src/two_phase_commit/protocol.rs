@@ -25,8 +25,8 @@ impl Protocol for TwoPhaseCommitProtocol {
 
 /// The unique name of a transaction, written `t1.4`.
 ///
-/// Presumed abort needs unique names, since nothing else of an aborted transaction is remembered. So the coordinator
-/// persists a new epoch whenever it starts.
+/// Presumed abort needs unique names, since nothing else of an aborted transaction is remembered. So the
+/// coordinator persists a new epoch whenever it starts.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct TransactionId {
@@ -41,7 +41,8 @@ pub struct TransactionId {
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "`transaction` means the same in every message")]
 pub enum Message {
-    /// Coordinator to participant: take the locks, and do your part of the operation. This promises nothing yet.
+    /// Coordinator to participant: take the locks, and do your part of the operation. This promises nothing
+    /// yet.
     Execute { transaction: TransactionId, operation: Operation },
     /// Coordinator to participant: vote. This is the first phase.
     Prepare {
@@ -74,7 +75,8 @@ pub enum Answer {
     Refused(Refusal),
     /// To `prepare`.
     Voted(Vote),
-    /// To the decision to commit: it is on disk, so the coordinator may forget it. An abort needs no such answer.
+    /// To the decision to commit: it is on disk, so the coordinator may forget it. An abort needs no such
+    /// answer.
     Committed,
 }
 
@@ -184,14 +186,16 @@ pub enum ParticipantRecord {
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "`transaction` means the same in every probe")]
 pub enum Probe {
-    /// A node starts, and remembers these transactions. Of those up to `forgotten`, a participant knows that they are over.
+    /// A node starts, and remembers these transactions. Of those up to `forgotten`, a participant knows that
+    /// they are over.
     Boot {
         prepared: Vec<TransactionId>,
         committed: Vec<TransactionId>,
         aborted: Vec<TransactionId>,
         forgotten: TransactionId,
     },
-    /// The coordinator accepts requests. `committed` has the last request that committed, for the first sessions.
+    /// The coordinator accepts requests. `committed` has the last request that committed, for the first
+    /// sessions.
     Coordinator { epoch: u64, committed: Vec<RequestId> },
     /// The coordinator begins a transaction. A transfer has the name of its request, if there is one.
     Begin { transaction: TransactionId, request: Option<RequestId> },
@@ -205,7 +209,8 @@ pub enum Probe {
     Grow { transfers: usize, most: usize },
     /// A participant votes.
     Vote { transaction: TransactionId, vote: Vote },
-    /// A node decides or learns the decision. The coordinator adds all participants, and those that voted for it.
+    /// A node decides or learns the decision. The coordinator adds all participants, and those that voted for
+    /// it.
     Decide { transaction: TransactionId, decision: Decision, participants: Vec<NodeId>, agreed: Vec<NodeId> },
     /// The coordinator forgets a committed transaction.
     End { transaction: TransactionId },
@@ -215,8 +220,9 @@ pub enum Probe {
     Status { unfinished: Vec<TransactionId> },
 }
 
-/// A client's request, such as `{"type":"transfer","key":"b","id":7,"from":0,"to":5,"amount":3}`. `session` and
-/// `sequence` come together or not at all.
+/// A client's request, such as
+/// `{"type":"transfer","key":"b","id":7,"from":0,"to":5,"amount":3}`. `session` and `sequence` come together
+/// or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Map<String, Value>")]
 pub struct Request {

@@ -1,8 +1,8 @@
 //! The latest request of each session, so that a repeated request is not executed again.
 //!
-//! A client repeats a request under the same name until it receives an answer, and only then sends the next one. The log
-//! shows which requests committed. A request whose transaction was undecided in a crash is aborted for good, so a
-//! repetition may start a new transaction.
+//! A client repeats a request under the same name until it receives an answer, and only then sends the next
+//! one. The log shows which requests committed. A request whose transaction was undecided in a crash is
+//! aborted for good, so a repetition may start a new transaction.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +26,8 @@ pub(super) enum RequestState {
 pub(super) struct Sessions {
     /// The sequence number and state of its latest request.
     latest: BTreeMap<u64, (u64, RequestState)>,
-    /// The sequence number of its latest request that committed. A late copy of that one can arrive after a restart, when the
-    /// requests that followed are forgotten.
+    /// The sequence number of its latest request that committed. A late copy of that one can arrive after a
+    /// restart, when the requests that followed are forgotten.
     committed: BTreeMap<u64, u64>,
 }
 

@@ -1,10 +1,11 @@
 //! How a participant learns the decision on a transaction: the second phase, and what it does without it.
 //!
-//! A participant that voted yes is in doubt. It must not abort, since the coordinator may have decided to commit. It must
-//! not commit, since another participant may have voted no. So it asks the coordinator and the other writers. Any of them
-//! may know the decision, or may still be free to abort (the *cooperative termination protocol*; Bernstein, Hadzilacos and
-//! Goodman 1987, section 7.4). If none answers, it is *blocked*: it keeps its locks, and asks again. No protocol can
-//! avoid this in general (Skeen, *Nonblocking Commit Protocols*, 1981).
+//! A participant that voted yes is in doubt. It must not abort, since the coordinator may have decided to
+//! commit. It must not commit, since another participant may have voted no. So it asks the coordinator and
+//! the other writers. Any of them may know the decision, or may still be free to abort (the *cooperative
+//! termination protocol*; Bernstein, Hadzilacos and Goodman 1987, section 7.4). If none answers, it is
+//! *blocked*: it keeps its locks, and asks again. No protocol can avoid this in general (Skeen, *Nonblocking
+//! Commit Protocols*, 1981).
 
 use std::collections::VecDeque;
 
@@ -100,7 +101,8 @@ impl Participant {
             Decision::Abort => {
                 cx.probe(probe);
                 self.unlock(id, cx);
-                // Not forced: without this record the participant asks again after a restart, with the same answer.
+                // Not forced: without this record the participant asks again after a restart, with the same
+                // answer.
                 self.log(record, cx);
             }
         }
@@ -132,7 +134,8 @@ impl Participant {
         }
     }
 
-    /// Another writer asks for a decision. If this participant has not voted, it aborts, and so knows the decision.
+    /// Another writer asks for a decision. If this participant has not voted, it aborts, and so knows the
+    /// decision.
     pub(super) fn on_inquire(&mut self, from: NodeId, id: TransactionId, cx: &mut Cx<'_>) {
         if self.executed.contains_key(&id) {
             self.abort(id, cx);

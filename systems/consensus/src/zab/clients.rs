@@ -1,10 +1,11 @@
-//! What a server does for its clients: it reads from its own tree, notifies them of changes, and answers when their writes are
-//! committed.
+//! What a server does for its clients: it reads from its own tree, notifies them of changes, and answers when
+//! their writes are committed.
 //!
-//! In ZooKeeper a client has one connection, on which answers and events arrive in order. Here each request may take another way.
-//! So the server numbers its answers, and the client names the last one that it got. If that is not the server's last one, the
-//! connection is new, or it broke with an answer on its way. Then the server takes the watches from the request, and finds out
-//! which paths have changed since the state that the client has seen.
+//! In ZooKeeper a client has one connection, on which answers and events arrive in order. Here each request
+//! may take another way. So the server numbers its answers, and the client names the last one that it got. If
+//! that is not the server's last one, the connection is new, or it broke with an answer on its way. Then the
+//! server takes the watches from the request, and finds out which paths have changed since the state that the
+//! client has seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,8 +111,8 @@ impl Clients {
         self.waiting.entry(id).or_insert(Waiting { tickets: Vec::new(), session, ask }).tickets.push(ticket);
     }
 
-    /// Applies a committed transaction. Notifies the clients that watch what it changes, and answers the one that asked for
-    /// it.
+    /// Applies a committed transaction. Notifies the clients that watch what it changes, and answers the one
+    /// that asked for it.
     pub(super) fn apply(&mut self, transaction: &Transaction, cx: &mut Cx<'_>) {
         for path in self.tree.apply(transaction) {
             for connection in self.connections.values_mut() {
@@ -160,8 +161,8 @@ impl Clients {
         }
     }
 
-    /// Answers a client, with what has changed. A client that has sent another request since no longer waits for this
-    /// answer, so the events stay for the next one.
+    /// Answers a client, with what has changed. A client that has sent another request since no longer waits
+    /// for this answer, so the events stay for the next one.
     fn reply(
         &mut self,
         tickets: &[Ticket],

@@ -1,7 +1,8 @@
 //! Leader election: the servers agree on the one with the latest history.
 //!
-//! The paper leaves this open (IV, phase 0). ZooKeeper's *fast leader election* is followed here. Whether the winner really has the
-//! latest history is decided later, in the discovery phase. So an election may go wrong, and then costs only time.
+//! The paper leaves this open (IV, phase 0). ZooKeeper's *fast leader election* is followed here. Whether the
+//! winner really has the latest history is decided later, in the discovery phase. So an election may go
+//! wrong, and then costs only time.
 
 use std::collections::BTreeMap;
 

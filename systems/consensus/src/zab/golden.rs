@@ -49,7 +49,8 @@ fn a_leader_discovers_synchronises_and_broadcasts() {
     assert_snapshot!(cluster.transcript(&[]));
 }
 
-/// The last proposal of a leader reaches no follower. The next leader broadcasts something else, and the former one returns.
+/// The last proposal of a leader reaches no follower. The next leader broadcasts something else, and the
+/// former one returns.
 fn former_leader(bugs: &[&str]) -> Scenario<Zab> {
     let mut cluster = Scenario::zab(bugs);
     cluster.elect(&[1, 2, 3]);

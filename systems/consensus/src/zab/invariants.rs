@@ -1,7 +1,7 @@
 //! What must hold of the servers, checked with their probes.
 //!
-//! Probes of different servers arrive in any order, so no invariant depends on which of two servers reported first. A missing
-//! probe never violates an invariant.
+//! Probes of different servers arrive in any order, so no invariant depends on which of two servers reported
+//! first. A missing probe never violates an invariant.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -61,8 +61,9 @@ struct Activity {
     promised: BTreeMap<SessionId, Time>,
 }
 
-/// A follower reports its clients with each heartbeat. When a later sync is answered, the leader has that report, and the
-/// follower has delivered all that was proposed before. A leader is not checked: its probes wait for the disk, its timers do not.
+/// A follower reports its clients with each heartbeat. When a later sync is answered, the leader has that
+/// report, and the follower has delivered all that was proposed before. A leader is not checked: its probes
+/// wait for the disk, its timers do not.
 fn sessions_last() -> Invariant<Probe> {
     let mut followers: BTreeMap<NodeId, Activity> = BTreeMap::new();
     let promise = "a read at a follower extends the session, if clocks are right and no process pauses";
@@ -141,8 +142,8 @@ fn total_order() -> Invariant<Probe> {
     )
 }
 
-/// A history that lacks a committed transaction ends before it, or in an earlier epoch, unless servers deliver different
-/// histories.
+/// A history that lacks a committed transaction ends before it, or in an earlier epoch, unless servers
+/// deliver different histories.
 fn primary_integrity() -> Invariant<Probe> {
     // The last transaction that was committed in each epoch, and the history with which each epoch began.
     let mut committed: BTreeMap<Epoch, (Zxid, NodeId)> = BTreeMap::new();
@@ -267,7 +268,8 @@ fn quorum_has_stored() -> Invariant<Probe> {
     })
 }
 
-/// The reason why an epoch has one leader, and why that has everything. A follower whose probe is late is not checked.
+/// The reason why an epoch has one leader, and why that has everything. A follower whose probe is late is not
+/// checked.
 fn quorum_has_promised() -> Invariant<Probe> {
     let mut all: Vec<NodeId> = Vec::new();
     let mut leaders: BTreeMap<NodeId, NodeId> = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! A leader: it begins an epoch, gives its history to a quorum, and then broadcasts the changes that clients ask for.
+//! A leader: it begins an epoch, gives its history to a quorum, and then broadcasts the changes that clients
+//! ask for.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -134,7 +135,8 @@ impl Server {
                 follower.ends = Some(ends);
                 let is_later = (current, last) > (self.current, self.log.last());
                 if leadership.phase == Phase::Discovery && is_later && self.config.is_voter(from) {
-                    // The leader must have the latest history of a quorum. What only an observer has is not committed.
+                    // The leader must have the latest history of a quorum. What only an observer has is not
+                    // committed.
                     return self.look(cx);
                 }
                 if counts {
@@ -177,8 +179,8 @@ impl Server {
         }
     }
 
-    /// Synchronisation: once a quorum has accepted the epoch, gives the leader's history to every follower whose own one is
-    /// known.
+    /// Synchronisation: once a quorum has accepted the epoch, gives the leader's history to every follower
+    /// whose own one is known.
     fn synchronise(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
         if leadership.phase == Phase::Discovery {
@@ -210,7 +212,8 @@ impl Server {
         self.begin_broadcast(cx);
     }
 
-    /// Broadcast: once a quorum has the leader's history, all of that is committed, and clients can be served.
+    /// Broadcast: once a quorum has the leader's history, all of that is committed, and clients can be
+    /// served.
     fn begin_broadcast(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
         let is_quorum = leadership.has_quorum(&self.config, |follower| follower.acknowledged.is_some())
@@ -244,8 +247,8 @@ impl Server {
     ) {
         let Role::Leading(leadership) = &mut self.role else { return };
         if ask == Ask::Sync {
-            // All that was committed before is on its way to the server, on the same channel. No quorum is asked whether this
-            // server still leads (ZOOKEEPER-1675).
+            // All that was committed before is on its way to the server, on the same channel. No quorum is
+            // asked whether this server still leads (ZOOKEEPER-1675).
             leadership.syncs.push_back((self.log.last(), server, id));
             return self.answer_syncs(cx);
         }
@@ -280,8 +283,8 @@ impl Server {
         self.commit(cx);
     }
 
-    /// Commits what a quorum has on disk. The leader counts itself: nothing that follows leaves it before its own record is
-    /// durable.
+    /// Commits what a quorum has on disk. The leader counts itself: nothing that follows leaves it before its
+    /// own record is durable.
     fn commit(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
         let followers = leadership.followers.iter().filter(|(node, _)| self.config.is_voter(**node));
@@ -344,8 +347,8 @@ impl Server {
         }
     }
 
-    /// Stops leading if no quorum follows any longer, or if none has accepted the epoch. Perhaps some servers had accepted it from
-    /// another leader.
+    /// Stops leading if no quorum follows any longer, or if none has accepted the epoch. Perhaps some servers
+    /// had accepted it from another leader.
     pub(super) fn check_quorum(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
         leadership.followers.retain(|_, follower| std::mem::take(&mut follower.is_alive));

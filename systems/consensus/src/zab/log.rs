@@ -1,7 +1,7 @@
 //! The history of a server: transactions in the order of their zxids.
 //!
-//! Two histories with the same transaction are equal up to it. A leader gives a number only once, a follower has the leader's
-//! history before it gets anything new, and a channel loses and reorders nothing.
+//! Two histories with the same transaction are equal up to it. A leader gives a number only once, a follower
+//! has the leader's history before it gets anything new, and a channel loses and reorders nothing.
 
 use super::protocol::{Epoch, Transaction, Zxid};
 
@@ -61,7 +61,8 @@ impl Log {
 
     /// The last transaction that this history shares with the one that has these ends.
     ///
-    /// In the latest epoch that both have, each has the first transactions without a gap, so the shorter part is common.
+    /// In the latest epoch that both have, each has the first transactions without a gap, so the shorter part
+    /// is common.
     pub(super) fn common(&self, ends: &[Zxid]) -> Zxid {
         let shared = ends.iter().rev().find_map(|end| self.end_of(end.epoch).map(|own| own.min(*end)));
         shared.unwrap_or_default()

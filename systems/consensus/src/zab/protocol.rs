@@ -206,8 +206,8 @@ pub enum Packet {
     NewLeader(Epoch),
     /// Synchronisation, to the leader: the follower has that history on its disk (ACK-LD).
     AckLeader,
-    /// Synchronisation, to a follower: a quorum has that history. Up to here it is committed, and clients can be served
-    /// (COMMIT-LD).
+    /// Synchronisation, to a follower: a quorum has that history. Up to here it is committed, and clients can
+    /// be served (COMMIT-LD).
     CommitLeader(Zxid),
     /// Broadcast, to a follower: the next transaction (PROPOSE).
     Propose(Transaction),
@@ -226,7 +226,8 @@ pub enum Packet {
     },
     /// To a follower: it has received every commit that precedes its request to sync.
     Synced(RequestId),
-    /// To the other side: the sender is alive. A follower also names the sessions whose clients have contacted it.
+    /// To the other side: the sender is alive. A follower also names the sessions whose clients have
+    /// contacted it.
     Ping(BTreeSet<SessionId>),
 }
 
@@ -297,7 +298,8 @@ pub enum Probe {
     Sync { id: RequestId, heartbeats: u64, timeout_ms: u64 },
     /// It answers the request from this state.
     Synced { id: RequestId, zxid: Zxid },
-    /// The status of a server: the last transaction that it has delivered, its open sessions and waiting requests.
+    /// The status of a server: the last transaction that it has delivered, its open sessions and waiting
+    /// requests.
     Status { stored: Stored, delivered: Zxid, sessions: usize, waiting: usize },
 }
 
@@ -315,8 +317,8 @@ pub struct Request {
     pub client: Option<Client>,
 }
 
-/// What a client knows about its session. A server with another connection number is new to the client, or the last answer was
-/// lost. Then the rest says how to go on.
+/// What a client knows about its session. A server with another connection number is new to the client, or
+/// the last answer was lost. Then the rest says how to go on.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Client {
     /// The session.

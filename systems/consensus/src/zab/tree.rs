@@ -1,7 +1,8 @@
 //! The tree of znodes, and the sessions. It also computes the change that a request means.
 //!
-//! A leader executes each request on its own copy of the tree, which is ahead of what is committed, and broadcasts only the
-//! change (ATC 4.1). So a transaction depends on all before it, and its effect does not depend on the server that applies it.
+//! A leader executes each request on its own copy of the tree, which is ahead of what is committed, and
+//! broadcasts only the change (ATC 4.1). So a transaction depends on all before it, and its effect does not
+//! depend on the server that applies it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

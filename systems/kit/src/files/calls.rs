@@ -103,7 +103,8 @@ impl<T> Files<T> {
         self.call(node, Operation::Read { path, text: String::new(), checksum: 0 }, tag, cx);
     }
 
-    /// Changes the files of another node atomically, if all guards hold. A `Put` may have any size: it is uploaded first.
+    /// Changes the files of another node atomically, if all guards hold. A `Put` may have any size: it is
+    /// uploaded first.
     pub fn transact(
         &mut self,
         node: NodeId,

@@ -19,7 +19,8 @@ pub enum ElectionCall {
     Claim(u32),
 }
 
-/// A candidate for master. Two may believe that they lead, but only the [fence](Candidate::fence) of the later one holds.
+/// A candidate for master. Two may believe that they lead, but only the [fence](Candidate::fence) of the
+/// later one holds.
 #[derive(Debug)]
 pub struct Candidate<T> {
     /// Its calls to the store.

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A 64-bit hash, written as 16 hexadecimal digits. It compares the states of nodes, and does not resist an attacker.
+/// A 64-bit hash, written as 16 hexadecimal digits. It compares the states of nodes, and does not resist an
+/// attacker.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Digest(pub u64);
 

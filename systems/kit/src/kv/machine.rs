@@ -44,7 +44,8 @@ pub enum Applied {
     Ran(Answer),
     /// It had run before, with this answer.
     Repeated(Answer),
-    /// Its session has a later request. The client does not wait for this answer any more, and the machine has forgotten it.
+    /// Its session has a later request. The client does not wait for this answer any more, and the machine
+    /// has forgotten it.
     Superseded,
 }
 

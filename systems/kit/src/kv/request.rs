@@ -131,8 +131,8 @@ pub enum Ask {
 
 /// A request, parsed from a body such as `{"type":"write","key":"x","value":3}`.
 ///
-/// `session` and `sequence` come together or not at all. Unknown fields are ignored, because the body also has fields of
-/// the transport.
+/// `session` and `sequence` come together or not at all. Unknown fields are ignored, because the body also
+/// has fields of the transport.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Map<String, Value>")]
 pub struct Request {

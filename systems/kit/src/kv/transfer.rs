@@ -1,7 +1,8 @@
 //! The transfer of a state from one node to another, in chunks that each fit into a message.
 //!
-//! Both halves work over a network that loses, repeats and reorders messages. The receiver says after each chunk how many
-//! it has, and the sender continues there. A chapter decides which messages carry that, and when to repeat them.
+//! Both halves work over a network that loses, repeats and reorders messages. The receiver says after each
+//! chunk how many it has, and the sender continues there. A chapter decides which messages carry that, and
+//! when to repeat them.
 
 use std::sync::Arc;
 
@@ -9,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Chunk, Item, Machine, RestoreError};
 
-/// A state in chunks. `Id` identifies it, for example by the last command that it includes; equal states have equal
-/// chunks, so those of one state may come from several nodes.
+/// A state in chunks. `Id` identifies it, for example by the last command that it includes; equal states have
+/// equal chunks, so those of one state may come from several nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot<Id, C = Chunk> {
     /// Which state it is.
@@ -85,10 +86,11 @@ impl<Id: Clone, C: Clone> SnapshotSender<Id, C> {
         self.snapshot.chunk(self.offset)
     }
 
-    /// Continues after the chunks that the receiver says it has. Returns whether to send the next one at once.
+    /// Continues after the chunks that the receiver says it has. Returns whether to send the next one at
+    /// once.
     ///
-    /// Only progress is worth a chunk at once, so a repeated answer does not lead to repeated chunks. What the receiver
-    /// has lost is sent when the sender repeats itself.
+    /// Only progress is worth a chunk at once, so a repeated answer does not lead to repeated chunks. What
+    /// the receiver has lost is sent when the sender repeats itself.
     pub fn confirm(&mut self, received: usize) -> bool {
         if received >= self.snapshot.chunks.len() {
             return false;

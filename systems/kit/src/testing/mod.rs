@@ -13,7 +13,8 @@ pub fn not_recovered<P>(invariants: Vec<Invariant<P>>, status: &[P]) -> Vec<&'st
     checked.filter_map(|checked| checked.err().map(|violation| violation.invariant)).collect()
 }
 
-/// The names of the invariants that these probes violate, in that order. A probe comes with its time and node.
+/// The names of the invariants that these probes violate, in that order. A probe comes with its time and
+/// node.
 pub fn violated<P>(mut invariants: Vec<Invariant<P>>, probes: &[(u64, u16, P)]) -> Vec<&'static str> {
     let mut violated = Vec::new();
     for (at, node, probe) in probes {

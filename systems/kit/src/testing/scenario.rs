@@ -1,6 +1,7 @@
 //! A cluster whose every message is delivered and whose every timer is fired by hand, with a transcript.
 //!
-//! The transcript names messages, timers and probes as the code does. A golden test compares it with the approved one.
+//! The transcript names messages, timers and probes as the code does. A golden test compares it with the
+//! approved one.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

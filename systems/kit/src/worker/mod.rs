@@ -1,7 +1,8 @@
 //! A machine that runs instances for a cluster scheduler, and answers `inspect`.
 //!
-//! It stands for a container runtime, and knows nothing of the control plane. So its answers show what really ran. Runs die
-//! with the process of their node. The list of all runs is on disk and is never trimmed, so the plan bounds it.
+//! It stands for a container runtime, and knows nothing of the control plane. So its answers show what really
+//! ran. Runs die with the process of their node. The list of all runs is on disk and is never trimmed, so the
+//! plan bounds it.
 
 mod run;
 
@@ -121,7 +122,8 @@ impl Worker {
         run
     }
 
-    /// Starts a new run, or rejects it for lack of room. It does not check whether the instance has run before.
+    /// Starts a new run, or rejects it for lack of room. It does not check whether the instance has run
+    /// before.
     pub fn start<P: Host>(&mut self, instance: Instance, cx: &mut Context<'_, P>) -> Run {
         let fits_beside = |counts: &dyn Fn(&Instance) -> bool| {
             let others = self.running().map(|run| run.instance).filter(counts);

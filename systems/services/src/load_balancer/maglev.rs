@@ -9,8 +9,9 @@ const SLOTS: usize = 1021;
 
 /// The backend of each slot; empty if all weights are 0.
 ///
-/// Each backend prefers the slots in an order of its own. They take turns to claim their next free slot, with as many turns as
-/// their weight. So shares are almost exact, and most slots keep their backend when another one leaves.
+/// Each backend prefers the slots in an order of its own. They take turns to claim their next free slot, with
+/// as many turns as their weight. So shares are almost exact, and most slots keep their backend when another
+/// one leaves.
 pub(super) fn populate(weights: &[u32]) -> Vec<usize> {
     let hash = |name, backend: usize| (Seed(backend as u64).split(name).0 >> 32) as usize;
     let mut next: Vec<usize> = (0..weights.len()).map(|backend| hash("offset", backend) % SLOTS).collect();

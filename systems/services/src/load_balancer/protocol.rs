@@ -30,7 +30,8 @@ pub enum Message {
     Healthy { round: u64 },
     /// Begins a handshake for an attempt of a call.
     Connect { attempt: u64 },
-    /// Ends it. The backend draws the name of the connection, so a late copy of `Connect` cannot reopen an old one.
+    /// Ends it. The backend draws the name of the connection, so a late copy of `Connect` cannot reopen an
+    /// old one.
     Accept { attempt: u64, connection: u64 },
     /// A call. `number` counts the calls of the connection from 1.
     Request { connection: u64, number: u64, entry: Entry },

@@ -103,7 +103,8 @@ impl Config {
         self.servers.len() / 2 + 1
     }
 
-    /// How long a holder relies on a lease after it asked for it: a tenth less than its length, as clock rates differ.
+    /// How long a holder relies on a lease after it asked for it: a tenth less than its length, as clock
+    /// rates differ.
     pub(super) fn reliable_lease(&self) -> Duration {
         self.lease * 9 / 10
     }

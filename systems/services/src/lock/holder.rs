@@ -1,8 +1,9 @@
 //! A holder: takes locks and works under them, for clients.
 //!
-//! A section acquires the lock, reads the value at the resource, works, writes, works, writes again, and releases the
-//! lock. It renews its lease meanwhile, and stops as soon as it knows that the lease is over. But between what it knows
-//! and what it does there is always a moment, and a process can pause in it for any length of time.
+//! A section acquires the lock, reads the value at the resource, works, writes, works, writes again, and
+//! releases the lock. It renews its lease meanwhile, and stops as soon as it knows that the lease is over.
+//! But between what it knows and what it does there is always a moment, and a process can pause in it for any
+//! length of time.
 //!
 //! A holder persists nothing. When it dies its sections die with it, and their leases expire.
 

@@ -1,7 +1,7 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! Probes of different nodes arrive in any order, so where two nodes matter their times decide. A missing probe never
-//! violates an invariant.
+//! Probes of different nodes arrive in any order, so where two nodes matter their times decide. A missing
+//! probe never violates an invariant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -68,8 +68,8 @@ fn tokens_rise() -> Invariant<Probe> {
     )
 }
 
-/// The lock server itself reports that a lease expired. Otherwise the owner must be done: whatever it does under its
-/// token after the next grant shows that two sections had a lease at that moment.
+/// The lock server itself reports that a lease expired. Otherwise the owner must be done: whatever it does
+/// under its token after the next grant shows that two sections had a lease at that moment.
 fn one_lease() -> Invariant<Probe> {
     // The last grant of each lock, and whether it expired.
     let mut last: BTreeMap<String, (Token, bool)> = BTreeMap::new();
@@ -196,7 +196,8 @@ fn fence_holds() -> Invariant<Probe> {
     )
 }
 
-/// A probe waits for the record before it, so an answer that does not wait shows in the times, even without a crash.
+/// A probe waits for the record before it, so an answer that does not wait shows in the times, even without a
+/// crash.
 fn durable_before_use() -> Invariant<Probe> {
     // For each token and step of a section: when it was on disk, and when the holder first relied on it.
     let mut durable: BTreeMap<(Owner, u64, &'static str), Time> = BTreeMap::new();
@@ -224,8 +225,8 @@ fn durable_before_use() -> Invariant<Probe> {
     )
 }
 
-/// Safety does not need this, as the fence stops such a holder. But it means that the holder and the lock server do not
-/// agree on the length of the lease.
+/// Safety does not need this, as the fence stops such a holder. But it means that the holder and the lock
+/// server do not agree on the length of the lease.
 fn no_work_past_lease() -> Invariant<Probe> {
     // When each lease expired, and the last access under each token.
     let mut expired: BTreeMap<Grant, Time> = BTreeMap::new();
@@ -400,7 +401,8 @@ fn one_token() -> Invariant<Probe> {
     )
 }
 
-/// Only for Redlock. Its other servers usually keep a second holder out, so one that gives up a lease hardly shows.
+/// Only for Redlock. Its other servers usually keep a second holder out, so one that gives up a lease hardly
+/// shows.
 pub(super) fn grants_stay() -> Invariant<Probe> {
     // The owner of each lock at each server, and its last round.
     let mut held: BTreeMap<(NodeId, String), (Owner, Round)> = BTreeMap::new();

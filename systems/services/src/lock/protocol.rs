@@ -30,8 +30,8 @@ pub struct SectionId(pub u64);
 
 /// The number of a request for a lease in its section, from 1; 0 is before the first.
 ///
-/// A lease counts from the start of its round, before the server received the request. So the holder never believes in
-/// it for longer than the server does.
+/// A lease counts from the start of its round, before the server received the request. So the holder never
+/// believes in it for longer than the server does.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Round(pub u64);
 
@@ -46,7 +46,8 @@ pub struct Owner {
     pub section: SectionId,
 }
 
-/// A message. It names the critical section that it belongs to, so a late message cannot be mistaken for another.
+/// A message. It names the critical section that it belongs to, so a late message cannot be mistaken for
+/// another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Message {
@@ -231,7 +232,8 @@ pub enum Probe {
     Free { lock: String, by: Owner, round: Round },
     /// A grant with this token reaches an open section.
     Granted { owner: Owner, token: Option<Token> },
-    /// A holder accesses the resource; step 0 is the read. Its lease has unreleased `grants` from so many of the `servers`.
+    /// A holder accesses the resource; step 0 is the read. Its lease has unreleased `grants` from so many of
+    /// the `servers`.
     Act { lock: String, token: Option<Token>, owner: Owner, step: u64, grants: usize, servers: usize },
     /// A holder has the value, or has written, and works before the write of this step.
     Work { lock: String, owner: Owner, step: u64 },
@@ -239,7 +241,8 @@ pub enum Probe {
     Extend { owner: Owner },
     /// A holder learns that its lease was renewed in this round.
     Extended { owner: Owner, round: Round },
-    /// A holder aborts a section, because the lease of this round is over. A lease lasts `lease_ms` milliseconds.
+    /// A holder aborts a section, because the lease of this round is over. A lease lasts `lease_ms`
+    /// milliseconds.
     Lapse { owner: Owner, round: Round, lease_ms: u64 },
     /// The resource accepts an access.
     Accept { lock: String, token: Option<Token>, owner: Owner, step: u64 },

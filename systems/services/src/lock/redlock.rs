@@ -1,7 +1,7 @@
 //! A lock server of the Redlock algorithm: one of several that do not know each other.
 //!
-//! It does what a Redis instance does for the algorithm: it sets a key if there is none, with a time to live, and deletes
-//! it for the owner. It persists nothing, and it counts nothing that a resource could compare.
+//! It does what a Redis instance does for the algorithm: it sets a key if there is none, with a time to live,
+//! and deletes it for the owner. It persists nothing, and it counts nothing that a resource could compare.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

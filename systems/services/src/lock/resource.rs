@@ -1,8 +1,9 @@
 //! The resource: what the locks protect, and the last line of defence.
 //!
-//! For each key it keeps a value, a journal of all accepted reads and writes, and the *fence*: the greatest token that it
-//! was shown. A section with a smaller token is too late, whatever its holder believes. Reads raise the fence as well: a
-//! section bases its writes on what it read, so no older section may change that value afterwards.
+//! For each key it keeps a value, a journal of all accepted reads and writes, and the *fence*: the greatest
+//! token that it was shown. A section with a smaller token is too late, whatever its holder believes. Reads
+//! raise the fence as well: a section bases its writes on what it read, so no older section may change that
+//! value afterwards.
 
 use std::collections::BTreeMap;
 

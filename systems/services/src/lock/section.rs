@@ -88,7 +88,8 @@ impl Claim {
         self.granted.contains(&server) || self.denied.contains(&server)
     }
 
-    /// Counts a grant. Answers to earlier rounds come too late. So does a grant after a denial: the round may be released.
+    /// Counts a grant. Answers to earlier rounds come too late. So does a grant after a denial: the round may
+    /// be released.
     pub(super) fn grant(&mut self, server: NodeId, round: Round, quorum: usize) -> Tally {
         if round != self.round
             || round <= self.over
@@ -110,7 +111,8 @@ impl Claim {
         if round != self.round || self.confirmed == round {
             return Tally::Undecided;
         }
-        // The request was repeated. If this denial ends the round, the holder releases what was granted before.
+        // The request was repeated. If this denial ends the round, the holder releases what was granted
+        // before.
         self.granted.remove(&server);
         self.denied.insert(server);
         if self.is_lost(servers, quorum) { Tally::Denied } else { Tally::Undecided }
@@ -127,7 +129,8 @@ impl Claim {
         self.confirmed <= self.over
     }
 
-    /// How many servers have granted the round and the token that the section relies on, unless it has released them.
+    /// How many servers have granted the round and the token that the section relies on, unless it has
+    /// released them.
     pub(super) fn grants(&self) -> usize {
         let unreleased = self.received.iter().filter(|(round, ..)| *round > self.released);
         unreleased.filter(|(round, token, _)| (*round, *token) == (self.confirmed, self.token)).count()

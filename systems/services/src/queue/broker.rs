@@ -222,7 +222,8 @@ impl Broker {
         cx.reply(ticket, Reply::ListCommittedOffsetsOk { offsets: self.coordinator.committed(keys) });
     }
 
-    /// A broker answers for the group from its state once it knows everything that earlier coordinators have accepted.
+    /// A broker answers for the group from its state once it knows everything that earlier coordinators have
+    /// accepted.
     fn may_answer(&self, cx: &mut Cx<'_>) -> Result<(), RpcError> {
         let replica = &self.replicas[usize::from(self.config.coordinator.0)];
         let Some(leadership) = &replica.leadership else {

@@ -1,8 +1,8 @@
 //! The controller: it decides which brokers are alive, and who leads each partition.
 //!
-//! A new leader comes from the in-sync replicas, which have every committed record. The controller removes a dead broker from
-//! them. The leader proposes all other changes, and the controller accepts a proposal only if it is based on the latest
-//! state of the partition.
+//! A new leader comes from the in-sync replicas, which have every committed record. The controller removes a
+//! dead broker from them. The leader proposes all other changes, and the controller accepts a proposal only
+//! if it is based on the latest state of the partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,8 @@ pub(super) struct Controller {
 }
 
 impl Controller {
-    /// A controller with the state of its disk. At first all replicas are in sync, since their logs are empty.
+    /// A controller with the state of its disk. At first all replicas are in sync, since their logs are
+    /// empty.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Controller, BootError> {
         let replicas = config.brokers.clone();
         let first = |number: usize| PartitionState {
@@ -74,7 +75,8 @@ impl Controller {
         }
     }
 
-    /// Replaces dead leaders, and removes dead brokers from the in-sync replicas. Returns whether anything changed.
+    /// Replaces dead leaders, and removes dead brokers from the in-sync replicas. Returns whether anything
+    /// changed.
     fn elect_leaders(&mut self, cx: &mut Cx<'_>) -> bool {
         let mut changed = false;
         for state in &mut self.partitions {
@@ -108,7 +110,8 @@ impl Controller {
         self.config.brokers.iter().for_each(|broker| self.send_metadata(*broker, cx));
     }
 
-    /// Accepts other in-sync replicas if the leader knows the latest state, and if those that join are alive (KIP-841).
+    /// Accepts other in-sync replicas if the leader knows the latest state, and if those that join are alive
+    /// (KIP-841).
     fn on_alter_partition(
         &mut self,
         (from, broker_epoch): (NodeId, BrokerEpoch),

@@ -1,8 +1,8 @@
 //! The coordinator: the consumer group, the offsets that consumers committed, and the names of producers.
 //!
-//! All of it is a function of the committed records of one partition, whose leader is the coordinator. It appends what a
-//! client asks for, and answers when the record is committed. So a record is checked by what is before it in the log, whichever
-//! broker leads by then.
+//! All of it is a function of the committed records of one partition, whose leader is the coordinator. It
+//! appends what a client asks for, and answers when the record is committed. So a record is checked by what
+//! is before it in the log, whichever broker leads by then.
 
 use std::collections::BTreeMap;
 
@@ -124,8 +124,8 @@ impl Coordinator {
         mine.map(|(partition, _)| partition.to_string()).map(|key| (key.clone(), next(&key))).collect()
     }
 
-    /// Accepts offsets from a member only in the present generation: what it processed in an earlier one may have gone to
-    /// another member since.
+    /// Accepts offsets from a member only in the present generation: what it processed in an earlier one may
+    /// have gone to another member since.
     fn commit(
         &mut self,
         at: Offset,

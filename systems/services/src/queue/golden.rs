@@ -34,7 +34,8 @@ impl Scenario<Queue> {
     }
 }
 
-/// KIP-101, scenario 1: a follower restarts with a record that it does not know to be committed, and becomes the leader.
+/// KIP-101, scenario 1: a follower restarts with a record that it does not know to be committed, and becomes
+/// the leader.
 fn restarted_follower(bugs: &[&str]) -> Scenario<Queue> {
     let mut cluster = Scenario::queue(bugs);
     cluster.send(2, 7, 1);

@@ -8,8 +8,8 @@ use super::protocol::{End, Entry, LeaderEpoch, Offset, Origin, Payload, Producer
 
 /// The most bytes of records in a message.
 const MAX_BYTES: usize = 6 << 10;
-/// The most bytes that a client may put into a record: Kafka's `max.message.bytes`. The longest name of a producer still fits
-/// beside it.
+/// The most bytes that a client may put into a record: Kafka's `max.message.bytes`. The longest name of a
+/// producer still fits beside it.
 const MAX_PAYLOAD: usize = 4 << 10;
 
 fn bytes(value: &impl Serialize) -> usize {
@@ -36,8 +36,8 @@ impl Log {
         End { epoch, offset: Offset(self.entries.len() as u64) }
     }
 
-    /// Where the records of this epoch end, or those of the latest epoch before it if there are none: the answer to
-    /// KIP-101's `OffsetsForLeaderEpoch`, as KIP-279 corrected it.
+    /// Where the records of this epoch end, or those of the latest epoch before it if there are none: the
+    /// answer to KIP-101's `OffsetsForLeaderEpoch`, as KIP-279 corrected it.
     pub(super) fn end_of(&self, epoch: LeaderEpoch) -> End {
         let count = self.entries.partition_point(|entry| entry.epoch <= epoch);
         let epoch = self.entries[..count].last().map(|entry| entry.epoch).unwrap_or_default();

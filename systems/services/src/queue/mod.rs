@@ -1,45 +1,48 @@
-//! A message queue in the tradition of Kafka: a partitioned and replicated log, producers that can retry safely, and
-//! consumers that share the work.
+//! A message queue in the tradition of Kafka: a partitioned and replicated log, producers that can retry
+//! safely, and consumers that share the work.
 //!
 //! # The problem
 //!
-//! Programs pass messages to each other, and none of them may wait for another. A queue stores the messages in between. It
-//! must keep what it has confirmed, and keep it in order, while machines fail. It must also be fast, so it does not track
-//! which consumer has which message. It is a set of *logs*, the *partitions*. The key of a message selects its partition,
-//! where it becomes the *record* at the next *offset*. Only the records of one partition have an order. A consumer says
-//! from which offset on it wants to read. Whatever a consumer does, the log stays the same. So the consumer alone can know
-//! what it has processed, and it stores this, too, in the queue.
+//! Programs pass messages to each other, and none of them may wait for another. A queue stores the messages
+//! in between. It must keep what it has confirmed, and keep it in order, while machines fail. It must also be
+//! fast, so it does not track which consumer has which message. It is a set of *logs*, the *partitions*. The
+//! key of a message selects its partition, where it becomes the *record* at the next *offset*. Only the
+//! records of one partition have an order. A consumer says from which offset on it wants to read. Whatever a
+//! consumer does, the log stays the same. So the consumer alone can know what it has processed, and it stores
+//! this, too, in the queue.
 //!
-//! The log and its consumers are by Jay Kreps, Neha Narkhede and Jun Rao, *Kafka: a Distributed Messaging System for Log
-//! Processing* (2011). That paper leaves replication for later. Kafka's protocols are described since by its improvement
-//! proposals, cited here as KIP, and many seeded bugs of this chapter are mistakes that they correct.
+//! The log and its consumers are by Jay Kreps, Neha Narkhede and Jun Rao, *Kafka: a Distributed Messaging
+//! System for Log Processing* (2011). That paper leaves replication for later. Kafka's protocols are
+//! described since by its improvement proposals, cited here as KIP, and many seeded bugs of this chapter are
+//! mistakes that they correct.
 //!
 //! # The protocol
 //!
-//! The first node is the *controller*, and the others are *brokers*, each with a replica of every partition. One replica is
-//! the *leader*. It accepts messages, and the others fetch its log. The controller numbers the leaders of a partition: the
-//! *leader epoch*. It elects the next leader from the *in-sync replicas* (ISR), a set that only the controller changes, mostly
-//! because the leader asks for it (KIP-497). A broker that sends no heartbeats leaves the set. If no in-sync replica is alive,
-//! the partition waits for one. `controller.rs`
+//! The first node is the *controller*, and the others are *brokers*, each with a replica of every partition.
+//! One replica is the *leader*. It accepts messages, and the others fetch its log. The controller numbers the
+//! leaders of a partition: the *leader epoch*. It elects the next leader from the *in-sync replicas* (ISR), a
+//! set that only the controller changes, mostly because the leader asks for it (KIP-497). A broker that sends
+//! no heartbeats leaves the set. If no in-sync replica is alive, the partition waits for one. `controller.rs`
 //!
-//! A record is *committed* when every in-sync replica has it. The end of the committed records is the *high watermark*.
-//! Producers get their answer, and consumers see a message, only when it is committed. A follower names the end of its log in
-//! each fetch: the offset, and the epoch of its last record. If the leader's log does not have that, it answers with the end of
-//! its own records of that epoch, and the follower removes what comes after (KIP-101, KIP-279). A follower that does not
-//! keep up leaves the in-sync replicas. It returns when it has reached both the high watermark and the offset at which the
-//! leader began to lead. `replica.rs`, `log.rs`
+//! A record is *committed* when every in-sync replica has it. The end of the committed records is the *high
+//! watermark*. Producers get their answer, and consumers see a message, only when it is committed. A follower
+//! names the end of its log in each fetch: the offset, and the epoch of its last record. If the leader's log
+//! does not have that, it answers with the end of its own records of that epoch, and the follower removes
+//! what comes after (KIP-101, KIP-279). A follower that does not keep up leaves the in-sync replicas. It
+//! returns when it has reached both the high watermark and the offset at which the leader began to lead.
+//! `replica.rs`, `log.rs`
 //!
-//! A producer that gets no answer sends its message again. Each record contains the producer's identity, its *epoch* and a
-//! *sequence* number, so the leader recognises a message that it has (KIP-98). A producer can have a name that outlives its
-//! process. The next process with that name gets a higher epoch, which *fences* the one before: a partition with a record of
-//! the new epoch accepts none of the old. `replica.rs`
+//! A producer that gets no answer sends its message again. Each record contains the producer's identity, its
+//! *epoch* and a *sequence* number, so the leader recognises a message that it has (KIP-98). A producer can
+//! have a name that outlives its process. The next process with that name gets a higher epoch, which *fences*
+//! the one before: a partition with a record of the new epoch accepts none of the old. `replica.rs`
 //!
-//! Consumers form a *group* that shares the partitions. Each change of its members begins a new *generation* with another
-//! assignment. A member polls its partitions from the committed offsets on, and commits what it has processed. Only members of
-//! the latest generation can commit. So if the effects of a member are part of its commit, as in a transaction, every message is
-//! processed exactly once (KIP-447). If they are not, it is processed at least once. An extra partition stores members,
-//! offsets and the epochs of producers. Its leader is the *coordinator*, which also removes silent members.
-//! `coordinator.rs`, `broker.rs`
+//! Consumers form a *group* that shares the partitions. Each change of its members begins a new *generation*
+//! with another assignment. A member polls its partitions from the committed offsets on, and commits what it
+//! has processed. Only members of the latest generation can commit. So if the effects of a member are part of
+//! its commit, as in a transaction, every message is processed exactly once (KIP-447). If they are not, it is
+//! processed at least once. An extra partition stores members, offsets and the epochs of producers. Its
+//! leader is the *coordinator*, which also removes silent members. `coordinator.rs`, `broker.rs`
 //!
 //! # What must hold
 //!
@@ -66,52 +69,57 @@
 //! | `silent-members-leave`   | a consumer that sends nothing leaves the group                           |         |
 //! | `same-state`             | every broker knows the same group, offsets and producers in the end      |         |
 //!
-//! Clients see most violations, too: the workload `kafka` has logs with lost, repeated or reordered messages, and
-//! `consumer-group` messages that the group processes twice or never.
+//! Clients see most violations, too: the workload `kafka` has logs with lost, repeated or reordered messages,
+//! and `consumer-group` messages that the group processes twice or never.
 //!
-//! The offsets of a client's sends and polls only rise, which `kafka` checks. *Committed* offsets can fall, as in Kafka: the
-//! last commit counts, so a consumer can go back. A coordinator that does not know of its successor also answers
-//! `list_committed_offsets` with old offsets. In both cases a consumer on its own reads messages again, which is allowed.
-//! Members of the group get their offsets through the coordinator's log, so these are never old.
+//! The offsets of a client's sends and polls only rise, which `kafka` checks. *Committed* offsets can fall,
+//! as in Kafka: the last commit counts, so a consumer can go back. A coordinator that does not know of its
+//! successor also answers `list_committed_offsets` with old offsets. In both cases a consumer on its own
+//! reads messages again, which is allowed. Members of the group get their offsets through the coordinator's
+//! log, so these are never old.
 //!
 //! # Why committed records survive
 //!
-//! The leader knows a set of in-sync replicas that may be out of date. So it waits for all that the controller may have in its
-//! own set: those of the last state that it received, and those that it has proposed since. Every state of a partition has a
-//! version, and the controller accepts a proposal only if it is based on the latest. The next leader is an in-sync replica, so
-//! it has what the leader before it committed. It does not know *which* of its records these are. They all are before the end
-//! of its log at that moment, and that is why a replica has to reach this offset before it counts as in sync (KAFKA-7128).
+//! The leader knows a set of in-sync replicas that may be out of date. So it waits for all that the
+//! controller may have in its own set: those of the last state that it received, and those that it has
+//! proposed since. Every state of a partition has a version, and the controller accepts a proposal only if it
+//! is based on the latest. The next leader is an in-sync replica, so it has what the leader before it
+//! committed. It does not know *which* of its records these are. They all are before the end of its log at
+//! that moment, and that is why a replica has to reach this offset before it counts as in sync (KAFKA-7128).
 //!
-//! A broker that restarts has forgotten its proposals, and old messages may still be on their way. So each start of a broker
-//! has a number, the *broker epoch*. The controller ignores proposals of an earlier process, and a broker ignores states that
-//! were sent to one (KIP-380).
+//! A broker that restarts has forgotten its proposals, and old messages may still be on their way. So each
+//! start of a broker has a number, the *broker epoch*. The controller ignores proposals of an earlier
+//! process, and a broker ignores states that were sent to one (KIP-380).
 //!
 //! # Disk
 //!
-//! A broker persists records before it sends or acknowledges them, and the controller a state before it publishes it. By the
-//! [law of effects](rashomon_core::Effect) a message waits for what the code has persisted before it.
+//! A broker persists records before it sends or acknowledges them, and the controller a state before it
+//! publishes it. By the [law of effects](rashomon_core::Effect) a message waits for what the code has
+//! persisted before it.
 //!
-//! Kafka leaves it to the operating system to write
-//! records to the disk, and relies on other replicas in the meantime. Then a power failure of all brokers loses messages: the
-//! seeded bug `ack-before-flush`. The high watermark is stored beside the records. It may be too low after a restart, which
-//! delays answers and breaks nothing.
+//! Kafka leaves it to the operating system to write records to the disk, and relies on other replicas in the
+//! meantime. Then a power failure of all brokers loses messages: the seeded bug `ack-before-flush`. The high
+//! watermark is stored beside the records. It may be too low after a restart, which delays answers and breaks
+//! nothing.
 //!
 //! # What is left out
 //!
 //! - The controller is one node. In Kafka it is a Raft group, whose protocol is the chapter `raft`.
 //! - A log is never shortened, neither by age nor by compaction. A plan bounds its length.
 //! - `min.insync.replicas`: one replica is enough here, since every record is on its disk.
-//! - Transactions over several partitions. There is one group, and leaders are not moved back to balance the load.
+//! - Transactions over several partitions. There is one group, and leaders are not moved back to balance the
+//!   load.
 //!
 //! # Departures
 //!
-//! - The network may lose, repeat and reorder messages, unlike Kafka's connections. So every answer to a fetch repeats the end
-//!   that it continues.
-//! - Kafka wants the sequence numbers of a producer without gaps. Here a client numbers all its requests, of which a partition
-//!   gets only some, and has one request at a time.
-//! - The coordinator assigns the partitions, as in KIP-848. A new member begins a generation at once, and the others learn
-//!   about it when they are refused.
-//! - A member polls through the coordinator, which replaces heartbeats. Other consumers can poll any broker (KIP-392).
+//! - The network may lose, repeat and reorder messages, unlike Kafka's connections. So every answer to a
+//!   fetch repeats the end that it continues.
+//! - Kafka wants the sequence numbers of a producer without gaps. Here a client numbers all its requests, of
+//!   which a partition gets only some, and has one request at a time.
+//! - The coordinator assigns the partitions, as in KIP-848. A new member begins a generation at once, and the
+//!   others learn about it when they are refused.
+//! - A member polls through the coordinator, which replaces heartbeats. Other consumers can poll any broker
+//!   (KIP-392).
 
 mod protocol;
 

@@ -22,7 +22,8 @@ impl Protocol for QueueProtocol {
     type Probe = Probe;
 }
 
-/// The number of a partition, from 0. The last one is the log of the coordinator, Kafka's `__consumer_offsets`.
+/// The number of a partition, from 0. The last one is the log of the coordinator, Kafka's
+/// `__consumer_offsets`.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PartitionId(pub u16);
 
@@ -215,8 +216,8 @@ pub enum Message {
 pub enum Records {
     /// The records after the end of its log.
     Next(Vec<Entry>),
-    /// Its log is not the beginning of the leader's. This is where the leader's records of the follower's last epoch end, or
-    /// those of the latest epoch before it (KIP-101, KIP-279).
+    /// Its log is not the beginning of the leader's. This is where the leader's records of the follower's
+    /// last epoch end, or those of the latest epoch before it (KIP-101, KIP-279).
     Diverging(End),
 }
 
@@ -283,13 +284,15 @@ pub enum Probe {
         during: LeaderEpoch,
         origin: Option<Origin>,
     },
-    /// A follower removes the records from `to` up to `end`. Its log ended at `inherited` when it began to follow its leader.
+    /// A follower removes the records from `to` up to `end`. Its log ended at `inherited` when it began to
+    /// follow its leader.
     Truncate { partition: PartitionId, to: Offset, high_watermark: Offset, end: End, inherited: End },
-    /// The coordinator applies a record of its log. It accepts the offsets of a member in `generation`, or begins that.
-    /// The group then has this number of `members`.
+    /// The coordinator applies a record of its log. It accepts the offsets of a member in `generation`, or
+    /// begins that. The group then has this number of `members`.
     Group { at: Offset, generation: Generation, members: usize },
-    /// The leader raises its high watermark to `end`. So these replicas, which are in sync, have all records before it on disk.
-    /// The followers in `behind` have not acknowledged them. `basis` is the leader's process and the version of its state.
+    /// The leader raises its high watermark to `end`. So these replicas, which are in sync, have all records
+    /// before it on disk. The followers in `behind` have not acknowledged them. `basis` is the leader's
+    /// process and the version of its state.
     Replicated {
         partition: PartitionId,
         end: End,
@@ -297,8 +300,8 @@ pub enum Probe {
         behind: Vec<NodeId>,
         basis: (BrokerEpoch, u64),
     },
-    /// The leader, whose log ended at `start` when it began to lead, proposes to add a replica that has the records up to
-    /// `matched` to those in sync.
+    /// The leader, whose log ended at `start` when it began to lead, proposes to add a replica that has the
+    /// records up to `matched` to those in sync.
     Rejoin {
         partition: PartitionId,
         replica: NodeId,
@@ -307,7 +310,8 @@ pub enum Probe {
         high_watermark: Offset,
         basis: (BrokerEpoch, u64),
     },
-    /// At a heartbeat, the leader waits for a replica that has the records up to `matched`. It may do so for `timeout` heartbeats.
+    /// At a heartbeat, the leader waits for a replica that has the records up to `matched`. It may do so for
+    /// `timeout` heartbeats.
     Waiting {
         partition: PartitionId,
         replica: NodeId,
@@ -317,8 +321,8 @@ pub enum Probe {
     },
     /// The leader asks for other in-sync replicas.
     Proposal { partition: PartitionId },
-    /// A broker answers for the group, and takes `leader` for the coordinator. The answer depends on so many records that it has
-    /// not applied.
+    /// A broker answers for the group, and takes `leader` for the coordinator. The answer depends on so many
+    /// records that it has not applied.
     Answered { leader: Option<NodeId>, unapplied: u64 },
     /// A request of a member arrives.
     Heard { member: u64, now: Time },
@@ -330,10 +334,12 @@ pub enum Probe {
     Registered { broker: NodeId, before: BrokerEpoch, epoch: BrokerEpoch },
     /// The controller accepts a proposal that the leader made on this `basis`. It publishes the result next.
     Accepted { partition: PartitionId, leader: NodeId, basis: (BrokerEpoch, u64) },
-    /// A broker starts with these logs: the end and the high watermark of each. This is also its status, together with the
-    /// members of the consumer group, and the digest of all that the coordinator's log says and of each producer's last record.
+    /// A broker starts with these logs: the end and the high watermark of each. This is also its status,
+    /// together with the members of the consumer group, and the digest of all that the coordinator's log says
+    /// and of each producer's last record.
     Logs { broker_epoch: BrokerEpoch, logs: Vec<(End, Offset)>, members: Vec<u64>, state: Digest },
-    /// The coordinator applies a record of its log, with the last offsets that a consumer has processed, by key.
+    /// The coordinator applies a record of its log, with the last offsets that a consumer has processed, by
+    /// key.
     Offsets { at: Offset, offsets: BTreeMap<String, u64> },
 }
 
@@ -394,7 +400,8 @@ pub enum Ask {
     },
 }
 
-/// Reads a producer's name and epoch. The name is at most as long as a key, since each record has to fit into a message.
+/// Reads a producer's name and epoch. The name is at most as long as a key, since each record has to fit into
+/// a message.
 fn producer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<(String, u64)>, D::Error> {
     #[derive(Deserialize)]
     struct Producer(#[serde(deserialize_with = "key")] String, u64);

@@ -1,4 +1,5 @@
-//! A replica of a partition: how the leader replicates its log, how a follower repairs its own, and what is committed.
+//! A replica of a partition: how the leader replicates its log, how a follower repairs its own, and what is
+//! committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,10 +36,12 @@ pub(super) struct Replica {
 /// What the leader of a partition knows.
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
-    /// The end of the log when it began to lead. All that was committed in earlier epochs is before this offset.
+    /// The end of the log when it began to lead. All that was committed in earlier epochs is before this
+    /// offset.
     pub(super) start: Offset,
     followers: BTreeMap<NodeId, Progress>,
-    /// The replicas that it proposed to add to those in sync. The controller may have done so already (KIP-497).
+    /// The replicas that it proposed to add to those in sync. The controller may have done so already
+    /// (KIP-497).
     proposed: BTreeSet<NodeId>,
     /// The clients that wait until a record is committed.
     pub(super) waiting: BTreeMap<Offset, Vec<Ticket>>,
@@ -109,8 +112,8 @@ impl Replica {
         }
     }
 
-    /// Leader: appends what a client sent, unless an earlier attempt did. Returns the offset, or `None` if the producer has
-    /// sent something later, or another process uses its name (KIP-98).
+    /// Leader: appends what a client sent, unless an earlier attempt did. Returns the offset, or `None` if
+    /// the producer has sent something later, or another process uses its name (KIP-98).
     pub(super) fn produce(&mut self, origin: Origin, payload: Payload, cx: &mut Cx<'_>) -> Option<Offset> {
         if let Some((last, offset)) = self.log.last_of(&origin.producer) {
             if origin.epoch < last.epoch && !cx.has(ZOMBIE_PRODUCER) {
@@ -229,8 +232,8 @@ impl Replica {
 
     /// Leader: no longer waits for a replica that does not catch up.
     ///
-    /// The replica may be only proposed, if the proposal was lost or refused. Then the leader proposes the unchanged set. That
-    /// gets a new version, so the controller can no longer accept the earlier proposal.
+    /// The replica may be only proposed, if the proposal was lost or refused. Then the leader proposes the
+    /// unchanged set. That gets a new version, so the controller can no longer accept the earlier proposal.
     pub(super) fn on_lagging(&mut self, replica: NodeId, cx: &mut Cx<'_>) {
         let Some(leadership) = &self.leadership else { return };
         let is_needed = self.state.isr.contains(&replica) || leadership.proposed.contains(&replica);
@@ -240,7 +243,8 @@ impl Replica {
         }
     }
 
-    /// Leader: commits what every in-sync replica has. Proposed replicas count, since the controller may have added them.
+    /// Leader: commits what every in-sync replica has. Proposed replicas count, since the controller may have
+    /// added them.
     fn advance(&mut self, cx: &mut Cx<'_>) {
         let Some(leadership) = &self.leadership else { return };
         let needed = self.state.isr.union(&leadership.proposed).filter(|replica| **replica != cx.me());
@@ -290,8 +294,8 @@ impl Replica {
         cx.set_timer(Timer::Fetch(partition), self.config.fetch_wait);
     }
 
-    /// Follower: appends the next records, or removes those that the leader does not have. Ignores an answer for another
-    /// epoch, or for another end of its log.
+    /// Follower: appends the next records, or removes those that the leader does not have. Ignores an answer
+    /// for another epoch, or for another end of its log.
     pub(super) fn on_fetched(
         &mut self,
         epoch: LeaderEpoch,
@@ -306,7 +310,8 @@ impl Replica {
         match records {
             Records::Diverging(leader) => {
                 if cx.has(DIVERGING_LOG_EXPOSED) && high_watermark.min(end.offset) > self.high_watermark {
-                    // In Kafka another thread serves polls in between. Here the truncation waits for the next answer.
+                    // In Kafka another thread serves polls in between. Here the truncation waits for the next
+                    // answer.
                     self.commit(high_watermark, cx);
                     return self.fetch(cx);
                 }

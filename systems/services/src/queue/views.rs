@@ -16,7 +16,8 @@ pub(super) fn all() -> Vec<StateView<Probe>> {
 struct Epochs(BTreeMap<PartitionId, LeaderEpoch>);
 
 impl Epochs {
-    /// Whether a leader begins that is not behind another one. A broker that was paused may begin to lead too late.
+    /// Whether a leader begins that is not behind another one. A broker that was paused may begin to lead too
+    /// late.
     fn begins(&mut self, partition: PartitionId, epoch: LeaderEpoch) -> bool {
         let latest = self.0.entry(partition).or_default();
         let begins = epoch >= *latest;
@@ -64,7 +65,8 @@ fn committed_records() -> StateView<Probe> {
 }
 
 fn consumer_offsets() -> StateView<Probe> {
-    // Every broker applies the coordinator's log, and some records again for clients that repeat their requests.
+    // Every broker applies the coordinator's log, and some records again for clients that repeat their
+    // requests.
     let mut applied: Option<Offset> = None;
     StateView::new(
         "Consumer offsets",

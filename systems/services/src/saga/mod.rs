@@ -1,33 +1,39 @@
-//! Sagas: a transaction over several services, in which a failure is repaired by compensation instead of prevented by locks.
+//! Sagas: a transaction over several services, in which a failure is repaired by compensation instead of
+//! prevented by locks.
 //!
 //! # The problem
 //!
-//! An order needs stock and money, and each belongs to a service with its own database. Two-phase commit would hold locks in all
-//! of them while any one is down. A *saga* lets each step commit at once. If a later step fails, *compensations* undo the earlier
-//! ones. So the services see either T1..Tn, or T1..Tj Cj..C1. Other sagas see the states in between.
+//! An order needs stock and money, and each belongs to a service with its own database. Two-phase commit
+//! would hold locks in all of them while any one is down. A *saga* lets each step commit at once. If a later
+//! step fails, *compensations* undo the earlier ones. So the services see either T1..Tn, or T1..Tj Cj..C1.
+//! Other sagas see the states in between.
 //!
-//! Sagas are by Hector Garcia-Molina and Kenneth Salem, *Sagas* (1987). The paper has one database. Between services, a step that
-//! timed out may have run, may run later, or may arrive after its own compensation.
+//! Sagas are by Hector Garcia-Molina and Kenneth Salem, *Sagas* (1987). The paper has one database. Between
+//! services, a step that timed out may have run, may run later, or may arrive after its own compensation.
 //!
 //! # The protocol
 //!
-//! The *registry* lists the nodes that renew their leases. The others keep its last answer, so they work while it is down.
-//! `registry.rs`
+//! The *registry* lists the nodes that renew their leases. The others keep its last answer, so they work
+//! while it is down. `registry.rs`
 //!
-//! A *gateway* validates a call and passes it to the orchestrator. It refuses a call only if it has not sent it. `gateway.rs`
+//! A *gateway* validates a call and passes it to the orchestrator. It refuses a call only if it has not sent
+//! it. `gateway.rs`
 //!
-//! The *orchestrator* writes each saga to the *saga log* before it answers, and each step before it sends its command. When a step
-//! is refused or times out, or the orchestrator restarts, it compensates in reverse order: *backward recovery* (4). That includes
-//! the step whose result it does not know. A payment cannot be undone. From its command on, the saga uses *forward recovery* (5):
-//! commands are repeated until they have a result. Only steps that cannot be refused may follow it. `log.rs`, `orchestrator.rs`
+//! The *orchestrator* writes each saga to the *saga log* before it answers, and each step before it sends its
+//! command. When a step is refused or times out, or the orchestrator restarts, it compensates in reverse
+//! order: *backward recovery* (4). That includes the step whose result it does not know. A payment cannot be
+//! undone. From its command on, the saga uses *forward recovery* (5): commands are repeated until they have a
+//! result. Only steps that cannot be refused may follow it. `log.rs`, `orchestrator.rs`
 //!
-//! After three timeouts in a row, the *circuit breaker* of a service opens. Steps that can be given up then fail at once, as they
-//! do for a service without a lease. After a pause, one command is let through as a trial. `breaker.rs`
+//! After three timeouts in a row, the *circuit breaker* of a service opens. Steps that can be given up then
+//! fail at once, as they do for a service without a lease. After a pause, one command is let through as a
+//! trial. `breaker.rs`
 //!
-//! The *services* are `order`, `inventory` and `payment`. The last two refuse to give more than they have; a negative amount is a
-//! delivery or a deposit. A service writes one record for a command: its *idempotency key*, the entry of the ledger, and the event
-//! with the result in its *outbox*. It repeats the event until the orchestrator acknowledges it. A compensation without its step
-//! succeeds and changes nothing, and the step is refused if it arrives later. `service.rs`
+//! The *services* are `order`, `inventory` and `payment`. The last two refuse to give more than they have; a
+//! negative amount is a delivery or a deposit. A service writes one record for a command: its *idempotency
+//! key*, the entry of the ledger, and the event with the result in its *outbox*. It repeats the event until
+//! the orchestrator acknowledges it. A compensation without its step succeeds and changes nothing, and the
+//! step is refused if it arrives later. `service.rs`
 //!
 //! # What must hold
 //!

@@ -1,7 +1,8 @@
 //! Reads at the primary (3.2).
 //!
-//! A later interval needs an OSD of this one. So none had started when all replicas granted a lease, and none starts before
-//! that lease expires. A read is safe during a lease, and also once a lease is granted that was requested after its arrival.
+//! A later interval needs an OSD of this one. So none had started when all replicas granted a lease, and none
+//! starts before that lease expires. A read is safe during a lease, and also once a lease is granted that was
+//! requested after its arrival.
 
 use std::time::Duration;
 

@@ -8,7 +8,8 @@ use super::protocol::{Body, Cx, Epoch, Message};
 
 /// The most OSDs: an [`Increment`] has five bits for the number of one.
 pub(super) const MAX_OSDS: u16 = 32;
-/// An *incarnation* names a process of an OSD: a random name of its disk, followed by so many bits that count its starts.
+/// An *incarnation* names a process of an OSD: a random name of its disk, followed by so many bits that count
+/// its starts.
 pub(super) const START_BITS: u32 = 22;
 /// The most increments in a message.
 const PAGE: usize = 256;

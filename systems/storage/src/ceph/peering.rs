@@ -105,7 +105,8 @@ impl Peering {
     /// The OSD with the authoritative log, unless the primary has it. The error says why the group must wait.
     fn authority(&self, group: &Group<'_>, cx: &mut Cx<'_>) -> Result<Option<NodeId>, Probe> {
         let (own, interval) = (group.replica().progress, group.interval.first);
-        // If an interval has served, all its OSDs have recorded that. One that has lost its disk since proves nothing.
+        // If an interval has served, all its OSDs have recorded that. One that has lost its disk since proves
+        // nothing.
         let has_witness = |past: &Interval| {
             past.acting
                 .iter()

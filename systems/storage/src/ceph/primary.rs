@@ -110,7 +110,8 @@ impl Primary {
         }
     }
 
-    /// Logs a write unless it has run before. Returns its answer and position; `None` if its session has moved on.
+    /// Logs a write unless it has run before. Returns its answer and position; `None` if its session has
+    /// moved on.
     fn write(
         &mut self,
         request: RequestId,

@@ -126,7 +126,8 @@ pub enum Message {
     Done { tag: u64, outcome: Outcome },
 }
 
-/// What is sent about a placement group. A `lease_bound` is the number of ticks after which all earlier leases have expired.
+/// What is sent about a placement group. A `lease_bound` is the number of ticks after which all earlier
+/// leases have expired.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Body {
@@ -136,7 +137,8 @@ pub enum Body {
     Query,
     /// The answer. The sender has left all earlier intervals.
     Notify { info: Info, lease_bound: u32 },
-    /// A primary asks for the changes that its copy needs, from an offset on. It began to pull in the epoch `since`.
+    /// A primary asks for the changes that its copy needs, from an offset on. It began to pull in the epoch
+    /// `since`.
     Pull { since: Epoch, info: Info, offset: usize },
     /// Some of these changes.
     Push { since: Epoch, offset: usize, changes: Vec<Change>, is_last: bool },
@@ -213,6 +215,7 @@ pub enum Probe {
     RollBack { group: usize, to: u64 },
     /// A primary commits an entry.
     Commit { group: usize, version: Version },
-    /// The status of an OSD. For each group: the acting set if it is the active primary, and the digest of a complete copy.
+    /// The status of an OSD. For each group: the acting set if it is the active primary, and the digest of a
+    /// complete copy.
     Status { groups: Vec<(Vec<NodeId>, Option<Digest>)> },
 }

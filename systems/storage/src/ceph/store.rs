@@ -12,7 +12,8 @@ use super::protocol::{Change, Cx, Entry, Info, Progress, Record, Version};
 /// The most bytes of JSON that the changes in one message have.
 const BATCH_BYTES: usize = 7 << 10;
 
-/// One copy of a group: the objects as of the tail, and the log after it. So an entry is rolled back by removing it.
+/// One copy of a group: the objects as of the tail, and the log after it. So an entry is rolled back by
+/// removing it.
 #[derive(Debug, Default)]
 pub(super) struct Replica {
     pub(super) progress: Progress,
@@ -75,9 +76,11 @@ impl Replica {
         Info { progress: self.progress, tail: self.tail, ends }
     }
 
-    /// The changes that make another copy equal to this one: those for its log, and those of a backfill if it needs one.
+    /// The changes that make another copy equal to this one: those for its log, and those of a backfill if it
+    /// needs one.
     pub(super) fn recovery(&self, other: &Info, cx: &Cx<'_>) -> (Vec<Change>, Vec<Change>) {
-        // One primary wrote all entries of an interval. So two logs agree up to the shorter run of an interval that both have.
+        // One primary wrote all entries of an interval. So two logs agree up to the shorter run of an
+        // interval that both have.
         let agreed = |own: &Version| Some(other.ends.iter().find(|end| end.0 == own.0)?.1.min(own.1));
         let mut common = self.info().ends.iter().rev().find_map(agreed);
         if cx.has(DIVERGENT_ENTRIES_KEPT) {

@@ -27,7 +27,8 @@ fn key_of(owner: u16, nodes: u16) -> String {
 
 #[easy_ext::ext]
 impl Scenario<Chord> {
-    /// A ring of all nodes. The transcript begins with their order, and shows only pointers, requests and replies.
+    /// A ring of all nodes. The transcript begins with their order, and shows only pointers, requests and
+    /// replies.
     fn ring(nodes: u16, bugs: &[&str]) -> Scenario<Chord> {
         let mut ring = Scenario::new(nodes, bugs, &[])
             .with_messages(|_| false)
@@ -134,7 +135,8 @@ fn keys_not_handed_over_are_lost() {
     assert_snapshot!(owner_returns(&["keys-not-handed-over"]).transcript(&[]));
 }
 
-/// The owner dies when only its second successor has the key. The first one becomes the owner, and must get it.
+/// The owner dies when only its second successor has the key. The first one becomes the owner, and must get
+/// it.
 #[test]
 fn a_replica_takes_over_from_a_dead_owner() {
     let [other, owner, first, second] = circle(4)[..] else { panic!("four nodes") };
@@ -151,7 +153,8 @@ fn a_replica_takes_over_from_a_dead_owner() {
     assert!(transcript.contains(r#""value":[7]"#), "{transcript}");
 }
 
-/// A replica has become the owner. A late copy from the former owner must not end its responsibility for the key.
+/// A replica has become the owner. A late copy from the former owner must not end its responsibility for the
+/// key.
 #[test]
 fn a_late_copy_does_not_stop_a_transfer() {
     let circle = circle(4);

@@ -1,9 +1,10 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! While members come and go, or cannot reach each other, the ring may be in any disorder. Zave proves that it then becomes
-//! *ideal*, and stays so. So most invariants are checked when the ring is *quiet*: since the last change of any pointer, each
-//! member has looked itself up twice through every other node, and has twice stabilized with the present pointers of its
-//! successor. So no operation of repair has an effect, and Zave proves that such a ring is ideal.
+//! While members come and go, or cannot reach each other, the ring may be in any disorder. Zave proves that
+//! it then becomes *ideal*, and stays so. So most invariants are checked when the ring is *quiet*: since the
+//! last change of any pointer, each member has looked itself up twice through every other node, and has twice
+//! stabilized with the present pointers of its successor. So no operation of repair has an effect, and Zave
+//! proves that such a ring is ideal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +49,8 @@ struct Ring {
 }
 
 impl Ring {
-    /// Adds a probe. Returns true if it is the first one to show that the ring is quiet since the last change.
+    /// Adds a probe. Returns true if it is the first one to show that the ring is quiet since the last
+    /// change.
     fn observe(&mut self, node: NodeId, probe: &Probe) -> bool {
         match probe {
             Probe::Pointers { predecessor, successors } => {
@@ -69,8 +71,8 @@ impl Ring {
         false
     }
 
-    /// Whether a member has seen the present pointers of its successor, and its notification would not change them. Lookups
-    /// do not show that: they may overtake the messages of `stabilize` again and again.
+    /// Whether a member has seen the present pointers of its successor, and its notification would not change
+    /// them. Lookups do not show that: they may overtake the messages of `stabilize` again and again.
     fn has_stabilized(&self, node: NodeId, seen: Option<&Pointers>) -> bool {
         let next = self.successors.get(&node).and_then(|successors| successors.first());
         let Some((next, list)) = next.and_then(|next| self.successors.get_key_value(next)) else {
@@ -267,9 +269,11 @@ fn durable_sets() -> Invariant<Probe> {
     )
 }
 
-/// Otherwise two nodes may each rely on the other one. Lost probes do no harm: a node restarts responsible for all its sets.
+/// Otherwise two nodes may each rely on the other one. Lost probes do no harm: a node restarts responsible
+/// for all its sets.
 fn stays_responsible() -> Invariant<Probe> {
-    // For each copy: whether its node is responsible, and the transfer that it has begun since it last took over.
+    // For each copy: whether its node is responsible, and the transfer that it has begun since it last took
+    // over.
     let mut copies: BTreeMap<(NodeId, String), (bool, Option<u32>)> = BTreeMap::new();
     Invariant::new(
         "stays-responsible",
@@ -409,7 +413,8 @@ mod tests {
 
     use super::*;
 
-    /// Each node reports its pointers, then all check them twice. Nodes are given by their places on the circle.
+    /// Each node reports its pointers, then all check them twice. Nodes are given by their places on the
+    /// circle.
     fn probes(lists: &[(usize, &[usize])]) -> Vec<(u64, u16, Probe)> {
         let order = order();
         let pointers = |place: usize| {

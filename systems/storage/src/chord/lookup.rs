@@ -1,8 +1,9 @@
 //! Lookups: which member is the first one at or after a position (Stoica et al., IV).
 //!
-//! The node that looks something up asks one member after the other, each closer to the position. A member knows its
-//! successors, and through its *fingers* some members far away, at distances that double. So each answer about halves the
-//! distance that is left. Without fingers, a lookup follows the successors and needs more steps.
+//! The node that looks something up asks one member after the other, each closer to the position. A member
+//! knows its successors, and through its *fingers* some members far away, at distances that double. So each
+//! answer about halves the distance that is left. Without fingers, a lookup follows the successors and needs
+//! more steps.
 //!
 //! If a member does not answer, the lookup begins again without it (IV-E.3).
 
@@ -221,7 +222,8 @@ impl ChordNode {
         self.end(id, cx);
     }
 
-    /// An owner has carried out the request. A late answer counts too: if disks are slow, the next owner would be as late.
+    /// An owner has carried out the request. A late answer counts too: if disks are slow, the next owner
+    /// would be as late.
     pub(super) fn on_executed(&mut self, id: LookupId, elements: Option<BTreeSet<i64>>, cx: &mut Cx<'_>) {
         let Some(lookup) = self.lookups.get(&id) else { return };
         if let Purpose::Client(ticket, _) = lookup.purpose {
@@ -254,7 +256,8 @@ impl ChordNode {
         self.end(id, cx);
     }
 
-    /// Looks up the next finger (Stoica et al., `fix_fingers`). Those that are not beyond the successor are the successor.
+    /// Looks up the next finger (Stoica et al., `fix_fingers`). Those that are not beyond the successor are
+    /// the successor.
     pub(super) fn fix_finger(&mut self, cx: &mut Cx<'_>) {
         let me = self.position();
         let Some(successor) = self.successor() else { return self.fingers.clear() };

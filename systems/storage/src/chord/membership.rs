@@ -42,11 +42,12 @@ impl ChordNode {
         }
     }
 
-    /// Joins between `before` and the first of its successors. The new member has a complete list from the start: if its
-    /// successor dies before the first `stabilize`, it knows the next one (Zave, `Join`).
+    /// Joins between `before` and the first of its successors. The new member has a complete list from the
+    /// start: if its successor dies before the first `stabilize`, it knows the next one (Zave, `Join`).
     pub(super) fn join(&mut self, before: NodeId, successors: &[NodeId], cx: &mut Cx<'_>) {
         let me = self.config.me;
-        // A node that left a moment ago may still be in the list. In a small ring, `before` is also behind the others.
+        // A node that left a moment ago may still be in the list. In a small ring, `before` is also behind
+        // the others.
         let mut others = successors.iter().copied().filter(|node| *node != me).chain([before]);
         let successor = others.next().unwrap_or(before);
         let mut ring = Pointers { predecessor: Some(before), successors: Vec::new() };

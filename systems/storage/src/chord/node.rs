@@ -42,11 +42,13 @@ pub(super) struct ChordNode {
     pub(super) silence: u32,
     /// A node that may be a closer successor, and has been asked for its pointers.
     pub(super) candidate: Option<NodeId>,
-    /// A node that wants to replace its predecessor, and how many questions the predecessor has not answered since.
+    /// A node that wants to replace its predecessor, and how many questions the predecessor has not answered
+    /// since.
     pub(super) rival: Option<(NodeId, u32)>,
     /// The position in `config.nodes` of the node through which it looks itself up next.
     pub(super) next_contact: usize,
-    /// The nodes through which it has looked itself up since its pointers changed, or it learned of a closer successor.
+    /// The nodes through which it has looked itself up since its pointers changed, or it learned of a closer
+    /// successor.
     pub(super) contacts: BTreeSet<NodeId>,
     /// `finger[i]` is the first member at or after its own position + 2^i, if that is not its successor.
     pub(super) fingers: BTreeMap<u32, NodeId>,
@@ -55,7 +57,8 @@ pub(super) struct ChordNode {
     pub(super) sets: BTreeMap<String, Set>,
     /// The last key for which it looked for the owner.
     pub(super) last_transfer: String,
-    /// The member through which that succeeded. A node that has left asks it again, since most others may have left too.
+    /// The member through which that succeeded. A node that has left asks it again, since most others may
+    /// have left too.
     pub(super) transfer_contact: Option<NodeId>,
     /// The position up to which it has checked the owners of its copies.
     pub(super) last_checked: Position,

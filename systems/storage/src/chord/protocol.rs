@@ -54,7 +54,8 @@ pub enum Message {
     Notify,
     /// The answer to `Find`, `Execute` and `GetPointers` of a node that is not in the ring.
     NotMember { lookup: Option<LookupId> },
-    /// A set for the owner of its key, or for a replica. With a `transfer`, the receiver becomes responsible for it.
+    /// A set for the owner of its key, or for a replica. With a `transfer`, the receiver becomes responsible
+    /// for it.
     Store { key: String, elements: BTreeSet<i64>, transfer: Option<u32> },
     /// The answer to `Store`: this many elements are on disk.
     Stored { key: String, count: usize, transfer: Option<u32> },
@@ -89,8 +90,9 @@ pub enum Probe {
     Pointers { predecessor: Option<NodeId>, successors: Vec<NodeId> },
     /// The node is not in the ring.
     Outside,
-    /// A member has looked itself up through every other node, and its pointers did not change meanwhile. Then it has
-    /// found nothing to do in these pointers of its successor; none if it has no successor in the ring.
+    /// A member has looked itself up through every other node, and its pointers did not change meanwhile.
+    /// Then it has found nothing to do in these pointers of its successor; none if it has no successor in the
+    /// ring.
     Checked { seen: Option<Pointers> },
     /// The owner of a client's key is found, after other nodes were asked this many times.
     Lookup { hops: u32 },
@@ -98,14 +100,16 @@ pub enum Probe {
     Grown { key: String, before: usize, after: usize },
     /// The owner has added the element of a client, and the set has this size.
     Added { key: String, size: usize },
-    /// A set has arrived, as a transfer or as a copy for a replica. `is_pending`: the node is responsible for it now.
+    /// A set has arrived, as a transfer or as a copy for a replica. `is_pending`: the node is responsible for
+    /// it now.
     Received { key: String, is_transfer: bool, is_pending: bool },
     /// The node begins the transfer with this number.
     Offered { key: String, transfer: u32 },
     /// Another node has answered with `Stored`. `is_pending`: this node is still responsible for the set.
     Confirmed { by: NodeId, key: String, count: usize, transfer: Option<u32>, is_pending: bool },
-    /// The status of a member: its pointers, and r, the length of a complete successor list. Also the size of each of its
-    /// sets, and those that it has not transferred to another node. `waiting` counts the open lookups of clients.
+    /// The status of a member: its pointers, and r, the length of a complete successor list. Also the size of
+    /// each of its sets, and those that it has not transferred to another node. `waiting` counts the open
+    /// lookups of clients.
     Status {
         pointers: Pointers,
         length: usize,
@@ -175,8 +179,8 @@ impl TryFrom<Map<String, Value>> for Request {
 #[serde(tag = "type", rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 pub enum Reply {
-    /// To `lookup`: the position of the key, its owner and the node that answers, both with their positions, and how often
-    /// other nodes were asked.
+    /// To `lookup`: the position of the key, its owner and the node that answers, both with their positions,
+    /// and how often other nodes were asked.
     LookupOk { position: Position, owner: (NodeId, Position), asked: (NodeId, Position), hops: u32 },
     /// To `add`.
     AddOk,

@@ -18,7 +18,8 @@ impl Position {
         Position((Hasher::new("chord node").number(node.0.into()).finish().0 >> 32) as u32)
     }
 
-    /// The position of a key. A number is hashed like that of a node, so some keys lie exactly at their owners.
+    /// The position of a key. A number is hashed like that of a node, so some keys lie exactly at their
+    /// owners.
     pub fn of_key(key: &str) -> Position {
         if let Ok(number) = key.parse() {
             return Position::of(NodeId(number));
@@ -31,8 +32,8 @@ impl Position {
         other.0.wrapping_sub(self.0)
     }
 
-    /// Whether it lies between two positions, clockwise and without these. Between a position and itself lies the rest of
-    /// the circle (Zave, `between`).
+    /// Whether it lies between two positions, clockwise and without these. Between a position and itself lies
+    /// the rest of the circle (Zave, `between`).
     pub fn is_between(self, from: Position, to: Position) -> bool {
         let distance = from.distance_to(self);
         distance != 0 && (from == to || distance < from.distance_to(to))
@@ -66,8 +67,9 @@ impl Pointers {
 
     /// Makes `successor` the next member after `me`, and its successors those after it.
     ///
-    /// The new list is in the order of the circle and ends before `me`, whatever the other node believes. If that node
-    /// knows too few members, because it has just lost some, those that this list already had fill the rest.
+    /// The new list is in the order of the circle and ends before `me`, whatever the other node believes. If
+    /// that node knows too few members, because it has just lost some, those that this list already had fill
+    /// the rest.
     pub fn follow(&mut self, me: NodeId, successor: NodeId, its_successors: &[NodeId], most: usize) {
         let mut list = vec![successor];
         let (mut end, mut is_whole_ring) = (successor, false);

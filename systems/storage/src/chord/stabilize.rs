@@ -1,12 +1,13 @@
 //! How the pointers become right again after members have come and gone (Zave, *stabilize* and *rectify*).
 //!
-//! Each member asks its successor for its pointers, again and again. It takes over the successor's list. If the successor
-//! has a predecessor that is between the two, that one is a closer successor, and is asked next. Only a node that has
-//! answered becomes the successor. In the end the member notifies its successor, which may take it for its predecessor.
+//! Each member asks its successor for its pointers, again and again. It takes over the successor's list. If
+//! the successor has a predecessor that is between the two, that one is a closer successor, and is asked
+//! next. Only a node that has answered becomes the successor. In the end the member notifies its successor,
+//! which may take it for its predecessor.
 //!
-//! Two rings that do not know each other are each in order, so this never joins them. Stoica et al. propose that nodes
-//! look themselves up through others that they remember (VII). Here each node does that with every other one in turn. A
-//! node that joins finds its place in the same way.
+//! Two rings that do not know each other are each in order, so this never joins them. Stoica et al. propose
+//! that nodes look themselves up through others that they remember (VII). Here each node does that with every
+//! other one in turn. A node that joins finds its place in the same way.
 
 use rashomon_core::NodeId;
 
@@ -25,8 +26,8 @@ impl ChordNode {
         self.successor().is_none_or(|successor| is_between(self.config.me, node, successor))
     }
 
-    /// Asks the successor for its pointers. Also asks the predecessor whether it is alive, if another node wants to replace
-    /// it.
+    /// Asks the successor for its pointers. Also asks the predecessor whether it is alive, if another node
+    /// wants to replace it.
     pub(super) fn stabilize(&mut self, cx: &mut Cx<'_>) {
         self.silence += 1;
         if self.silence > TIMEOUT_ROUNDS {
@@ -100,8 +101,8 @@ impl ChordNode {
         cx.send(node, Message::GetPointers);
     }
 
-    /// A member has this node as its successor. It becomes the predecessor if it is closer than the present one, or if that
-    /// one turns out to be dead.
+    /// A member has this node as its successor. It becomes the predecessor if it is closer than the present
+    /// one, or if that one turns out to be dead.
     pub(super) fn rectify(&mut self, from: NodeId, cx: &mut Cx<'_>) {
         let Some(mut ring) = self.ring.clone() else { return };
         if ring.successors.is_empty() {
@@ -151,8 +152,9 @@ impl ChordNode {
         contact
     }
 
-    /// `before` is the member before this node's position, and has these successors. The first one after this node may be
-    /// closer than the present successor: then `before` belongs to another ring, or this node has lost its successors.
+    /// `before` is the member before this node's position, and has these successors. The first one after this
+    /// node may be closer than the present successor: then `before` belongs to another ring, or this node has
+    /// lost its successors.
     pub(super) fn on_my_place(
         &mut self,
         contact: NodeId,
@@ -172,7 +174,8 @@ impl ChordNode {
         }
     }
 
-    /// Reports that neither the lookups through all other nodes nor the successor's pointers have shown anything to repair.
+    /// Reports that neither the lookups through all other nodes nor the successor's pointers have shown
+    /// anything to repair.
     fn report_check(&mut self, seen: Option<&Pointers>, cx: &mut Cx<'_>) {
         if self.ring.is_some() && self.contacts.len() + 1 == self.config.nodes.len() {
             self.contacts.clear();

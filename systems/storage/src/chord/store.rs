@@ -1,17 +1,20 @@
 //! The keys: each has a set, which its owner stores, and the successors of the owner as replicas.
 //!
-//! Sets only grow, so copies merge into their union, in whatever order they arrive. The number of elements says which state
-//! of its own set a node has sent to another one.
+//! Sets only grow, so copies merge into their union, in whatever order they arrive. The number of elements
+//! says which state of its own set a node has sent to another one.
 //!
-//! At first only the node that executed an addition has it, and the ring may change at any time. So every node is
-//! *responsible* for what it has until another one has taken over:
+//! At first only the node that executed an addition has it, and the ring may change at any time. So every
+//! node is *responsible* for what it has until another one has taken over:
 //!
 //! - the owner of a key keeps its successors up to date;
-//! - a node that is not the owner, or no longer, looks for the owner and transfers the set. The owner is then responsible;
-//! - a replica is not responsible for what it gets from the owner. But such a copy never ends a responsibility: it may be a
-//!   late message of a former owner, which has transferred the set to this node since;
-//! - an owner may die when only some replicas have its last elements. So each member looks up the owners of its copies, one after
-//!   the other. If it has relied on another node than the owner, it is responsible again.
+//! - a node that is not the owner, or no longer, looks for the owner and transfers the set. The owner is then
+//!   responsible;
+//! - a replica is not responsible for what it gets from the owner. But such a copy never ends a
+//!   responsibility: it may be a late message of a former owner, which has transferred the set to this node
+//!   since;
+//! - an owner may die when only some replicas have its last elements. So each member looks up the owners of
+//!   its copies, one after the other. If it has relied on another node than the owner, it is responsible
+//!   again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -41,8 +44,9 @@ pub(super) struct Set {
     transferred: usize,
     /// That node.
     keeper: Option<NodeId>,
-    /// The random number of its transfer, which a confirmation must repeat. The node forgets it when it becomes responsible
-    /// again, by a transfer or a restart. So if two nodes transfer to each other at the same time, neither confirmation counts.
+    /// The random number of its transfer, which a confirmation must repeat. The node forgets it when it
+    /// becomes responsible again, by a transfer or a restart. So if two nodes transfer to each other at the
+    /// same time, neither confirmation counts.
     transfer: Option<u32>,
 }
 
@@ -64,15 +68,16 @@ impl Set {
         self.transferred < self.elements.len()
     }
 
-    /// Whether it lies between a position and the owner of that position, both included. Then it has the same owner.
+    /// Whether it lies between a position and the owner of that position, both included. Then it has the same
+    /// owner.
     fn is_in(&self, first: Position, owner: NodeId) -> bool {
         first.distance_to(self.position) <= first.distance_to(Position::of(owner))
     }
 }
 
 impl ChordNode {
-    /// The positions that the node owns end with its own, and begin after this one. None if it owns no position, or does not
-    /// know which.
+    /// The positions that the node owns end with its own, and begin after this one. None if it owns no
+    /// position, or does not know which.
     fn owns_from(&self) -> Option<Position> {
         let ring = self.ring.as_ref()?;
         let is_alone = ring.successors.is_empty();
@@ -98,7 +103,8 @@ impl ChordNode {
         self.sets.get(key).is_some_and(|set| set.elements.len() >= MAX_ELEMENTS)
     }
 
-    /// Carries out a client's request on the node's own copy, and returns the elements if the client reads them.
+    /// Carries out a client's request on the node's own copy, and returns the elements if the client reads
+    /// them.
     pub(super) fn execute(&mut self, ask: &Ask, cx: &mut Cx<'_>) -> Option<BTreeSet<i64>> {
         match ask {
             Ask::Add { key, element } => {
@@ -155,7 +161,8 @@ impl ChordNode {
         }
     }
 
-    /// Transfers a set to its owner, the first of these members. Other sets up to the position of the owner belong to it too.
+    /// Transfers a set to its owner, the first of these members. Other sets up to the position of the owner
+    /// belong to it too.
     pub(super) fn transfer(&mut self, key: &str, members: &[NodeId], cx: &mut Cx<'_>) {
         let (me, is_member) = (self.config.me, self.ring.is_some());
         // A node that has left may still be in the list.

@@ -1,10 +1,11 @@
 //! Anti-entropy: how copies become equal in `dynamo`, whatever was lost on the way (Dynamo, 4.7).
 //!
-//! A node contacts the others one after the other, and names the versions that it has seen of each key which the other
-//! one replicates. The other one asks for what it lacks.
+//! A node contacts the others one after the other, and names the versions that it has seen of each key which
+//! the other one replicates. The other one asks for what it lacks.
 //!
-//! Nodes do this with every key that they have. So it is also how copies reach replicas: from a node that took the place of
-//! an absent replica (*hinted handoff*; Dynamo, 4.6), and from former replicas after a change of the ring (4.9).
+//! Nodes do this with every key that they have. So it is also how copies reach replicas: from a node that
+//! took the place of an absent replica (*hinted handoff*; Dynamo, 4.6), and from former replicas after a
+//! change of the ring (4.9).
 
 use rashomon_core::NodeId;
 

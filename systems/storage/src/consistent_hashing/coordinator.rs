@@ -1,15 +1,16 @@
 //! The coordinator: the node that a client asks. It executes the operation in two phases.
 //!
 //! 1. **Query**: it asks the key's replicas for their copies, and merges those of a quorum.
-//! 2. **Store**: it sends the result, with the client's change, to the replicas. When a quorum has it, the change is
-//!    done.
+//! 2. **Store**: it sends the result, with the client's change, to the replicas. When a quorum has it, the
+//!    change is done.
 //!
 //! The two systems differ in four places. In `dynamo`
 //!
-//! - a read returns after the first phase. What it sends to replicas that lack something is a *read repair*, and it
-//!   does not wait for them (Dynamo, 5). In the strict system the same is the *write-back*, and the client waits for it
-//!   (Attiya et al.);
-//! - the quorum is *sloppy*: if replicas do not answer, the next nodes on the ring take their place (Dynamo, 4.6);
+//! - a read returns after the first phase. What it sends to replicas that lack something is a *read repair*,
+//!   and it does not wait for them (Dynamo, 5). In the strict system the same is the *write-back*, and the
+//!   client waits for it (Attiya et al.);
+//! - the quorum is *sloppy*: if replicas do not answer, the next nodes on the ring take their place (Dynamo,
+//!   4.6);
 //! - a quorum is R or W nodes, and not a majority;
 //! - a client of a register gets its version as a *context*, and sends it with the next request.
 
@@ -55,8 +56,8 @@ enum Phase {
 impl RingNode {
     /// Starts an operation.
     ///
-    /// A change of a set gets its number from the coordinator's own copy, which must have all earlier changes of that
-    /// node. So one of the replicas must coordinate it (Dynamo, 4.4 and 4.5).
+    /// A change of a set gets its number from the coordinator's own copy, which must have all earlier changes
+    /// of that node. So one of the replicas must coordinate it (Dynamo, 4.4 and 4.5).
     pub(super) fn start(&mut self, ticket: Ticket, ask: Ask, cx: &mut Cx<'_>) {
         let replicas = self.replicas(ask.key());
         if ask.is_change_of_set() && !replicas.contains(&self.config.me) {
@@ -74,8 +75,8 @@ impl RingNode {
         self.start_phase(op, cx);
     }
 
-    /// Starts the present phase of every operation again, in another ring: the answers of two rings never form a
-    /// quorum.
+    /// Starts the present phase of every operation again, in another ring: the answers of two rings never
+    /// form a quorum.
     pub(super) fn restart_phases(&mut self, cx: &mut Cx<'_>) {
         for op in self.operations.keys().copied().collect::<Vec<_>>() {
             if let Some(operation) = self.operations.get_mut(&op) {
@@ -137,7 +138,8 @@ impl RingNode {
             (Promise::Eventual { reads, .. }, Phase::Query) => reads.min(replicas.len()),
             (Promise::Eventual { writes, .. }, Phase::Store(_)) => writes.min(replicas.len()),
         };
-        // Anti-entropy never updates the copy of a substitute. Substitutes alone would show it whenever they outrun the replicas.
+        // Anti-entropy never updates the copy of a substitute. Substitutes alone would show it whenever they
+        // outrun the replicas.
         let has_replica = replicas.iter().any(|node| operation.answers.contains_key(node));
         if operation.answers.len() < needed || !(has_replica || self.config.is_strict()) {
             return false;
@@ -197,7 +199,8 @@ impl RingNode {
                 object.version = Version { number, tie_breaker: op.0, value: Some(value) };
             }
             Ask::Add { element, .. } => {
-                // A set travels in one message. Nodes add to it without waiting for each other, so each has a share.
+                // A set travels in one message. Nodes add to it without waiting for each other, so each has a
+                // share.
                 if object.bytes_added_by(self.config.me) >= MESSAGE_BYTES / self.config.nodes.len() {
                     return self.refuse(op, ErrorCode::Abort, "this node's share of the set is full", cx);
                 }
@@ -213,8 +216,8 @@ impl RingNode {
                 object.next_change(self.config.me);
             }
         }
-        // The next change gets the next number, also after a restart: this one must be on disk before another node sees
-        // it.
+        // The next change gets the next number, also after a restart: this one must be on disk before another
+        // node sees it.
         if ask.is_change_of_set() && !cx.has(NUMBER_REUSED) {
             self.store(ask.key(), &object, cx);
         }
@@ -286,8 +289,8 @@ impl RingNode {
         }
     }
 
-    /// Some nodes have not answered in time: repeats their messages. A sloppy quorum also asks as many others,
-    /// clockwise.
+    /// Some nodes have not answered in time: repeats their messages. A sloppy quorum also asks as many
+    /// others, clockwise.
     pub(super) fn on_unanswered(&mut self, op: OpId, cx: &mut Cx<'_>) {
         let Some(operation) = self.operations.get_mut(&op) else { return };
         operation.repetitions += 1;

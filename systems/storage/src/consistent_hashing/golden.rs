@@ -101,8 +101,8 @@ fn ring_change_without_transfer_loses_a_write() {
     assert_snapshot!(cluster.transcript(&["inherits-all", "transfer-first"]));
 }
 
-/// Dynamo, figure 3, with elements for its versions: D1 and D2 by Sx, D3 by Sy and D4 by Sz at the same time, and D5,
-/// which merges them.
+/// Dynamo, figure 3, with elements for its versions: D1 and D2 by Sx, D3 by Sy and D4 by Sz at the same time,
+/// and D5, which merges them.
 #[test]
 fn figure_3() {
     let mut cluster = Scenario::<Dynamo>::new(3, &[], &[]).brief();
@@ -126,7 +126,8 @@ fn figure_3() {
     assert_snapshot!(cluster.transcript(&[]));
 }
 
-/// Dynamo, 4.6: while a replica is absent, the next node on the ring stores its copy, and hands it over later.
+/// Dynamo, 4.6: while a replica is absent, the next node on the ring stores its copy, and hands it over
+/// later.
 #[test]
 fn hinted_handoff() {
     let key = key_of([1, 2, 3], 4);
@@ -154,7 +155,8 @@ fn hinted_handoff() {
     assert_snapshot!(cluster.transcript(&[]));
 }
 
-/// Of 1000 keys, how many have another first replica after one more node has joined, or after it has left again.
+/// Of 1000 keys, how many have another first replica after one more node has joined, or after it has left
+/// again.
 #[test]
 fn keys_that_move() {
     let mut table = String::from("nodes   K/N  ring  modulo\n");

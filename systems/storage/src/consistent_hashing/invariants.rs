@@ -1,7 +1,7 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! Probes of different nodes arrive in any order, so where two nodes matter their times decide. A missing probe never
-//! violates an invariant.
+//! Probes of different nodes arrive in any order, so where two nodes matter their times decide. A missing
+//! probe never violates an invariant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,7 +83,8 @@ fn changes_wait() -> Invariant<Probe> {
 
 /// A quorum may hide that one replica lacks a key, until the next changes.
 fn inherits_all() -> Invariant<Probe> {
-    // By key and ring: the greatest version that was acknowledged, and the least with which a new replica answered.
+    // By key and ring: the greatest version that was acknowledged, and the least with which a new replica
+    // answered.
     let mut acknowledged: BTreeMap<(String, Epoch), Version> = BTreeMap::new();
     let mut inherited: BTreeMap<(String, Epoch), (Version, NodeId)> = BTreeMap::new();
     Invariant::new(
@@ -179,9 +180,10 @@ fn rings_never_go_back() -> Invariant<Probe> {
 
 /// Whether chance explains that one of N nodes, each with V positions, has so many of K = 1000 keys.
 ///
-/// Positions and keys are both random, so the count is beta-binomial. Relative to its mean K/N, its variance is at most
-/// (1 - 1/N)(1/V + N/K). Its cube root is about normal, with a third of the deviation (Wilson and Hilferty, 1931). The bound
-/// is six such deviations: a node exceeds it in fewer than one of 10^9 correct rings.
+/// Positions and keys are both random, so the count is beta-binomial. Relative to its mean K/N, its variance
+/// is at most (1 - 1/N)(1/V + N/K). Its cube root is about normal, with a third of the deviation (Wilson and
+/// Hilferty, 1931). The bound is six such deviations: a node exceeds it in fewer than one of 10^9 correct
+/// rings.
 fn is_plausible_share(keys: usize, nodes: usize, virtual_nodes: u64) -> bool {
     let mean = 1000.0 / nodes as f64;
     let variance = (1.0 - 1.0 / nodes as f64) * (1.0 / virtual_nodes as f64 + 1.0 / mean);

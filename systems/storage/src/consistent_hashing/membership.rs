@@ -1,8 +1,9 @@
 //! The members of the ring: who may change them, and how nodes learn of a change.
 //!
-//! An administrator adds or removes a node (Dynamo, 4.8.1). The first node is the *seed*: it numbers the rings, one
-//! change after the other. All others learn of a ring by gossip, and each contact with a node in another ring brings
-//! one of the two up to date. A node that is not in the ring replicates no key, but it serves clients.
+//! An administrator adds or removes a node (Dynamo, 4.8.1). The first node is the *seed*: it numbers the
+//! rings, one change after the other. All others learn of a ring by gossip, and each contact with a node in
+//! another ring brings one of the two up to date. A node that is not in the ring replicates no key, but it
+//! serves clients.
 
 use std::collections::BTreeSet;
 
@@ -32,8 +33,8 @@ impl Seed {
 }
 
 impl RingNode {
-    /// The seed changes the ring. The next change must wait until all members have their keys: they are the source for
-    /// the nodes that take over keys then.
+    /// The seed changes the ring. The next change must wait until all members have their keys: they are the
+    /// source for the nodes that take over keys then.
     pub(super) fn change_membership(&mut self, ticket: Ticket, change: MembershipChange, cx: &mut Cx<'_>) {
         let node = change.node();
         let adds = matches!(change, MembershipChange::Add(_));
@@ -97,8 +98,8 @@ impl RingNode {
         Message::Ring { ring: self.ring.clone(), ready: self.ready }
     }
 
-    /// Whether a message belongs to the node's ring. If not, the sender gets that ring, and returns its own if that is
-    /// later.
+    /// Whether a message belongs to the node's ring. If not, the sender gets that ring, and returns its own
+    /// if that is later.
     pub(super) fn is_same_ring(&self, from: NodeId, epoch: Epoch, cx: &mut Cx<'_>) -> bool {
         if epoch != self.ring.epoch {
             cx.send(from, self.my_ring());

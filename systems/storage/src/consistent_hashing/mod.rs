@@ -1,26 +1,28 @@
-//! A ring of nodes that each store a part of the keys: one system with linearizable registers, and one that stays
-//! writable while replicas are absent, like Dynamo.
+//! A ring of nodes that each store a part of the keys: one system with linearizable registers, and one that
+//! stays writable while replicas are absent, like Dynamo.
 //!
 //! # The problem
 //!
-//! One node cannot store all keys. So each key is on a few of many nodes, and every node must know on which. The usual
-//! formula is the hash of the key modulo the number of nodes. It fails when that number changes. Of five nodes one
-//! leaves, and a key stays only if both remainders name the same node. So four of five keys move, also between nodes
-//! that have nothing to do with the change. Only the keys of the node that left had to move: one of five.
+//! One node cannot store all keys. So each key is on a few of many nodes, and every node must know on which.
+//! The usual formula is the hash of the key modulo the number of nodes. It fails when that number changes. Of
+//! five nodes one leaves, and a key stays only if both remainders name the same node. So four of five keys
+//! move, also between nodes that have nothing to do with the change. Only the keys of the node that left had
+//! to move: one of five.
 //!
-//! David Karger et al., *Consistent Hashing and Random Trees* (1997), place keys and nodes on the same circle. A key
-//! belongs to the next node clockwise, so a change among N nodes moves about K/N of K keys. Giuseppe DeCandia et al.,
-//! *Dynamo: Amazon's Highly Available Key-value Store* (2007), add replicas. Each node has many positions, its *virtual
-//! nodes*, which evens out the load. Cassandra, Riak and Voldemort follow them. Section numbers are Dynamo's. `ring.rs`
+//! David Karger et al., *Consistent Hashing and Random Trees* (1997), place keys and nodes on the same
+//! circle. A key belongs to the next node clockwise, so a change among N nodes moves about K/N of K keys.
+//! Giuseppe DeCandia et al., *Dynamo: Amazon's Highly Available Key-value Store* (2007), add replicas. Each
+//! node has many positions, its *virtual nodes*, which evens out the load. Cassandra, Riak and Voldemort
+//! follow them. Section numbers are Dynamo's. `ring.rs`
 //!
-//! Measured with 1000 keys, when the fifth node leaves: 219 move on the ring, and 799 by the formula. When the 64th
-//! leaves: 13 and 979 (test `keys_that_move`). The formula is the seeded bug `modulo-placement`.
+//! Measured with 1000 keys, when the fifth node leaves: 219 move on the ring, and 799 by the formula. When
+//! the 64th leaves: 13 and 979 (test `keys_that_move`). The formula is the seeded bug `modulo-placement`.
 //!
 //! # The protocol
 //!
-//! The *replicas* of a key are the first different nodes clockwise from it (4.3). Dynamo calls their number N too; the
-//! default is 3. The node that a client asks *coordinates* the operation in two phases. It queries the
-//! replicas and merges the copies of a quorum. Then it stores the result on a quorum. `coordinator.rs`
+//! The *replicas* of a key are the first different nodes clockwise from it (4.3). Dynamo calls their number N
+//! too; the default is 3. The node that a client asks *coordinates* the operation in two phases. It queries
+//! the replicas and merges the copies of a quorum. Then it stores the result on a quorum. `coordinator.rs`
 //!
 //! The chapter has two systems, which differ in what a quorum is and what a client waits for:
 //!
@@ -32,33 +34,35 @@
 //! | concurrent changes | are ordered by version numbers                  | are all kept, as *siblings*          |
 //! | new replica        | reads a key from former replicas, then serves it | serves a key at once, gets it later |
 //!
-//! **Registers.** Hagit Attiya, Amotz Bar-Noy and Danny Dolev, *Sharing Memory Robustly in Message-Passing Systems*
-//! (1995), have one writer, which counts its versions. With several writers, each write first queries a majority for
-//! the latest version (Nancy Lynch and Alexander Shvartsman, 1997). Two majorities have a node in common, so each
-//! operation finds what was done before it.
+//! **Registers.** Hagit Attiya, Amotz Bar-Noy and Danny Dolev, *Sharing Memory Robustly in Message-Passing
+//! Systems* (1995), have one writer, which counts its versions. With several writers, each write first
+//! queries a majority for the latest version (Nancy Lynch and Alexander Shvartsman, 1997). Two majorities
+//! have a node in common, so each operation finds what was done before it.
 //!
-//! **Versions.** In `dynamo` each copy has a *version vector*: for each coordinator, how many of its changes the copy
-//! reflects (4.4). It shows whether a copy without some element has not received it yet, or has removed it. `object.rs`
+//! **Versions.** In `dynamo` each copy has a *version vector*: for each coordinator, how many of its changes
+//! the copy reflects (4.4). It shows whether a copy without some element has not received it yet, or has
+//! removed it. `object.rs`
 //!
-//! **Sessions.** Two sloppy quorums may have no node in common, so a client could miss its own write. Douglas Terry et
-//! al., *Session Guarantees for Weakly Consistent Replicated Data* (1994), let the client remember what it has seen. Here
-//! each answer about a register has a *context*, its version, which the client sends with its next request (4.1). The
-//! coordinator merges it like one more copy. So a read returns nothing older, and a write gets a greater version. Of
-//! concurrent writes to a register only the greatest stays.
+//! **Sessions.** Two sloppy quorums may have no node in common, so a client could miss its own write. Douglas
+//! Terry et al., *Session Guarantees for Weakly Consistent Replicated Data* (1994), let the client remember
+//! what it has seen. Here each answer about a register has a *context*, its version, which the client sends
+//! with its next request (4.1). The coordinator merges it like one more copy. So a read returns nothing
+//! older, and a write gets a greater version. Of concurrent writes to a register only the greatest stays.
 //!
-//! **Absent replicas.** In `dynamo` the next nodes on the ring take their place (4.6). All nodes compare versions with
-//! each other, again and again. So a copy reaches its replicas when they return (4.7). `anti_entropy.rs`
+//! **Absent replicas.** In `dynamo` the next nodes on the ring take their place (4.6). All nodes compare
+//! versions with each other, again and again. So a copy reaches its replicas when they return (4.7).
+//! `anti_entropy.rs`
 //!
-//! **Changes of the ring.** An administrator adds and removes nodes (4.8.1). One node, the seed, numbers the rings, and
-//! gossip spreads them. `membership.rs`
+//! **Changes of the ring.** An administrator adds and removes nodes (4.8.1). One node, the seed, numbers the
+//! rings, and gossip spreads them. `membership.rs`
 //!
-//! In `consistent_hashing` a node answers only coordinators in its own ring. A node that takes over a key reads it from
-//! a majority of the former replicas, once these have left the old ring. So the old ring has no quorum any more when
-//! the new one has its first. If too few members are left to replace a replica, each of them reads all keys in this way.
-//! `transfer.rs`
+//! In `consistent_hashing` a node answers only coordinators in its own ring. A node that takes over a key
+//! reads it from a majority of the former replicas, once these have left the old ring. So the old ring has no
+//! quorum any more when the new one has its first. If too few members are left to replace a replica, each of
+//! them reads all keys in this way. `transfer.rs`
 //!
-//! `dynamo` confirms a change before any key has moved. So a removed node must run until anti-entropy has passed on its
-//! copies. If several are switched off at once before that, acknowledged changes are lost.
+//! `dynamo` confirms a change before any key has moved. So a removed node must run until anti-entropy has
+//! passed on its copies. If several are switched off at once before that, acknowledged changes are lost.
 //!
 //! # What must hold
 //!
@@ -77,38 +81,41 @@
 //! | `inherits-all`        | a node that takes over a key has everything that was acknowledged in earlier rings          |
 //! | `old-rings-end`       | a node that has entered a ring answers no later operation of an earlier ring               |
 //!
-//! The last five are only of `consistent_hashing`, whose clients see linearizable registers. Clients of `dynamo` may
-//! read old copies. But once the faults are over, every node shows every acknowledged addition, and no element whose
-//! removal was acknowledged. Each register keeps the four session guarantees at all times.
+//! The last five are only of `consistent_hashing`, whose clients see linearizable registers. Clients of
+//! `dynamo` may read old copies. But once the faults are over, every node shows every acknowledged addition,
+//! and no element whose removal was acknowledged. Each register keeps the four session guarantees at all
+//! times.
 //!
 //! # Disk
 //!
-//! A node persists a copy before it acknowledges it, and a ring before it answers in it. A coordinator persists a
-//! change of a set before it sends it. Otherwise it could give the same number to another change after a restart, and
-//! replicas would ignore that one as known.
+//! A node persists a copy before it acknowledges it, and a ring before it answers in it. A coordinator
+//! persists a change of a set before it sends it. Otherwise it could give the same number to another change
+//! after a restart, and replicas would ignore that one as known.
 //!
 //! # What is left out
 //!
-//! - The seed is one node and not replicated. While it is down, the ring stays as it is. RAMBO (Lynch and Shvartsman,
-//!   2002) agrees on it by consensus.
-//! - The ring changes only when all its members have their keys. So a member that is lost for good during a change
-//!   blocks the next one.
+//! - The seed is one node and not replicated. While it is down, the ring stays as it is. RAMBO (Lynch and
+//!   Shvartsman, 2002) agrees on it by consensus.
+//! - The ring changes only when all its members have their keys. So a member that is lost for good during a
+//!   change blocks the next one.
 //! - Session guarantees for sets, and across keys. A client of `dynamo` may miss its own change of a set.
 //! - Merkle trees (4.7), which find differences among many keys without naming each.
-//! - Nodes delete nothing: they keep keys that they no longer replicate, as Cassandra does until its operator runs
-//!   `cleanup`.
-//! - A set must fit into one message. So each node may add only its share of one, and refuses further elements.
+//! - Nodes delete nothing: they keep keys that they no longer replicate, as Cassandra does until its operator
+//!   runs `cleanup`.
+//! - A set must fit into one message. So each node may add only its share of one, and refuses further
+//!   elements.
 //! - In `dynamo` a change of a set needs one replica of its key that clients can reach, to coordinate it.
 //!
 //! # Departures
 //!
 //! - A sloppy quorum needs at least one replica of the key, since other nodes keep their old copies.
-//! - In Dynamo the values are opaque, and clients merge siblings: its shopping cart is their union, so removed items
-//!   can come back (4.4). Here each element is a version of its own, and a removal overwrites exactly the versions that
-//!   it has seen. Marc Shapiro et al. (2011) call this an *observed-remove set*.
-//! - Terry's client remembers only which writes it has seen, and needs a server that has them. Here the context also has
-//!   the value, so any node can serve the client at once.
-//! - Dynamo's hint names the node for which a copy is meant. Here the ring says it, also after the ring has changed.
+//! - In Dynamo the values are opaque, and clients merge siblings: its shopping cart is their union, so
+//!   removed items can come back (4.4). Here each element is a version of its own, and a removal overwrites
+//!   exactly the versions that it has seen. Marc Shapiro et al. (2011) call this an *observed-remove set*.
+//! - Terry's client remembers only which writes it has seen, and needs a server that has them. Here the
+//!   context also has the value, so any node can serve the client at once.
+//! - Dynamo's hint names the node for which a copy is meant. Here the ring says it, also after the ring has
+//!   changed.
 //! - Dynamo's members are merged from the gossip of all nodes, without an order of the changes.
 
 mod config;

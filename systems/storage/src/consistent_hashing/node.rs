@@ -110,8 +110,8 @@ impl RingNode {
         self.logged = 0;
     }
 
-    /// Whether the node may answer for a key. In the strict system it must have everything that was stored under the
-    /// key in earlier rings.
+    /// Whether the node may answer for a key. In the strict system it must have everything that was stored
+    /// under the key in earlier rings.
     pub(super) fn has_key(&self, key: &str) -> bool {
         !self.config.is_strict()
             || self.ready

@@ -1,7 +1,7 @@
 //! What a node stores under a key, and how two copies merge.
 //!
-//! Merging is commutative, associative and idempotent, so copies that have merged the same changes are equal, in
-//! whatever order the changes arrived.
+//! Merging is commutative, associative and idempotent, so copies that have merged the same changes are equal,
+//! in whatever order the changes arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -9,14 +9,14 @@ use std::fmt;
 use rashomon_core::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// The number of changes of a key that each node has coordinated, as far as a copy reflects them (Dynamo, 4.4: a vector
-/// clock).
+/// The number of changes of a key that each node has coordinated, as far as a copy reflects them (Dynamo,
+/// 4.4: a vector clock).
 pub type VersionVector = BTreeMap<NodeId, u64>;
 
 /// A copy of a key: a register, and a set.
 ///
-/// The register keeps one version, the greatest. The set keeps all concurrent versions: each element is a *sibling*. A
-/// change that did not see another never overwrites it.
+/// The register keeps one version, the greatest. The set keeps all concurrent versions: each element is a
+/// *sibling*. A change that did not see another never overwrites it.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Object {
@@ -55,8 +55,9 @@ impl Sibling {
 impl Object {
     /// Merges another copy into this one.
     ///
-    /// An element that one copy has and the other has not seen is new to the other. One that the other has seen and
-    /// does not have was removed there. So a removal needs no trace of its own: the version vector is the tombstone.
+    /// An element that one copy has and the other has not seen is new to the other. One that the other has
+    /// seen and does not have was removed there. So a removal needs no trace of its own: the version vector
+    /// is the tombstone.
     pub fn merge(&mut self, other: &Object) {
         self.version = self.version.max(other.version);
         let is_new = |sibling: &&Sibling| !sibling.is_in(&self.seen);
@@ -76,7 +77,8 @@ impl Object {
 
     /// Counts the next change of the set, which `node` coordinates.
     ///
-    /// The node's own copy must be merged first. It has all earlier changes of the node, so the number is new.
+    /// The node's own copy must be merged first. It has all earlier changes of the node, so the number is
+    /// new.
     pub fn next_change(&mut self, node: NodeId) -> u64 {
         let number = self.seen.entry(node).or_default();
         *number += 1;
@@ -130,7 +132,8 @@ mod tests {
 
     use super::*;
 
-    /// Three replicas change and exchange copies at random. `None` adds, `Some(other)` merges the copy of another.
+    /// Three replicas change and exchange copies at random. `None` adds, `Some(other)` merges the copy of
+    /// another.
     fn replicas(steps: &[(u16, Option<u16>, bool)]) -> Vec<Object> {
         let mut copies = vec![Object::default(); 3];
         for (element, (node, from, removes)) in (1..).zip(steps) {

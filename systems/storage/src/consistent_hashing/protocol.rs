@@ -94,19 +94,19 @@ pub enum Probe {
     Acknowledged { key: String, epoch: Epoch, version: Version },
     /// A node that has taken over a key with its ring answers for it, with this version.
     Inherited { key: String, epoch: Epoch, version: Version },
-    /// The status of a node: its ring, whether it has its keys, how many operations it coordinates, and its copy of each
-    /// key, with the replicas of that key.
+    /// The status of a node: its ring, whether it has its keys, how many operations it coordinates, and its
+    /// copy of each key, with the replicas of that key.
     Status { epoch: Epoch, ready: bool, operations: usize, copies: BTreeMap<String, (Object, Vec<NodeId>)> },
-    /// The seed has changed the ring, which had `before` members. Of 1000 keys, `moved` have another first replica, and
-    /// the busiest node is the first replica of `most`. Each node has `virtual_nodes` positions.
+    /// The seed has changed the ring, which had `before` members. Of 1000 keys, `moved` have another first
+    /// replica, and the busiest node is the first replica of `most`. Each node has `virtual_nodes` positions.
     Change { epoch: Epoch, members: usize, before: usize, moved: usize, most: usize, virtual_nodes: u64 },
-    /// A node has its keys of this ring. Of the members of the ring before, `silent` have not sent theirs, and
-    /// `may_be_silent` is how many may be missing.
+    /// A node has its keys of this ring. Of the members of the ring before, `silent` have not sent theirs,
+    /// and `may_be_silent` is how many may be missing.
     Ready { epoch: Epoch, silent: usize, may_be_silent: usize },
     /// An operation begins.
     Begin { op: OpId },
-    /// A phase of an operation on a key ends with the answers of these nodes. Each has sent this version to a query, or has
-    /// stored it.
+    /// A phase of an operation on a key ends with the answers of these nodes. Each has sent this version to a
+    /// query, or has stored it.
     Quorum {
         op: OpId,
         epoch: Epoch,

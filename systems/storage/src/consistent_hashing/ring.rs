@@ -1,11 +1,13 @@
 //! The ring: which nodes store a key.
 //!
-//! The hash of a key is a position on a circle. So are the hashes of *virtual nodes*, of which each node has many: with
-//! one each, some nodes would have several times the keys of others (Dynamo, 4.2 and 6.2). The key's replicas are the
-//! first N different nodes clockwise from its position, its *preference list* (Dynamo, 4.3).
+//! The hash of a key is a position on a circle. So are the hashes of *virtual nodes*, of which each node has
+//! many: with one each, some nodes would have several times the keys of others (Dynamo, 4.2 and 6.2). The
+//! key's replicas are the first N different nodes clockwise from its position, its *preference list* (Dynamo,
+//! 4.3).
 //!
-//! When a node joins, it takes the arcs before its positions, and no other key moves: about K/N of K keys (Karger et
-//! al., *monotonicity*). With *hash modulo the number of nodes* a change of that number moves nearly every key.
+//! When a node joins, it takes the arcs before its positions, and no other key moves: about K/N of K keys
+//! (Karger et al., *monotonicity*). With *hash modulo the number of nodes* a change of that number moves
+//! nearly every key.
 
 use std::collections::BTreeSet;
 

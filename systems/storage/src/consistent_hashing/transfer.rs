@@ -1,15 +1,17 @@
 //! The transfer of keys to the nodes that take them over with a new ring, in the strict system.
 //!
-//! A node in the new ring answers no message of the ring before. So once a majority of a key's former replicas has
-//! entered the new ring, no operation on the key can end in the old one. The new replica reads the key from such a
-//! majority, and then has every change that was acknowledged. Until then it answers neither reads nor writes of that
-//! key.
+//! A node in the new ring answers no message of the ring before. So once a majority of a key's former
+//! replicas has entered the new ring, no operation on the key can end in the old one. The new replica reads
+//! the key from such a majority, and then has every change that was acknowledged. Until then it answers
+//! neither reads nor writes of that key.
 //!
-//! It follows that any quorum of the new ring stops the old one: it contains a new replica, which has waited for that
-//! majority, or only former ones, which are a majority of both rings' replicas, as these differ by one node at most.
+//! It follows that any quorum of the new ring stops the old one: it contains a new replica, which has waited
+//! for that majority, or only former ones, which are a majority of both rings' replicas, as these differ by
+//! one node at most.
 //!
-//! In a ring of fewer than N members, no node replaces one that leaves. A write on three of five replicas could then be
-//! on two of four, and next on one of three. So in such a ring all members read all keys before the next change.
+//! In a ring of fewer than N members, no node replaces one that leaves. A write on three of five replicas
+//! could then be on two of four, and next on one of three. So in such a ring all members read all keys before
+//! the next change.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +71,8 @@ impl RingNode {
         cx.set_timer(Timer::Transfer, self.config.retry);
     }
 
-    /// Sends the next keys that `from` takes over. If keys have fewer replicas than before, it gets all of them.
+    /// Sends the next keys that `from` takes over. If keys have fewer replicas than before, it gets all of
+    /// them.
     pub(super) fn on_fetch(&mut self, from: NodeId, epoch: Epoch, after: Option<String>, cx: &mut Cx<'_>) {
         if !self.is_same_ring(from, epoch, cx) {
             return;

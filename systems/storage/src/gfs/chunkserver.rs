@@ -22,7 +22,8 @@ const MAX_BUFFERED: usize = 256;
 pub(super) struct Chunkserver {
     config: Config,
     replicas: BTreeMap<Handle, Replica>,
-    /// The versions of deleted replicas. A late message must not create one again, without the mutations that it had.
+    /// The versions of deleted replicas. A late message must not create one again, without the mutations that
+    /// it had.
     deleted: BTreeMap<Handle, Version>,
     /// What clients have pushed, and no mutation has used. The oldest is first, and is dropped first (3.1).
     buffer: VecDeque<(Attempt, Data)>,
@@ -144,8 +145,8 @@ impl Chunkserver {
         cx.set_timer(Timer::Heartbeat, self.config.heartbeat);
     }
 
-    /// Begins a time from which a lease may count. The master counts from the moment at which it learns that, so for the
-    /// primary the lease ends earlier than for the master.
+    /// Begins a time from which a lease may count. The master counts from the moment at which it learns that,
+    /// so for the primary the lease ends earlier than for the master.
     fn begin_round(&mut self, chunk: Handle, cx: &mut Cx<'_>) -> Round {
         let round = Round(cx.rng().random());
         if let Some(replica) = self.replicas.get_mut(&chunk) {
@@ -279,8 +280,8 @@ impl Chunkserver {
         self.acknowledge(chunk, version, serial, cx);
     }
 
-    /// Secondary: applies a mutation in the order of the primary. A gap means that one has failed here, and its client gets no
-    /// confirmation.
+    /// Secondary: applies a mutation in the order of the primary. A gap means that one has failed here, and
+    /// its client gets no confirmation.
     fn on_apply(
         &mut self,
         primary: NodeId,
@@ -310,7 +311,8 @@ impl Chunkserver {
         }
     }
 
-    /// Primary: reports the error of a secondary to the client (3.1), unless a copy of the message was applied there.
+    /// Primary: reports the error of a secondary to the client (3.1), unless a copy of the message was
+    /// applied there.
     fn on_failed(&mut self, from: NodeId, chunk: Handle, version: Version, serial: u64, cx: &mut Cx<'_>) {
         let lease = self.replica(chunk, version).and_then(|replica| replica.lease.as_ref());
         let pending = lease.and_then(|lease| lease.pending.get(&serial));
@@ -435,7 +437,8 @@ impl Node<GfsProtocol> for Chunkserver {
                     for pending in lease.pending.values() {
                         pending.refuse(cx);
                     }
-                    // No late message begins it again: the primary has forgotten which attempts it has executed.
+                    // No late message begins it again: the primary has forgotten which attempts it has
+                    // executed.
                     replica.rounds.clear();
                 }
             }

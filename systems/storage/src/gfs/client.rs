@@ -1,5 +1,5 @@
-//! The client library: it turns operations on files into operations on chunks. Applications are linked to it, and each of
-//! these nodes runs one.
+//! The client library: it turns operations on files into operations on chunks. Applications are linked to it,
+//! and each of these nodes runs one.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,8 @@ use super::system::{Config, Cx};
 const LONGEST_FILE: u32 = 4096;
 /// How often a client tries the same thing. Each time, it waits twice as long.
 const MAX_TRIES: u32 = 3;
-/// How often a mutation may be refused before that counts as a try. Leases end, and mutations overtake each other, without any fault.
+/// How often a mutation may be refused before that counts as a try. Leases end, and mutations overtake each
+/// other, without any fault.
 const MAX_REFUSALS: u32 = 8;
 /// The most operations that are open at a time.
 const MAX_OPEN: usize = 1000;
@@ -132,7 +133,8 @@ impl Client {
     fn on_located(&mut self, attempt: Attempt, locations: Vec<Location>, cx: &mut Cx<'_>) {
         let Some(operation) = self.operation(attempt) else { return };
         let file = operation.file.clone();
-        // Only the first location of a file starts the timer. Later ones must not keep it in the cache for longer.
+        // Only the first location of a file starts the timer. Later ones must not keep it in the cache for
+        // longer.
         if !self.files.contains_key(&file) && !self.changed.keys().any(|(other, _)| *other == file) {
             cx.set_timer(Timer::Forget(file.clone()), self.config.cache);
         }
@@ -234,7 +236,8 @@ impl Client {
         match &mut operation.task {
             Task::Append { index, .. } if is_full => {
                 *index = index.map(|index| index + 1);
-                // This try does not count. Earlier ones do, or an append whose answers always come late would never end.
+                // This try does not count. Earlier ones do, or an append whose answers always come late would
+                // never end.
                 operation.tries = operation.tries.saturating_sub(1);
                 self.attempt(attempt.op, cx);
             }
@@ -246,7 +249,8 @@ impl Client {
                 }
                 let file = operation.file.clone();
                 self.forget(&file);
-                // A primary gives up its lease a tenth before the master does. Soon after, there can be another one.
+                // A primary gives up its lease a tenth before the master does. Soon after, there can be
+                // another one.
                 cx.set_timer(Timer::Retry(attempt.op), self.config.lease / 8);
             }
         }
@@ -291,8 +295,8 @@ impl Client {
         }
     }
 
-    /// Asks the master where the chunk is, and tries again. A mutation is repeated as a whole, so a record may be in the file
-    /// twice (3.3).
+    /// Asks the master where the chunk is, and tries again. A mutation is repeated as a whole, so a record
+    /// may be in the file twice (3.3).
     fn retry(&mut self, op: OpId, cx: &mut Cx<'_>) {
         let Some(Operation { file, tries, .. }) = self.operations.get(&op) else { return };
         let (file, tries) = (file.clone(), *tries);

@@ -1,6 +1,7 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported first.
+//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
+//! first.
 
 use std::collections::{BTreeMap, BTreeSet};
 

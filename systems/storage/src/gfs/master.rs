@@ -1,7 +1,7 @@
 //! The master: which files and chunks there are, who has them, and who may order their mutations.
 //!
-//! The operation log has the files, their chunks and the versions of these. Which chunkserver has which chunk is not in it:
-//! chunkservers know that best, and report it (4.1).
+//! The operation log has the files, their chunks and the versions of these. Which chunkserver has which chunk
+//! is not in it: chunkservers know that best, and report it (4.1).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +40,8 @@ pub(super) struct Master {
     chunks: Vec<Chunk>,
     /// The chunkservers that send heartbeats.
     alive: BTreeSet<NodeId>,
-    /// Whether it has restarted, and still learns where replicas are. A new version would make the unknown ones stale.
+    /// Whether it has restarted, and still learns where replicas are. A new version would make the unknown
+    /// ones stale.
     awaits_reports: bool,
     journal: Journal,
 }

@@ -100,8 +100,8 @@ pub struct Location {
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the fields have the types and names of this module")]
 pub enum Message {
-    /// Client to master: where are the chunks of the file, from this one on? To change one, without an index the last, the client
-    /// needs its primary, and the chunk is created if the file is shorter.
+    /// Client to master: where are the chunks of the file, from this one on? To change one, without an index
+    /// the last, the client needs its primary, and the chunk is created if the file is shorter.
     Locate { attempt: Attempt, file: String, index: Option<u32>, to_change: bool },
     /// Master to client: here. There is nothing behind the end of the file.
     Located { attempt: Attempt, locations: Vec<Location> },
@@ -205,12 +205,13 @@ pub enum Record {
 pub enum Probe {
     /// The master has a new version of a chunk on its disk. These chunkservers have confirmed it.
     Version { chunk: Handle, file: String, version: Version, replicas: BTreeSet<NodeId> },
-    /// A part of what a node has read from its disk: chunks, with their version and the last serial number in it. For a
-    /// deleted replica that is `u64::MAX`, since it takes nothing more in this version.
+    /// A part of what a node has read from its disk: chunks, with their version and the last serial number in
+    /// it. For a deleted replica that is `u64::MAX`, since it takes nothing more in this version.
     Restore { chunks: Vec<(Handle, (Version, u64))> },
     /// The master or a chunkserver starts, and has reported all parts.
     Start,
-    /// The master extends a lease. It knows of so many of the `replicas` in it. The lease and the chunk need `needed`.
+    /// The master extends a lease. It knows of so many of the `replicas` in it. The lease and the chunk need
+    /// `needed`.
     Extend { chunk: Handle, replicas: usize, needed: usize },
     /// A client reads with locations that it has had for `age_ms` milliseconds, and may keep for `limit_ms`.
     Cached { age_ms: u64, limit_ms: u64 },
@@ -224,8 +225,8 @@ pub enum Probe {
     Acknowledge { chunk: Handle, version: Version, serial: u64, secondaries: Vec<NodeId> },
     /// A chunkserver deletes its replica, since the master has a later version.
     Collect { chunk: Handle, version: Version, latest: Version },
-    /// The status of the master: how many replicas a chunk needs, the version of each chunk that has one, and the chunks
-    /// with a lease, or for which one is prepared.
+    /// The status of the master: how many replicas a chunk needs, the version of each chunk that has one, and
+    /// the chunks with a lease, or for which one is prepared.
     Chunks { copies: usize, versions: Vec<(Handle, Version)>, busy: Vec<Handle> },
     /// The status of a chunkserver: the version of each replica, and the chunks of which it is the primary.
     Replicas { versions: Vec<(Handle, Version)>, leased: Vec<Handle> },

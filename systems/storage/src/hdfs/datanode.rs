@@ -31,12 +31,13 @@ pub(super) struct Replica {
     pub(super) values: Vec<i64>,
     /// Whether it is *finalized*. Otherwise a client writes it, or has done so.
     pub(super) is_final: bool,
-    /// How many values readers may see while it is written: those that all DataNodes behind this one have, too. Not known after
-    /// a restart.
+    /// How many values readers may see while it is written: those that all DataNodes behind this one have,
+    /// too. Not known after a restart.
     visible: Option<u32>,
     /// Where packets come from, and acknowledgements go.
     upstream: Option<NodeId>,
-    /// The number of the last packet that was passed on. None is passed on twice, or duplicates would multiply at each DataNode.
+    /// The number of the last packet that was passed on. None is passed on twice, or duplicates would
+    /// multiply at each DataNode.
     last_packet: u64,
     /// The same for acknowledgements.
     last_ack: u64,
@@ -96,8 +97,8 @@ impl DataNode {
         self.journal.log(record, state, cx);
     }
 
-    /// Whether a deletion has shown that this stamp is stale. A late message must not create such a replica again: a delayed
-    /// read would miss flushed values in it.
+    /// Whether a deletion has shown that this stamp is stale. A late message must not create such a replica
+    /// again: a delayed read would miss flushed values in it.
     fn is_stale(&self, block: BlockId, stamp: Stamp) -> bool {
         self.deleted.get(&block).is_some_and(|latest| stamp < *latest)
     }
@@ -185,7 +186,8 @@ impl DataNode {
         }
     }
 
-    /// All DataNodes behind this one have so many values. Then readers may see them, and the one before it can learn it.
+    /// All DataNodes behind this one have so many values. Then readers may see them, and the one before it
+    /// can learn it.
     fn acknowledge(
         &mut self,
         block: BlockId,
@@ -222,7 +224,8 @@ impl DataNode {
         cx.send(client, Message::Contents { call, block, values });
     }
 
-    /// Gets a copy of a finalized replica. Reports it at once, so that the NameNode continues with other blocks.
+    /// Gets a copy of a finalized replica. Reports it at once, so that the NameNode continues with other
+    /// blocks.
     fn on_replica(&mut self, block: BlockId, stamp: Stamp, values: Vec<i64>, cx: &mut Cx<'_>) {
         if !self.is_stale(block, stamp)
             && self.replicas.get(&block).is_none_or(|replica| replica.stamp < stamp)

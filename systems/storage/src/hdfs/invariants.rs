@@ -1,6 +1,7 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported first.
+//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
+//! first.
 
 use std::collections::BTreeMap;
 
@@ -45,9 +46,11 @@ fn one_writer() -> Invariant<Probe> {
     )
 }
 
-/// This also holds across restarts and deletions: a DataNode logs the stamp with which it has stopped a writer or deleted a replica.
+/// This also holds across restarts and deletions: a DataNode logs the stamp with which it has stopped a
+/// writer or deleted a replica.
 fn stamps_rise() -> Invariant<Probe> {
-    // The last stamp that each node has reported for a block: the NameNode for the block, a DataNode for its replica.
+    // The last stamp that each node has reported for a block: the NameNode for the block, a DataNode for its
+    // replica.
     let mut stamps: BTreeMap<(BlockId, NodeId), Stamp> = BTreeMap::new();
     let promise = "no block or replica gets an earlier stamp again, or values of a stopped writer";
     Invariant::new("stamps-rise", promise, move |_, node, probe| {
@@ -70,7 +73,8 @@ fn stamps_rise() -> Invariant<Probe> {
 
 /// Otherwise the NameNode counts on a replica that is stale, and deletes it later.
 fn stamps_confirmed() -> Invariant<Probe> {
-    // The stamp of each replica. Those of a node that has restarted are not known: its last probes may be missing.
+    // The stamp of each replica. Those of a node that has restarted are not known: its last probes may be
+    // missing.
     let mut stamps: BTreeMap<(BlockId, NodeId), Stamp> = BTreeMap::new();
     let mut logged: Claims<(BlockId, Stamp)> = Claims::default();
     let promise = "when the NameNode logs a pipeline or a recovery, all of its replicas have the stamp";
@@ -117,7 +121,8 @@ fn equal_replicas() -> Invariant<Probe> {
 }
 
 fn on_every_replica() -> Invariant<Probe> {
-    // How many values each replica has. Those of a node that has restarted are not known: its last probes may be missing.
+    // How many values each replica has. Those of a node that has restarted are not known: its last probes may
+    // be missing.
     let mut lengths: BTreeMap<(BlockId, NodeId), u32> = BTreeMap::new();
     let mut flushed: Claims<(BlockId, u32)> = Claims::default();
     Invariant::new(

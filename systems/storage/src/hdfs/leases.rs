@@ -9,7 +9,8 @@ use super::system::Cx;
 
 /// A recovery that takes more than so many tries of a message begins again.
 const TIMEOUT_ROUNDS: u32 = 8;
-/// That time doubles with each attempt, up to so many times. Otherwise a recovery with slow disks would always be too late.
+/// That time doubles with each attempt, up to so many times. Otherwise a recovery with slow disks would
+/// always be too late.
 const MAX_DOUBLINGS: u32 = 2;
 
 /// The right to write a file.
@@ -34,7 +35,8 @@ impl Lease {
 }
 
 impl NameNode {
-    /// Gives a client the lease of a file, if no other has it. The last block is opened again if it is not full.
+    /// Gives a client the lease of a file, if no other has it. The last block is opened again if it is not
+    /// full.
     pub(super) fn on_append(&mut self, client: NodeId, call: CallId, file: &str, cx: &mut Cx<'_>) {
         let lease = self.files.get(file).and_then(|file| file.lease.as_ref());
         let stamp = match lease {
@@ -90,8 +92,8 @@ impl NameNode {
         }
     }
 
-    /// Takes the lease from its client. If a block is open, a primary DataNode has to make its replicas equal before the file
-    /// is closed.
+    /// Takes the lease from its client. If a block is open, a primary DataNode has to make its replicas equal
+    /// before the file is closed.
     pub(super) fn recover(&mut self, file: &str, cx: &mut Cx<'_>) {
         let Some(state) = self.files.get(file).filter(|file| file.lease.is_some()) else { return };
         let Some(block) = state.blocks.last().copied().filter(|block| self.blocks[block].is_open) else {
@@ -101,8 +103,8 @@ impl NameNode {
         let Some(lease) = self.files.get_mut(file).and_then(|file| file.lease.as_mut()) else { return };
         let timeout = TIMEOUT_ROUNDS << lease.attempts.min(MAX_DOUBLINGS);
         (lease.stamp, lease.recovery, lease.attempts) = (stamp, Some(stamp), lease.attempts + 1);
-        // A restart must not return the lease to the client. It could then log a pipeline with an earlier stamp than this one,
-        // and a recovered replica outside that pipeline would count as up to date.
+        // A restart must not return the lease to the client. It could then log a pipeline with an earlier
+        // stamp than this one, and a recovered replica outside that pipeline would count as up to date.
         self.log(Record::Lease { file: file.to_owned(), lease: Some(stamp) }, cx);
         cx.probe(Probe::Lease { file: file.to_owned(), lease: stamp });
         let replicas = self.choose(&self.blocks[&block].replicas, cx);
@@ -112,7 +114,8 @@ impl NameNode {
         cx.set_timer(Timer::Recover(file.to_owned()), self.config.retry * timeout);
     }
 
-    /// The replicas of a block are equal, and the file can be closed. An earlier recovery than the last one no longer counts.
+    /// The replicas of a block are equal, and the file can be closed. An earlier recovery than the last one
+    /// no longer counts.
     pub(super) fn on_recovered(
         &mut self,
         block: BlockId,

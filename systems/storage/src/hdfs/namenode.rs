@@ -1,7 +1,7 @@
 //! The NameNode: which files and blocks there are, who may write them, and where the replicas are.
 //!
-//! The edit log has the files, their leases, and the stamps of their blocks. Which DataNode has which replica is not in it:
-//! DataNodes report that.
+//! The edit log has the files, their leases, and the stamps of their blocks. Which DataNode has which replica
+//! is not in it: DataNodes report that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,8 @@ pub(super) struct NameNode {
     pub(super) blocks: BTreeMap<BlockId, Block>,
     /// The DataNodes that send heartbeats.
     alive: BTreeSet<NodeId>,
-    /// Whether it has restarted, and still learns where replicas are. A pipeline or a recovery would leave some of them out.
+    /// Whether it has restarted, and still learns where replicas are. A pipeline or a recovery would leave
+    /// some of them out.
     is_in_safe_mode: bool,
     journal: Journal,
 }
@@ -143,7 +144,8 @@ impl NameNode {
         Target { block: BlockId(stamp.0), offset, length: 0, replicas, is_new: true }
     }
 
-    /// Whether a file can be written: there are DataNodes for the next block, or with the last one if that is not full.
+    /// Whether a file can be written: there are DataNodes for the next block, or with the last one if that is
+    /// not full.
     pub(super) fn can_be_written(&self, file: &str) -> bool {
         let blocks = self.files.get(file).map_or(&[][..], |file| &file.blocks);
         match blocks.last().map(|block| &self.blocks[block]) {
@@ -162,7 +164,8 @@ impl NameNode {
         self.files.get(file)?.blocks.get(self.max_blocks(file, cx) - 1).map(|block| &self.blocks[block])
     }
 
-    /// The most blocks of a file. Only the first one gets a small limit, so that clients can still write to others.
+    /// The most blocks of a file. Only the first one gets a small limit, so that clients can still write to
+    /// others.
     fn max_blocks(&self, file: &str, cx: &Cx<'_>) -> usize {
         let is_first = self.files.keys().next().is_some_and(|first| first == file);
         if is_first { cx.limit(MAX_BLOCKS, 3) } else { MAX_BLOCKS }
@@ -200,7 +203,8 @@ impl NameNode {
         cx.send(client, Message::Stamped { call, stamp, target });
     }
 
-    /// From now on, only these DataNodes get the data. The log must have that before any of it is acknowledged.
+    /// From now on, only these DataNodes get the data. The log must have that before any of it is
+    /// acknowledged.
     fn on_update_pipeline(
         &mut self,
         file: &str,
@@ -259,7 +263,8 @@ impl NameNode {
         }
     }
 
-    /// Gives more replicas to complete blocks that have too few. Those without any must not take the turn of others.
+    /// Gives more replicas to complete blocks that have too few. Those without any must not take the turn of
+    /// others.
     fn replicate(&self, cx: &mut Cx<'_>) {
         let lacks_replicas = |(_, block): &(&BlockId, &Block)| {
             !block.is_open && (1..self.config.copies.min(self.alive.len())).contains(&block.replicas.len())

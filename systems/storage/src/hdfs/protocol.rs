@@ -20,7 +20,8 @@ impl Protocol for HdfsProtocol {
     type Probe = Probe;
 }
 
-/// A generation stamp. The NameNode counts them, and gives none out twice. It also identifies the lease that began with it.
+/// A generation stamp. The NameNode counts them, and gives none out twice. It also identifies the lease that
+/// began with it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stamp(pub u64);
 
@@ -83,7 +84,8 @@ pub struct Packet {
 pub enum Message {
     /// Client to NameNode: give me the lease of this file, and the block to write.
     Append { call: CallId, file: String },
-    /// Client to NameNode: give me a new stamp. If this block is finished, with this length, also the next block.
+    /// Client to NameNode: give me a new stamp. If this block is finished, with this length, also the next
+    /// block.
     NewStamp { call: CallId, file: String, lease: Stamp, finished: Option<(BlockId, u32)> },
     /// NameNode to client: a new stamp, with the block unless the client goes on with its own.
     Stamped { call: CallId, stamp: Stamp, target: Option<Target> },
@@ -113,7 +115,8 @@ pub enum Message {
     Prepared { block: BlockId, stamp: Stamp },
     /// To a DataNode: write these values, and pass them on.
     Packet(Packet),
-    /// Back along the pipeline: all DataNodes from the sender to the end have this many values on their disks.
+    /// Back along the pipeline: all DataNodes from the sender to the end have this many values on their
+    /// disks.
     Ack { block: BlockId, stamp: Stamp, number: u64, length: u32, is_last: bool },
 
     /// Client to NameNode: where are the blocks of the file?
@@ -203,7 +206,8 @@ pub enum Record {
 pub enum Probe {
     /// The NameNode gives the lease of a file to a client or a recovery, or starts with it.
     Lease { file: String, lease: Stamp },
-    /// A file gets a new block, and then has so many `blocks` of the `most` that it may have. The block needs `copies` replicas.
+    /// A file gets a new block, and then has so many `blocks` of the `most` that it may have. The block needs
+    /// `copies` replicas.
     NewBlock { block: BlockId, blocks: usize, most: usize, replicas: usize, copies: usize },
     /// The NameNode has logged the new pipeline of a writer.
     Pipeline { file: String, lease: Stamp, block: BlockId, stamp: Stamp, replicas: Vec<NodeId> },
@@ -215,7 +219,8 @@ pub enum Probe {
     Replica { block: BlockId, stamp: Stamp, values: Vec<i64>, is_final: bool },
     /// A replica has this many values on its disk.
     Stored { block: BlockId, stamp: Stamp, length: u32 },
-    /// A node refuses earlier stamps for a block: a recovery has stopped the writer, or the node starts with this stamp.
+    /// A node refuses earlier stamps for a block: a recovery has stopped the writer, or the node starts with
+    /// this stamp.
     Fenced { block: BlockId, stamp: Stamp },
     /// A DataNode deletes its replica, since the NameNode has this later stamp.
     Deleted { block: BlockId, stamp: Stamp },
@@ -223,7 +228,8 @@ pub enum Probe {
     Read { block: BlockId, length: u32 },
     /// A client learns that all these DataNodes have this many values.
     Flushed { block: BlockId, stamp: Stamp, length: u32, replicas: Vec<NodeId> },
-    /// The status of the NameNode: how many replicas a block needs, the stamps of all blocks, and the files with a lease.
+    /// The status of the NameNode: how many replicas a block needs, the stamps of all blocks, and the files
+    /// with a lease.
     Namespace { copies: usize, stamps: Vec<(BlockId, Stamp)>, leased: Vec<String> },
     /// The status of a DataNode: the stamp of each replica, and whether it is finalized.
     Replicas { stamps: Vec<(BlockId, (Stamp, bool))> },

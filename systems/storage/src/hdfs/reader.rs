@@ -73,7 +73,8 @@ impl Reader {
 
     /// Reads one replica of each block.
     pub(super) fn on_located(&mut self, blocks: Vec<(BlockId, Vec<NodeId>)>, cx: &mut Cx<'_>) {
-        // A second answer may name more blocks. Their values must not follow a block that was read before it was complete.
+        // A second answer may name more blocks. Their values must not follow a block that was read before it
+        // was complete.
         if !self.blocks.is_empty() {
             return;
         }

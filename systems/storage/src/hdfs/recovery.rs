@@ -1,9 +1,9 @@
 //! Block recovery: after the writer of a block is gone, a *primary* DataNode makes its replicas equal.
 //!
-//! The primary stops the writer at its own replica first. As an acknowledgement has to pass all replicas of the pipeline, none
-//! reaches the client from then on. So each replica has everything that was acknowledged, and the shortest one is long enough.
-//! Each DataNode logs that it has stopped the writer. Otherwise its replica could grow after a restart, and a late message with
-//! the old length would truncate flushed values.
+//! The primary stops the writer at its own replica first. As an acknowledgement has to pass all replicas of
+//! the pipeline, none reaches the client from then on. So each replica has everything that was acknowledged,
+//! and the shortest one is long enough. Each DataNode logs that it has stopped the writer. Otherwise its
+//! replica could grow after a restart, and a late message with the old length would truncate flushed values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -116,8 +116,8 @@ impl DataNode {
         }
     }
 
-    /// Primary: goes on with the DataNodes that have answered. First all replicas get the shortest length, then the NameNode learns
-    /// which ones have it.
+    /// Primary: goes on with the DataNodes that have answered. First all replicas get the shortest length,
+    /// then the NameNode learns which ones have it.
     pub(super) fn go_on(&mut self, block: BlockId, cx: &mut Cx<'_>) {
         cx.cancel_timer(Timer::Agree(block));
         let Some(mut recovery) = self.recoveries.remove(&block) else { return };
@@ -141,7 +141,8 @@ impl DataNode {
         self.wait(block, cx);
     }
 
-    /// Gives the replica the length on which all agree, if its writer was stopped for this. Returns whether it has it.
+    /// Gives the replica the length on which all agree, if its writer was stopped for this. Returns whether
+    /// it has it.
     fn finalize(&mut self, block: BlockId, stamp: Stamp, length: u32, cx: &mut Cx<'_>) -> bool {
         let Some(replica) = self.replicas.get(&block) else { return false };
         if replica.stopped == Some(stamp) {

@@ -1,7 +1,7 @@
 //! The writer of a file: the part of the client library behind an output stream.
 //!
-//! It sends what it needs in the present phase, and repeats that until it has an answer. If DataNodes do not answer, it goes on
-//! without them: pipeline recovery.
+//! It sends what it needs in the present phase, and repeats that until it has an answer. If DataNodes do not
+//! answer, it goes on without them: pipeline recovery.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -276,7 +276,8 @@ impl Writer {
         self.finish_block(cx);
     }
 
-    /// Repeats the message of this phase. After some time, begins a new pipeline without the DataNodes that do not answer.
+    /// Repeats the message of this phase. After some time, begins a new pipeline without the DataNodes that
+    /// do not answer.
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>) {
         if matches!(self.phase, Phase::Writing) && self.queue.is_empty() {
             return;
@@ -300,7 +301,8 @@ impl Writer {
                 if self.target.replicas.is_empty() {
                     return self.abort(cx);
                 }
-                // A DataNode that did not confirm the stamp may have it all the same. So nothing is written under this stamp.
+                // A DataNode that did not confirm the stamp may have it all the same. So nothing is written
+                // under this stamp.
                 let next = if cx.has(UNCONFIRMED_STAMP_USED) {
                     Phase::Updating
                 } else {

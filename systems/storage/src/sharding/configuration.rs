@@ -60,8 +60,8 @@ impl Configuration {
         Configuration { epoch: Epoch(1), owners: (0..shards).map(owner).collect() }
     }
 
-    /// The next configuration, in which one to half of the shards move. A service in production would move those of busy
-    /// groups.
+    /// The next configuration, in which one to half of the shards move. A service in production would move
+    /// those of busy groups.
     pub(super) fn rebalanced(&self, groups: usize, rng: &mut Rng) -> Configuration {
         let (mut owners, groups) = (self.owners.clone(), groups as u8);
         for _ in 0..rng.random_range(1..=owners.len().div_ceil(2)) {

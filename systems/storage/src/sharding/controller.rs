@@ -1,8 +1,8 @@
 //! A controller: one of the nodes that store the configurations.
 //!
-//! The configuration service is the chapter `raft` as it stands: registers with compare-and-set. The register `7` has the
-//! configuration of epoch 7. It is set only if it was never set before. So there is one configuration for each epoch, also
-//! if two leaders make one at the same time.
+//! The configuration service is the chapter `raft` as it stands: registers with compare-and-set. The register
+//! `7` has the configuration of epoch 7. It is set only if it was never set before. So there is one
+//! configuration for each epoch, also if two leaders make one at the same time.
 
 use std::collections::BTreeMap;
 
@@ -49,7 +49,8 @@ impl Controller {
         }
     }
 
-    /// The next configuration, if every group has finished the moves of the latest one. So no group can fall far behind.
+    /// The next configuration, if every group has finished the moves of the latest one. So no group can fall
+    /// far behind.
     fn next(&self, cx: &mut Cx<'_>) -> Option<Configuration> {
         let reached = self.config.groups().map(|group| self.reached.get(&group)).min()??;
         if self.configuration(reached.next()).is_some() {

@@ -27,15 +27,17 @@ impl Scenario<Sharding> {
         self.deliver_all();
     }
 
-    /// The leader of a group repeats what got no answer: here, the question for a configuration and shards that leave.
+    /// The leader of a group repeats what got no answer: here, the question for a configuration and shards
+    /// that leave.
     fn repeat(&mut self, leader: u16) {
         self.fire(leader, Timer::Repeat);
         self.deliver_all();
     }
 }
 
-/// One shard. The controllers are n1 to n3, group 1 is n4 to n6, and group 2 is n7 to n9; the first of each leads. Group 1
-/// owns the shard, and has run the first request. The next configuration gives the shard to group 2.
+/// One shard. The controllers are n1 to n3, group 1 is n4 to n6, and group 2 is n7 to n9; the first of each
+/// leads. Group 1 owns the shard, and has run the first request. The next configuration gives the shard to
+/// group 2.
 fn before_a_move(bugs: &[&str]) -> Scenario<Sharding> {
     let mut cluster = Scenario::<Sharding>::new(9, bugs, &[("shards", 1)])
         .with_messages(|message| {

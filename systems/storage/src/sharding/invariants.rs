@@ -1,10 +1,11 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! The invariants of `raft` must hold in each group, and those of this chapter between groups. All servers of a group
-//! report the same, and report it again when they apply their log after a restart.
+//! The invariants of `raft` must hold in each group, and those of this chapter between groups. All servers of
+//! a group report the same, and report it again when they apply their log after a restart.
 //!
-//! Shards keep moving after the faults, so there may be no moment at which all nodes agree. The invariants about recovery
-//! therefore take a goal from the first status that they see, and hold when every node has reached it.
+//! Shards keep moving after the faults, so there may be no moment at which all nodes agree. The invariants
+//! about recovery therefore take a goal from the first status that they see, and hold when every node has
+//! reached it.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -79,7 +80,8 @@ fn shards_move() -> Invariant<Probe> {
     })
 }
 
-/// Otherwise a shard that moves slowly is hardly ever served. Clients notice that only with slow disks and few shards.
+/// Otherwise a shard that moves slowly is hardly ever served. Clients notice that only with slow disks and
+/// few shards.
 fn moves_go_first() -> Invariant<Probe> {
     let promise = "a group gets the next configuration only after its moves";
     Invariant::new("moves-go-first", promise, |_, node, probe| match probe {
@@ -127,8 +129,8 @@ fn moved_intact() -> Invariant<Probe> {
     )
 }
 
-/// A group leaves an epoch only when its moves have ended. The next configuration may exist already, so only the one after it
-/// shows that the controllers work.
+/// A group leaves an epoch only when its moves have ended. The next configuration may exist already, so only
+/// the one after it shows that the controllers work.
 fn moves_end() -> Invariant<Probe> {
     // It stays until it is reached.
     let kept: Cell<Option<Epoch>> = Cell::new(None);
@@ -181,7 +183,8 @@ fn all_caught_up() -> Invariant<Probe> {
     )
 }
 
-/// The invariants of Raft, in each group. Its own `all-caught-up` is left out: it needs a log that stops growing.
+/// The invariants of Raft, in each group. Its own `all-caught-up` is left out: it needs a log that stops
+/// growing.
 fn of_raft() -> impl Iterator<Item = Invariant<Probe>> {
     let all = raft::invariants::all().into_iter().enumerate();
     all.filter(|(_, invariant)| !invariant.needs_recovery()).map(|(position, invariant)| {

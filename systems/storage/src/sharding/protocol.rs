@@ -65,7 +65,8 @@ impl fmt::Debug for Message {
 pub enum ControllerMessage {
     /// Between controllers.
     Raft(raft::Message),
-    /// The leader of a group, which has finished the moves of the epoch before this one, asks for its configuration.
+    /// The leader of a group, which has finished the moves of the epoch before this one, asks for its
+    /// configuration.
     Get {
         /// The group.
         group: Group,
@@ -146,10 +147,12 @@ pub enum Probe {
     Early { group: Group, epoch: Epoch },
     /// A group runs a client's command on a shard.
     Run { group: Group, shard: Shard, epoch: Epoch },
-    /// A group stops to serve a shard, which another one owns from this epoch on. `digest` is that of its state.
+    /// A group stops to serve a shard, which another one owns from this epoch on. `digest` is that of its
+    /// state.
     Freeze { group: Group, shard: Shard, epoch: Epoch, digest: Digest },
     /// A group has received the whole state of a shard, and begins to serve it.
     Install { group: Group, shard: Shard, epoch: Epoch, digest: Digest },
-    /// The status of a node: the last entry of its group's log that it has applied, and its epoch if it is a server.
+    /// The status of a node: the last entry of its group's log that it has applied, and its epoch if it is a
+    /// server.
     Status { group: Group, applied: raft::Index, epoch: Option<Epoch> },
 }

@@ -1,6 +1,7 @@
 //! A server: it replicates the shards of its group, and serves their clients if it leads the group.
 //!
-//! Groups do not know each other's leaders. A message to a group goes to all its nodes, and only the leader handles it.
+//! Groups do not know each other's leaders. A message to a group goes to all its nodes, and only the leader
+//! handles it.
 
 use rashomon_consensus::raft::{self, RaftNode};
 use rashomon_core::rpc::RpcError;
@@ -93,7 +94,8 @@ impl Server {
 
     /// Repeats what other groups have not confirmed, or asks the controllers for the next configuration.
     ///
-    /// It asks only after its moves. Otherwise a shard that moves slowly could leave again as soon as it has arrived.
+    /// It asks only after its moves. Otherwise a shard that moves slowly could leave again as soon as it has
+    /// arrived.
     fn repeat(&mut self, cx: &mut Cx<'_>) {
         if self.replica.raft.leads() {
             let shards = &self.replica.raft.machine;

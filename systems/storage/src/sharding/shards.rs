@@ -1,8 +1,8 @@
 //! The shards of a group: the state machine that its servers replicate.
 //!
-//! Clients' commands, configurations and moves of shards all go through the log of the group. So all its servers agree at
-//! which command a shard begins or ends to belong to the group. The leader puts whatever arrives into the log. Whether it
-//! still applies is decided here, by the state at that entry.
+//! Clients' commands, configurations and moves of shards all go through the log of the group. So all its
+//! servers agree at which command a shard begins or ends to belong to the group. The leader puts whatever
+//! arrives into the log. Whether it still applies is decided here, by the state at that entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,8 @@ use super::protocol::{Move, Probe};
 pub enum Command {
     /// A client's command.
     Run(Proposal),
-    /// The group enters the next epoch. A state machine knows only what is in its log, so this says which group it is.
+    /// The group enters the next epoch. A state machine knows only what is in its log, so this says which
+    /// group it is.
     Configure {
         /// The group itself.
         group: Group,

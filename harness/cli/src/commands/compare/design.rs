@@ -65,7 +65,8 @@ fn read(arguments: &CompareArguments, flags: &PlanArguments) -> Result<PlanReque
     PlanRequest::read(flags, None, environment(arguments))
 }
 
-/// Gives all systems the load of the first, one fabric, and if possible one size. Returns the plans that `test` would then run.
+/// Gives all systems the load of the first, one fabric, and if possible one size. Returns the plans that
+/// `test` would then run.
 ///
 /// A program keeps its size: five copies of a single server are not a cluster, and would contradict each
 /// other.

@@ -50,8 +50,8 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     Ok(exit)
 }
 
-/// Runs all trials of one seed before the next, so that a change in the load of the machine affects all systems.
-/// Returns the exit code of an error that has stopped them.
+/// Runs all trials of one seed before the next, so that a change in the load of the machine affects all
+/// systems. Returns the exit code of an error that has stopped them.
 fn run_trials(
     trials: &[Planned],
     arguments: &CompareArguments,
@@ -109,7 +109,8 @@ fn run_trials(
     exit
 }
 
-/// A simulated trial has a folder only in the first round, or if it is invalid: any other can be repeated exactly.
+/// A simulated trial has a folder only in the first round, or if it is invalid: any other can be repeated
+/// exactly.
 fn run_trial(
     plan: &Plan,
     command: &str,

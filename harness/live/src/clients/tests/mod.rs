@@ -209,7 +209,8 @@ fn attempts_carry_the_same_session_and_sequence() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let SocketAddr::V4(address) = listener.local_addr().unwrap() else { panic!("bound to v4") };
     let thread = std::thread::spawn(move || {
-        // The first attempt gets no reply. The second decides the outcome because the system remembers sessions.
+        // The first attempt gets no reply. The second decides the outcome because the system remembers
+        // sessions.
         let first = request(&mut BufReader::new(listener.accept().unwrap().0));
         let (mut stream, _) = listener.accept().unwrap();
         let second = request(&mut BufReader::new(stream.try_clone().unwrap()));

@@ -1,4 +1,5 @@
-//! The keys of a role that say where its nodes come from. Each [`Launch`] has a backend in `world/backend.rs`.
+//! The keys of a role that say where its nodes come from. Each [`Launch`] has a backend in
+//! `world/backend.rs`.
 
 use std::time::Duration;
 

@@ -200,7 +200,8 @@ fn read_client(
         );
     }
 
-    // The client may also have requests of other workloads, unless the file has given their names another meaning.
+    // The client may also have requests of other workloads, unless the file has given their names another
+    // meaning.
     let others = known
         .iter()
         .flat_map(|workload| workload.requests)

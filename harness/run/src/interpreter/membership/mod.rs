@@ -1,9 +1,10 @@
 //! Membership faults: nodes leave the cluster and join it again.
 //!
-//! A membership change is a request to the system, repeated at one node after the other until the system confirms it.
-//! So it also reaches nodes that wrongly believe that they lead. Changes of two nodes are requested at the same time, as by
-//! two administrators: a system that can make only one at a time must refuse the other. A change without an answer may still
-//! take effect after the next, and so may the late copy of a request.
+//! A membership change is a request to the system, repeated at one node after the other until the system
+//! confirms it. So it also reaches nodes that wrongly believe that they lead. Changes of two nodes are
+//! requested at the same time, as by two administrators: a system that can make only one at a time must
+//! refuse the other. A change without an answer may still take effect after the next, and so may the late
+//! copy of a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,7 +24,8 @@ pub(super) struct Membership {
     nodes: Vec<NodeId>,
     /// The steps of the active faults. The latest fault wins; without faults every node is a member.
     wanted: BTreeMap<FaultId, WantedSteps>,
-    /// Whether each node is a member, by the system's last answer; `None` if the last request about it got no answer.
+    /// Whether each node is a member, by the system's last answer; `None` if the last request about it got no
+    /// answer.
     known: BTreeMap<NodeId, Option<bool>>,
     /// The nodes that were ever asked to leave.
     asked_to_leave: BTreeSet<NodeId>,
@@ -83,14 +85,16 @@ impl Membership {
         changes
     }
 
-    /// Stops trusting the answers about nodes that were asked to leave, so they are added again. Returns whether there are any.
+    /// Stops trusting the answers about nodes that were asked to leave, so they are added again. Returns
+    /// whether there are any.
     pub(super) fn forget_answers(&mut self) -> bool {
         self.known.extend(self.asked_to_leave.iter().map(|node| (*node, None)));
         self.advance();
         !self.asked_to_leave.is_empty()
     }
 
-    /// The next change towards the wanted membership that is not requested yet: nodes join before others leave.
+    /// The next change towards the wanted membership that is not requested yet: nodes join before others
+    /// leave.
     fn next_change(&self) -> Option<MembershipChange> {
         let wanted =
             self.wanted.values().last().and_then(|steps_wanted| steps_wanted.steps.get(steps_wanted.at));
@@ -103,8 +107,8 @@ impl Membership {
         differs(true).map(MembershipChange::Add).or_else(|| differs(false).map(MembershipChange::Remove))
     }
 
-    /// Determines the next change, after the wanted or the known members have changed. A fault that has reached a
-    /// step continues with the next one.
+    /// Determines the next change, after the wanted or the known members have changed. A fault that has
+    /// reached a step continues with the next one.
     fn advance(&mut self) {
         self.pending = self.next_change();
         while self.is_settled()

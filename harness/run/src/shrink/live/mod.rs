@@ -1,7 +1,8 @@
 //! Shrinks a failed run of real processes to a small scripted plan.
 //!
-//! Such runs take seconds or minutes, and no two are equal. So the search begins with short guesses around the anomaly, and a
-//! candidate must fail several times. Runs that select a plan overestimate its rate, so fresh runs measure the result.
+//! Such runs take seconds or minutes, and no two are equal. So the search begins with short guesses around
+//! the anomaly, and a candidate must fail several times. Runs that select a plan overestimate its rate, so
+//! fresh runs measure the result.
 
 mod candidate;
 mod original;

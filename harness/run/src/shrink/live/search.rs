@@ -48,7 +48,8 @@ impl<'a> LiveShrinker<'a> {
         }
     }
 
-    /// The position of a candidate's record. Passes propose some plans more than once, and their earlier runs count.
+    /// The position of a candidate's record. Passes propose some plans more than once, and their earlier runs
+    /// count.
     fn record(&mut self, candidate: &Candidate) -> usize {
         let plan = script::plan(self.base, candidate);
         let is_same = |Record { plan: known, .. }: &Record| {
@@ -66,7 +67,8 @@ impl<'a> LiveShrinker<'a> {
         self.records[record].tally
     }
 
-    /// Finds a candidate that reaches the threshold, and reports it as the best one. Earlier candidates run first.
+    /// Finds a candidate that reaches the threshold, and reports it as the best one. Earlier candidates run
+    /// first.
     pub(super) fn accept(
         &mut self,
         phase: &str,

@@ -10,8 +10,8 @@ use super::super::search::Shrinker;
 use crate::plan::RecordedFault;
 use crate::schedule::Schedule;
 
-/// Reduces each fault to the nodes or links that it needs, and replaces a power failure or a wipe by a kill where that
-/// suffices.
+/// Reduces each fault to the nodes or links that it needs, and replaces a power failure or a wipe by a kill
+/// where that suffices.
 pub(super) fn narrower(search: &Shrinker<'_>, mut current: Schedule) -> Schedule {
     for place in 0..current.faults().len() {
         let fault = current.faults()[place].clone();

@@ -1,4 +1,5 @@
-//! Shrinks a run whose failure needs clients that react to the system, such as a system that does not recover.
+//! Shrinks a run whose failure needs clients that react to the system, such as a system that does not
+//! recover.
 //!
 //! Any system fails a list of operations that come too early, or are too few. So the operations stay
 //! generated, and the scenarios and final reads keep their time limits. Only the plan shrinks: its scenarios,
@@ -16,7 +17,8 @@ use crate::schedule::Schedule;
 const MIN_RATE: u32 = 10;
 const MIN_TIME: Duration = Duration::from_millis(100);
 
-/// Simplifies a failing run until the time is up. `injected` are the faults that its plan and its scenarios drew.
+/// Simplifies a failing run until the time is up. `injected` are the faults that its plan and its scenarios
+/// drew.
 pub(in crate::shrink) fn all(
     search: &Shrinker<'_>,
     mut current: Schedule,

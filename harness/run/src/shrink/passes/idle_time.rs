@@ -57,8 +57,8 @@ fn gaps(current: &Schedule) -> Vec<(Duration, Duration)> {
         .collect()
 }
 
-/// Moves all events from `when` on to an earlier time. The end of the run stays, since the effects of an event may
-/// take as long as before.
+/// Moves all events from `when` on to an earlier time. The end of the run stays, since the effects of an
+/// event may take as long as before.
 fn earlier(current: &Schedule, when: Duration, by: Duration) -> Schedule {
     moved(current, |time| if time >= when { time.saturating_sub(by) } else { time })
 }

@@ -1,9 +1,10 @@
 //! The order in which a run is simplified.
 //!
-//! A round removes whole faults, then clients, then single operations; then it reduces the targets and durations of
-//! the remaining faults, the idle time between events, and the effects on single messages. After each pass,
-//! everything after the failure is cut off. Rounds repeat until one changes nothing. A smaller cluster is tried once,
-//! early, while there are enough operations to fail in another way. Finally the number of clients is reduced.
+//! A round removes whole faults, then clients, then single operations; then it reduces the targets and
+//! durations of the remaining faults, the idle time between events, and the effects on single messages. After
+//! each pass, everything after the failure is cut off. Rounds repeat until one changes nothing. A smaller
+//! cluster is tried once, early, while there are enough operations to fail in another way. Finally the number
+//! of clients is reduced.
 
 mod cluster;
 mod faults;
@@ -20,7 +21,8 @@ use super::search::Shrinker;
 use crate::plan::{Plan, RecordedFault};
 use crate::schedule::{Schedule, ScheduledOp};
 
-/// How long a run continues after the failure, tried in this order. Some failures show only when open operations end.
+/// How long a run continues after the failure, tried in this order. Some failures show only when open
+/// operations end.
 const MARGINS: [Duration; 4] = [
     Duration::from_millis(1),
     Duration::from_millis(100),

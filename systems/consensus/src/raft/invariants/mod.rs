@@ -1,7 +1,7 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported first. A missing
-//! probe never violates an invariant.
+//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
+//! first. A missing probe never violates an invariant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,7 +85,8 @@ fn one_vote() -> Invariant<Probe> {
     )
 }
 
-/// A vote that was not given, or that its node sent before it was on disk. The node that it elected counted it.
+/// A vote that was not given, or that its node sent before it was on disk. The node that it elected counted
+/// it.
 fn votes_survive() -> Invariant<Probe> {
     // The votes that each node reports, and those that leaders counted.
     let mut votes: BTreeMap<(NodeId, Term), NodeId> = BTreeMap::new();
@@ -268,7 +269,8 @@ fn leader_completeness() -> Invariant<Probe> {
     )
 }
 
-/// An entry that a node does not have, or that it acknowledged before it was on disk. The leader counted the copy.
+/// An entry that a node does not have, or that it acknowledged before it was on disk. The leader counted the
+/// copy.
 fn copies_survive() -> Invariant<Probe> {
     // The end of each log, and the copies that leaders counted.
     let mut ends: BTreeMap<NodeId, Index> = BTreeMap::new();
@@ -372,7 +374,8 @@ fn own_term_first() -> Invariant<Probe> {
     )
 }
 
-/// Rounds begin anew in each term. An answer from an earlier term would confirm reads that have yet to arrive.
+/// Rounds begin anew in each term. An answer from an earlier term would confirm reads that have yet to
+/// arrive.
 fn rounds_were_sent() -> Invariant<Probe> {
     Invariant::new(
         "rounds-were-sent",
@@ -386,7 +389,8 @@ fn rounds_were_sent() -> Invariant<Probe> {
     )
 }
 
-/// A leader that sends and does not receive keeps its followers from electing another, for as long as the fault lasts.
+/// A leader that sends and does not receive keeps its followers from electing another, for as long as the
+/// fault lasts.
 fn isolated_leader_resigns() -> Invariant<Probe> {
     /// The last answers may arrive right after one check of the quorum. Then they still count at the next.
     const MAX_TIMEOUTS: u32 = 2;
@@ -417,7 +421,8 @@ fn committed_stays() -> Invariant<Probe> {
 }
 
 fn state_machine_safety() -> Invariant<Probe> {
-    // The term of the entry at each index, the digest of the state after it, and the node that reported it first.
+    // The term of the entry at each index, the digest of the state after it, and the node that reported it
+    // first.
     let mut applied: BTreeMap<Index, (Term, Digest, NodeId)> = BTreeMap::new();
     Invariant::new(
         "state-machine-safety",

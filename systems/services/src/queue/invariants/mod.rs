@@ -1,7 +1,7 @@
 //! What must hold of the nodes, checked with their probes.
 //!
-//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported first. A missing
-//! probe never violates an invariant.
+//! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
+//! first. A missing probe never violates an invariant.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -55,9 +55,11 @@ fn one_leader_per_epoch() -> Invariant<Probe> {
     )
 }
 
-/// Epochs never fall along a log. So a log with a record ends neither before its offset nor in an earlier epoch.
+/// Epochs never fall along a log. So a log with a record ends neither before its offset nor in an earlier
+/// epoch.
 fn leader_completeness() -> Invariant<Probe> {
-    // The last record that was known to be committed in each epoch, as the end of a log, and the first log of each leader.
+    // The last record that was known to be committed in each epoch, as the end of a log, and the first log of
+    // each leader.
     let mut committed: BTreeMap<(PartitionId, LeaderEpoch), (End, NodeId)> = BTreeMap::new();
     let mut leaders: BTreeMap<(PartitionId, LeaderEpoch), (End, NodeId)> = BTreeMap::new();
     Invariant::new(
@@ -168,7 +170,8 @@ fn producers_are_fenced() -> Invariant<Probe> {
     )
 }
 
-/// This needs a new generation for each change of the members. A generation without one fences members for no reason.
+/// This needs a new generation for each change of the members. A generation without one fences members for no
+/// reason.
 fn generations_are_fenced() -> Invariant<Probe> {
     let mut generations: BTreeMap<Offset, (Generation, usize)> = BTreeMap::new();
     Invariant::new(
@@ -199,7 +202,8 @@ fn generations_are_fenced() -> Invariant<Probe> {
 
 fn in_sync_on_disk() -> Invariant<Probe> {
     let mut claims: Claims<(PartitionId, End, NodeId)> = Claims::default();
-    // The last committed record that each replica had on disk, as the end of a log, and the leader that counted it.
+    // The last committed record that each replica had on disk, as the end of a log, and the leader that
+    // counted it.
     let mut expected: BTreeMap<(NodeId, PartitionId), (End, NodeId)> = BTreeMap::new();
     Invariant::new(
         "in-sync-on-disk",
@@ -253,7 +257,8 @@ fn joins_complete() -> Invariant<Probe> {
     )
 }
 
-/// The controller may accept a proposal until the partition has another version, or the leader another process.
+/// The controller may accept a proposal until the partition has another version, or the leader another
+/// process.
 fn commits_wait() -> Invariant<Probe> {
     // The basis of the last proposal, by leader and proposed replica.
     let mut proposals: BTreeMap<(NodeId, PartitionId, NodeId), (BrokerEpoch, u64)> = BTreeMap::new();
@@ -394,7 +399,8 @@ fn leader_in_sync() -> Invariant<Probe> {
     )
 }
 
-/// What operators of Kafka watch as *under-replicated partitions*. No client notices them until the next failure.
+/// What operators of Kafka watch as *under-replicated partitions*. No client notices them until the next
+/// failure.
 fn fully_replicated() -> Invariant<Probe> {
     Invariant::once_recovered(
         "fully-replicated",
