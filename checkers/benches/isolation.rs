@@ -1,7 +1,7 @@
 //! The time that it takes to decide all isolation levels.
 //!
-//! `cargo bench -p rashomon-checkers --bench isolation`: transactions of 4 micro-ops over 10 active keys. The
-//! history is in memory, so reading and parsing a file are not measured.
+//! `cargo bench -p rashomon-checkers -F benches --bench isolation`: transactions of 4 micro-ops over 10
+//! active keys. The history is in memory, so reading and parsing a file are not measured.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Benchmarks of the monitors and of the search, including the verification of their results.
 //!
-//! `cargo bench -p rashomon-checkers`. If `RASHOMON_HISTORIES` is a folder with recorded histories
+//! `cargo bench -p rashomon-checkers -F benches`. If `RASHOMON_HISTORIES` is a folder with recorded histories
 //! (`etcd/*.log` and `kv/*.txt`), these are measured too.
 
 use std::fs;

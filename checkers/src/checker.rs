@@ -1,4 +1,8 @@
 //! The interfaces of checkers: of those that check a whole history, and of those that read it event by event.
+//!
+//! The second kind never holds a large history in memory. At the end it reads the few operations that its
+//! verdict describes again, through an archive. A history in memory takes the same path, so both give the
+//! same verdict.
 
 use rashomon_core::{History, HistoryError, Verdict};
 use rashomon_histories::archive::Archive;

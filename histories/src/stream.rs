@@ -1,4 +1,8 @@
 //! Interfaces for a history that is read event by event.
+//!
+//! A checker starts no threads, since it also runs in simulations and in other programs. Its caller lends it
+//! [`Workers`], which run independent jobs with fixed limits. Neither the jobs nor their results depend on
+//! the number of workers, so a verdict is the same on one core and on many.
 
 use rashomon_core::{HistoryError, Kind, Op};
 

@@ -1,6 +1,9 @@
 //! Rules that another program defines: a check of the whole history, or a sequential model.
 //!
 //! This module has the protocols, which are JSON lines. Its caller runs the programs.
+//!
+//! A model is one more data type for the linearizability checker. Its answers alone decide the verdict.
+//! Effects that are inferred from them only serve to explain a violation.
 
 mod check;
 

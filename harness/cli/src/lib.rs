@@ -63,7 +63,21 @@ fn with_builtin(extensions: Extensions) -> Extensions {
     extensions.systems(rashomon_systems::systems()).files(rashomon_systems::FILES)
 }
 
+/// Whether the speed of the binary decides how long a command takes, or what it measures.
+fn is_cpu_bound(command: &Command) -> bool {
+    const LARGE_FILE_BYTES: u64 = 1 << 20;
+    match command {
+        Command::Sim(arguments) => arguments.seeds.is_some(),
+        Command::Zoo(_) | Command::Compare(_) => true,
+        Command::Check(arguments) => commands::check::input_bytes(arguments) >= LARGE_FILE_BYTES,
+        _ => false,
+    }
+}
+
 fn dispatch(command: Command) -> Result<Exit, CommandError> {
+    if cfg!(debug_assertions) && is_cpu_bound(&command) {
+        errln!("note: this build is not optimised; `cargo run --release --` is much faster");
+    }
     Ok(match command {
         Command::New(arguments) => commands::new::run(&arguments),
         Command::Test(arguments) => commands::test::run(&arguments)?,

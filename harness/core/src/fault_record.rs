@@ -63,7 +63,12 @@ pub trait FaultActions: World {
     }
 
     /// Begins an [operational](FaultKind::is_operational) fault at a node.
-    fn begin_operation(&mut self, _id: FaultId, kind: FaultKind, node: NodeId) -> Result<(), WorldError> {
+    fn begin_operational_fault(
+        &mut self,
+        _id: FaultId,
+        kind: FaultKind,
+        node: NodeId,
+    ) -> Result<(), WorldError> {
         Err(WorldError::Node { node, reason: format!("{kind} is a fault of programs") })
     }
 
@@ -201,7 +206,7 @@ impl FaultRecord {
             }
             Disruption::Operational { kind, nodes } => {
                 for node in nodes {
-                    world.begin_operation(id, *kind, *node)?;
+                    world.begin_operational_fault(id, *kind, *node)?;
                 }
             }
             // The nemesis changes the membership by sending requests to the system.

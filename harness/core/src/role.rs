@@ -49,7 +49,7 @@ pub struct Role {
     pub survives_wipes: Wipes,
     /// The operational faults that its nodes support, including `membership`. Only programs have them.
     #[serde(skip)]
-    pub operations: Vec<FaultKind>,
+    pub operational_faults: Vec<FaultKind>,
 }
 
 impl From<RoleInfo> for Role {
@@ -60,8 +60,8 @@ impl From<RoleInfo> for Role {
             Serves::Nothing => Serves::Nothing,
             Serves::Only(types) => Serves::Only(types.iter().copied().map(str::to_owned).collect()),
         };
-        let (name, operations) = (name.to_owned(), Vec::new());
-        Role { name, summary, at_least, at_most, serves, faults, survives_wipes, operations }
+        let (name, operational_faults) = (name.to_owned(), Vec::new());
+        Role { name, summary, at_least, at_most, serves, faults, survives_wipes, operational_faults }
     }
 }
 
@@ -185,7 +185,7 @@ impl Roles {
     /// The nodes that have this kind among their [operations](Role::operations).
     pub fn supporting(&self, kind: FaultKind) -> Vec<NodeId> {
         self.iter()
-            .filter(|(role, _)| role.operations.contains(&kind))
+            .filter(|(role, _)| role.operational_faults.contains(&kind))
             .flat_map(|(_, nodes)| nodes)
             .copied()
             .collect()

@@ -2,6 +2,9 @@
 //!
 //! A *state view* folds the probes of a run into *lanes*, such as a lane per shard that shows its owner. The
 //! report draws the lanes below the clients' operations. A view checks nothing: invariants do that.
+//!
+//! A run with a folder stores its lanes in `state.json`, with a limited size. So the report needs to know no
+//! system, and a system needs no drawing code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -7,6 +7,9 @@
 //! A limited [`bandwidth`](LinkRule::bandwidth) is the exception. How long a message waits, and whether the
 //! queue is full, also depends on when the messages before it entered the link and on their sizes. All else
 //! that happens to the message stays the same.
+//!
+//! A partition does not affect clients. They still reach a partitioned leader, which reveals stale reads.
+//! Only faults that name the clients change their messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -20,10 +20,10 @@ mod disk;
 mod queue;
 mod stale_duplicates;
 
-mod host;
+mod machine;
 mod trace;
 mod world;
 
 pub use config::{Config, Override, Timing, TimingError};
-pub use host::NodeCounters;
+pub use machine::NodeCounters;
 pub use world::{Network, SimWorld};

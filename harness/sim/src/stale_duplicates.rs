@@ -9,7 +9,7 @@ use std::fmt::{self, Debug, Write as _};
 
 use rashomon_core::{Link, Seed};
 
-use crate::host::Envelope;
+use crate::machine::Envelope;
 
 /// Number of messages kept per link and kind. Each slot is replaced a quarter as often as the previous slot,
 /// so their ages range from one message to about a thousand.

@@ -208,7 +208,7 @@ pub(crate) struct BisectArguments {
     /// The anomaly that counts as the bug, such as `stale-read` [default: any].
     #[arg(long, value_name = "NAME")]
     pub(crate) anomaly: Option<String>,
-    /// The probability from which the answer counts as sure.
+    /// Stop when the answer has this confidence.
     #[arg(long, value_name = "SURE", default_value = "99%", value_parser = sureness)]
     pub(crate) until_sure: f64,
     /// Run at most this many seeds, over all commits.

@@ -1,4 +1,7 @@
 //! The keys of a workload.
+//!
+//! Written values are unique per key, so a read identifies its write. A key retires after a limited number of
+//! operations, or of `info` operations, which bounds what a checker must search.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;

@@ -5,6 +5,9 @@
 //!
 //! The protocols are in [`rashomon_adapters`]. Only clients that are programs are here, since they need
 //! processes.
+//!
+//! Clients use tokio, so that protocols can use existing libraries. Nodes and the relay handle very many
+//! small messages, for which their own epoll loops are cheaper.
 
 mod command;
 

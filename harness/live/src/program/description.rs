@@ -36,7 +36,7 @@ impl Program {
                 },
                 faults: is_started && role.faults,
                 survives_wipes: target.map_or(Wipes::UpTo(0), |process| process.survives_wipes),
-                operations: builtin.chain(custom).chain(membership).collect(),
+                operational_faults: builtin.chain(custom).chain(membership).collect(),
             }
         };
         self.roles.iter().enumerate().map(info).collect()

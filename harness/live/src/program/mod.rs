@@ -4,6 +4,10 @@
 //! requests. `docs/reference/system-files.md` documents it for users. [`Program::read`] checks everything
 //! that can be checked before a run, so the rest of the harness never meets an unknown placeholder or a
 //! request that the client cannot express.
+//!
+//! For each node the world starts a *supervisor*, which speaks the control protocol of reference nodes. It
+//! starts the program and ends everything that the program forks, also when the harness is killed. Commands
+//! may contain secrets, so supervisors get them through a pipe or the environment.
 
 /// Like `eprintln!`, but does not panic if standard error is closed. A supervisor must still kill its program
 /// after the harness has ended.

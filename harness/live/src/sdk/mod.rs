@@ -2,6 +2,8 @@
 //!
 //! Outside Antithesis, these SDKs write JSON lines to the file that a variable of the environment names. The
 //! program under test may write anything there, so everything that is kept or passed on has a limit.
+//!
+//! A false assertion stops the run at once, but the verdict on assertions is made after the nodes have ended.
 
 mod message;
 mod tail;

@@ -151,7 +151,12 @@ impl FaultActions for LiveWorld {
         self.states[&node].throttle.took_effect()
     }
 
-    fn begin_operation(&mut self, id: FaultId, kind: FaultKind, node: NodeId) -> Result<(), WorldError> {
+    fn begin_operational_fault(
+        &mut self,
+        id: FaultId,
+        kind: FaultKind,
+        node: NodeId,
+    ) -> Result<(), WorldError> {
         self.begin(id, kind, node)
     }
 

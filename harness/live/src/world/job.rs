@@ -1,4 +1,7 @@
 //! Background jobs that run in the network of a machine, concurrently with the clients.
+//!
+//! Setups, checks of nodes and custom faults are jobs, so the commands of a system file never block the
+//! clients.
 
 use std::io;
 use std::sync::Arc;

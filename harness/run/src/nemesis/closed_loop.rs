@@ -1,5 +1,8 @@
 //! Faults for a system whose timing is unknown: each lasts until the system has reacted, and the next waits
 //! for its recovery.
+//!
+//! This nemesis knows no program. It sees only acknowledged writes, ready nodes, events and the leader. So it
+//! also runs in a simulation, where it is tested.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

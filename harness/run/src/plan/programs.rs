@@ -123,7 +123,7 @@ pub(super) fn locate(cause: PlanError, token: &str, system: &System, asked: &Pla
 /// Checks that some role of a system can have a kind of fault.
 pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
     let program = system.kind.program();
-    if system.roles.iter().any(|role| role.operations.contains(&kind)) {
+    if system.roles.iter().any(|role| role.operational_faults.contains(&kind)) {
         let upgrade = program
             .and_then(|program| program.upgrade.as_ref())
             .filter(|_| kind == FaultKind::RollingUpgrade);
@@ -168,10 +168,10 @@ pub(super) fn supports_at(
         _ => Vec::new(),
     };
     named.into_iter().filter_map(|node| roles.of(node)).try_for_each(|role| match kind {
-        FaultKind::Custom(_) if role.operations.contains(&kind) => Ok(()),
+        FaultKind::Custom(_) if role.operational_faults.contains(&kind) => Ok(()),
         FaultKind::Custom(_) => Err(format!("{kind} is no fault of the role {}", role.name)),
         // The harness can stop exactly the roles that it starts.
-        _ if role.operations.contains(&FaultKind::Stop) => Ok(()),
+        _ if role.operational_faults.contains(&FaultKind::Stop) => Ok(()),
         _ => Err(only_custom(kind)),
     })
 }

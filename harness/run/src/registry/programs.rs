@@ -87,7 +87,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         nodes: program.nodes,
         workloads: program.workloads.clone(),
         leads: program.has_leader().then_some(leads),
-        membership: roles.iter().any(|role| role.operations.contains(&FaultKind::Membership)),
+        membership: roles.iter().any(|role| role.operational_faults.contains(&FaultKind::Membership)),
         roles,
         // Nodes that the harness does not start support only custom faults.
         extra_faults: if program.capabilities().supervised { Vec::new() } else { program.custom_faults() },

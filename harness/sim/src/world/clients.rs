@@ -16,7 +16,7 @@ use rashomon_core::{Call, Event, Link, NodeId, Seed, Ticket, Time, TraceEvent};
 
 use super::network::fate_names;
 use super::{Scheduled, SimWorld};
-use crate::host::{ClientRequest, Input};
+use crate::machine::{ClientRequest, Input};
 use crate::trace;
 
 /// Marks the ticket of a request's second copy. The rest of the ticket is the number of the attempt.
@@ -116,10 +116,10 @@ impl SimWorld {
             // twice.
             arrivals.truncate(1);
         }
-        let host = &mut self.hosts[usize::from(node.0) - 1];
+        let machine = &mut self.machines[usize::from(node.0) - 1];
         let reached = !arrivals.is_empty();
-        host.counters.missed += u64::from(host.absent && reached);
-        let refused = reached && !host.has_started();
+        machine.counters.missed += u64::from(machine.absent && reached);
+        let refused = reached && !machine.has_started();
         let open = self.clients.open.get_mut(&process).expect("only an open call makes attempts");
         let at = self.now;
         let mut trace = |arrives| {
@@ -150,7 +150,7 @@ impl SimWorld {
             self.clients.tickets.insert(attempt, process);
             for (arrives, ticket) in arrivals.iter().zip([attempt, attempt | SECOND_COPY]) {
                 let request = ClientRequest { ticket, request: open.request.clone() };
-                self.queue.push(*arrives, Scheduled::Request(node, host.incarnation, request));
+                self.queue.push(*arrives, Scheduled::Request(node, machine.incarnation, request));
             }
             self.queue.push(until, Scheduled::ClientTimeout(process, attempt));
         }
@@ -159,14 +159,14 @@ impl SimWorld {
     }
 
     pub(super) fn request_arrives(&mut self, node: NodeId, incarnation: u32, request: ClientRequest) {
-        let host = self.host_mut(node);
+        let machine = self.machine_mut(node);
         // If the process has died, its connections were reset.
-        if host.incarnation != incarnation || !host.has_started() {
+        if machine.incarnation != incarnation || !machine.has_started() {
             return;
         }
-        if host.paused {
+        if machine.paused {
             // If the buffer is full, the request is dropped and its client times out.
-            host.keep(Input::Request(request));
+            machine.keep(Input::Request(request));
             return;
         }
         self.handle_request(node, request);
@@ -178,7 +178,7 @@ impl SimWorld {
         match request.request {
             Ok(request) => {
                 let arrival = (self.now, request.clone());
-                self.host_mut(node).unanswered.insert(ticket.0, arrival);
+                self.machine_mut(node).unanswered.insert(ticket.0, arrival);
                 self.step(node, NodeInput::Request(ticket, request));
             }
             Err(error) => self.answer(node, ticket, &Attempt::Error(error)),
@@ -193,7 +193,7 @@ impl SimWorld {
         ticket: Ticket,
         reply: Result<Body, RpcError>,
     ) -> Result<(), String> {
-        if self.host_mut(node).unanswered.remove(&ticket.0).is_none() {
+        if self.machine_mut(node).unanswered.remove(&ticket.0).is_none() {
             return Err("it answered a request twice".to_owned());
         }
         if !self.clients.tickets.contains_key(&attempt_of(ticket)) {

@@ -8,7 +8,7 @@ use rashomon_core::{
 
 use super::SimWorld;
 use crate::disk::Disk;
-use crate::host::ProcessState;
+use crate::machine::ProcessState;
 
 impl FaultActions for SimWorld {
     fn faults(&mut self) -> &mut FaultRecord {
@@ -24,7 +24,7 @@ impl FaultActions for SimWorld {
     }
 
     fn kill_process(&mut self, node: NodeId, power_fails: bool) -> Result<Killed, WorldError> {
-        if !self.host(node).is_alive() {
+        if !self.machine(node).is_alive() {
             return Ok(Killed::default());
         }
         self.becomes_absent(node);
@@ -33,30 +33,30 @@ impl FaultActions for SimWorld {
         let (at, how) = (self.now, if power_fails { "power failed" } else { "killed" });
         self.tracer.record(at, || TraceEvent::End { at, node, how: how.to_owned() });
         let mut rng = self.incarnation_seed(self.seeds.power_off, node).rng();
-        let host = self.host_mut(node);
-        host.process = ProcessState::Killed;
+        let machine = self.machine_mut(node);
+        machine.process = ProcessState::Killed;
         let lost_bytes = if power_fails {
-            host.disk.power_failed(&mut rng, |record| encode(record).map_or(1, |text| text.len() as u64))
+            machine.disk.power_failed(&mut rng, |record| encode(record).map_or(1, |text| text.len() as u64))
         } else {
-            host.disk.process_died();
+            machine.disk.process_died();
             0
         };
-        host.clear();
+        machine.clear();
         Ok(Killed { process: true, lost_bytes })
     }
 
     fn start_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        if matches!(self.host(node).process, ProcessState::Killed) {
+        if matches!(self.machine(node).process, ProcessState::Killed) {
             self.launch(node);
         }
         Ok(())
     }
 
     fn pause_process(&mut self, node: NodeId) -> Result<bool, WorldError> {
-        if !self.host(node).is_alive() {
+        if !self.machine(node).is_alive() {
             return Ok(false);
         }
-        self.host_mut(node).paused = true;
+        self.machine_mut(node).paused = true;
         let at = self.now;
         self.tracer.record(at, || TraceEvent::Paused { at, node });
         self.becomes_absent(node);
@@ -64,8 +64,8 @@ impl FaultActions for SimWorld {
     }
 
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        if std::mem::take(&mut self.host_mut(node).paused) {
-            if self.host(node).has_started() {
+        if std::mem::take(&mut self.machine_mut(node).paused) {
+            if self.machine(node).has_started() {
                 self.returned(node);
             }
             self.resume(node);
@@ -74,35 +74,35 @@ impl FaultActions for SimWorld {
     }
 
     fn set_disk(&mut self, node: NodeId, delay: Option<DurationRange>) {
-        self.host_mut(node).disk_delay = delay;
+        self.machine_mut(node).disk_delay = delay;
     }
 
     fn wipe_disk(&mut self, node: NodeId) -> Result<(), WorldError> {
-        self.host_mut(node).disk = Disk::new();
+        self.machine_mut(node).disk = Disk::new();
         Ok(())
     }
 
     fn set_slowdown(&mut self, node: NodeId, factor: u8) {
-        self.host_mut(node).slowdown = factor;
+        self.machine_mut(node).slowdown = factor;
     }
 
     fn set_clock(&mut self, node: NodeId, skews: Vec<Skew>) {
         let now = self.now;
-        self.host_mut(node).set_clock(now, skews);
+        self.machine_mut(node).set_clock(now, skews);
         self.schedule_wake_up(node);
     }
 
     fn missed(&self, node: NodeId) -> u64 {
-        self.host(node).counters.missed
+        self.machine(node).counters.missed
     }
 
     fn slow_syncs(&self, node: NodeId) -> u64 {
-        self.host(node).counters.slow_syncs
+        self.machine(node).counters.slow_syncs
     }
 
     /// Every step gets the time from the wall clock.
     fn clock_uses(&self, node: NodeId) -> u64 {
-        self.host(node).counters.steps
+        self.machine(node).counters.steps
     }
 }
 
@@ -110,18 +110,18 @@ impl SimWorld {
     /// Marks the process as unavailable because of a fault. Its pending attempts count as missed.
     fn becomes_absent(&mut self, node: NodeId) {
         let pending = self.clients.pending(node) as u64;
-        let host = self.host_mut(node);
-        if !host.absent {
-            host.absent = true;
-            host.counters.missed += pending;
+        let machine = self.machine_mut(node);
+        if !machine.absent {
+            machine.absent = true;
+            machine.counters.missed += pending;
         }
     }
 
     /// Records that the node serves again.
     pub(super) fn returned(&mut self, node: NodeId) {
-        let host = &mut self.hosts[usize::from(node.0) - 1];
-        host.absent = false;
-        self.faults.node_returned(node, host.counters.missed);
+        let machine = &mut self.machines[usize::from(node.0) - 1];
+        machine.absent = false;
+        self.faults.node_returned(node, machine.counters.missed);
     }
 
     /// Checks that no fault is active and every node serves. Lets processes that are starting finish first.
@@ -132,15 +132,17 @@ impl SimWorld {
             return not_healed("a rule is still active on some links".to_owned());
         }
         let until: Time = self.now + self.config.timing.boot.at_most;
-        while self.hosts.iter().any(|host| host.is_alive() && !host.has_started()) && self.advance(until) {}
-        for host in &self.hosts {
-            if let Some(problem) = host.problem() {
-                return not_healed(format!("{}: {problem}", host.node));
+        while self.machines.iter().any(|machine| machine.is_alive() && !machine.has_started())
+            && self.advance(until)
+        {}
+        for machine in &self.machines {
+            if let Some(problem) = machine.problem() {
+                return not_healed(format!("{}: {problem}", machine.node));
             }
-            if host.wall.reading(self.now) != self.now + WallClock::EPOCH
-                || host.monotonic.rate() != TRUE_RATE
+            if machine.wall.reading(self.now) != self.now + WallClock::EPOCH
+                || machine.monotonic.rate() != TRUE_RATE
             {
-                return not_healed(format!("{}: its clock is wrong", host.node));
+                return not_healed(format!("{}: its clock is wrong", machine.node));
             }
         }
         Ok(())

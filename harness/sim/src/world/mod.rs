@@ -19,7 +19,7 @@ use rashomon_core::{
 };
 
 use crate::config::Config;
-use crate::host::{ClientRequest, Envelope, Host, NodeCounters, ProcessState};
+use crate::machine::{ClientRequest, Envelope, Machine, NodeCounters, ProcessState};
 use crate::queue::Queue;
 use crate::stale_duplicates::StaleDuplicates;
 use crate::trace::{self, Tracer};
@@ -79,7 +79,7 @@ pub struct SimWorld {
     now: Time,
     queue: Queue<Scheduled>,
     events: VecDeque<Event>,
-    hosts: Vec<Host>,
+    machines: Vec<Machine>,
     switch: Switch,
     stale_duplicates: Option<StaleDuplicates>,
     clients: Clients,
@@ -126,7 +126,7 @@ impl SimWorld {
             now: Time::ZERO,
             queue: Queue::new(),
             events: VecDeque::new(),
-            hosts: nodes.iter().map(|node| Host::new(*node, nodes.len(), seeds.node.rng())).collect(),
+            machines: nodes.iter().map(|node| Machine::new(*node, nodes.len(), seeds.node.rng())).collect(),
             switch: Switch::new(config.seed.split("switch")),
             stale_duplicates: config
                 .stale_duplicates
@@ -141,7 +141,7 @@ impl SimWorld {
             config,
         };
         for node in nodes {
-            world.host_mut(node).incarnation = 1;
+            world.machine_mut(node).incarnation = 1;
             world.boot(node);
             if let Some(Event::Crash { node, report }) =
                 world.events.iter().find(|event| matches!(event, Event::Crash { .. }))
@@ -156,7 +156,7 @@ impl SimWorld {
     pub fn network(&self) -> Network {
         Network {
             links: self.switch.counts(),
-            nodes: self.hosts.iter().map(|host| (host.node, host.counters)).collect(),
+            nodes: self.machines.iter().map(|machine| (machine.node, machine.counters)).collect(),
         }
     }
 
@@ -168,15 +168,15 @@ impl SimWorld {
 
     /// How many inputs the nodes have handled: starts, messages, timers and requests.
     pub fn steps(&self) -> u64 {
-        self.hosts.iter().map(|host| host.counters.steps).sum()
+        self.machines.iter().map(|machine| machine.counters.steps).sum()
     }
 
-    fn host(&self, node: NodeId) -> &Host {
-        &self.hosts[usize::from(node.0) - 1]
+    fn machine(&self, node: NodeId) -> &Machine {
+        &self.machines[usize::from(node.0) - 1]
     }
 
-    fn host_mut(&mut self, node: NodeId) -> &mut Host {
-        &mut self.hosts[usize::from(node.0) - 1]
+    fn machine_mut(&mut self, node: NodeId) -> &mut Machine {
+        &mut self.machines[usize::from(node.0) - 1]
     }
 
     /// Processes the next event in the queue. Returns false if there is none before `until`.
@@ -244,37 +244,37 @@ impl World for SimWorld {
     }
 
     fn running(&self) -> Vec<NodeId> {
-        let running = self.hosts.iter().filter(|host| host.is_alive() && !host.paused);
-        running.map(|host| host.node).collect()
+        let running = self.machines.iter().filter(|machine| machine.is_alive() && !machine.paused);
+        running.map(|machine| machine.node).collect()
     }
 
     fn status(&self) -> BTreeMap<NodeId, AnyProbe> {
-        let status = |host: &Host| match &host.process {
-            ProcessState::Running(node) if !host.paused => Some((host.node, node.status()?)),
+        let status = |machine: &Machine| match &machine.process {
+            ProcessState::Running(node) if !machine.paused => Some((machine.node, node.status()?)),
             _ => None,
         };
-        self.hosts.iter().filter_map(status).collect()
+        self.machines.iter().filter_map(status).collect()
     }
 
     fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)> {
-        let of_host = |host: &Host| {
-            let (at, request) = host.unanswered.values().min_by_key(|(at, _)| *at)?;
-            Some((*at, host.node, trace::text(request)))
+        let of_machine = |machine: &Machine| {
+            let (at, request) = machine.unanswered.values().min_by_key(|(at, _)| *at)?;
+            Some((*at, machine.node, trace::text(request)))
         };
-        self.hosts.iter().filter_map(of_host).min()
+        self.machines.iter().filter_map(of_machine).min()
     }
 
     fn usage(&mut self) -> Usage {
         let links = self.switch.counts().into_iter().filter(|(link, _)| !link.is_of_clients());
         Usage {
             messages: Some(links.map(|(_, counts)| counts.sent).sum()),
-            syncs: Some(self.hosts.iter().map(|host| host.counters.syncs).sum()),
+            syncs: Some(self.machines.iter().map(|machine| machine.counters.syncs).sum()),
             ..Usage::default()
         }
     }
 
     fn records_written(&self) -> u64 {
-        self.hosts.iter().map(|host| host.counters.records).sum()
+        self.machines.iter().map(|machine| machine.counters.records).sum()
     }
 
     fn poll(&mut self, until: Time) -> Option<Event> {

@@ -8,7 +8,7 @@ use rashomon_core::{Link, NodeId, Time, TraceEvent};
 
 use super::{Scheduled, SimWorld};
 use crate::config::{Config, Override};
-use crate::host::{Envelope, Input};
+use crate::machine::{Envelope, Input};
 use crate::trace;
 
 /// The size that the switch assumes for every message. So a run is the same whether messages are encoded or
@@ -29,7 +29,7 @@ const MAX_MESSAGE: usize = 8 * 1024 - 64;
 impl SimWorld {
     /// Sends a message. Returns an error if no network could carry it.
     pub(super) fn send(&mut self, from: NodeId, to: NodeId, message: AnyValue) -> Result<(), String> {
-        if from == to || to.0 == 0 || usize::from(to.0) > self.hosts.len() {
+        if from == to || to.0 == 0 || usize::from(to.0) > self.machines.len() {
             return Err(format!("the node sends to {to}, which is not another node of the cluster"));
         }
         let message = if self.config.through_json {
@@ -54,7 +54,7 @@ impl SimWorld {
             latency.draw(seed.split_number(sequence).split_number(copy))
         });
         let envelope =
-            Envelope { from, incarnation: self.host(from).incarnation, sequence: fate.sequence, message };
+            Envelope { from, incarnation: self.machine(from).incarnation, sequence: fate.sequence, message };
         let is_duplicated = arrivals.len() == 2;
         let old = self.stale_duplicates.as_mut().and_then(|old| old.exchange(link, &envelope, is_duplicated));
         if let Some(old) = old {
@@ -117,9 +117,9 @@ impl SimWorld {
                         arrivals.push(delivery.at + latency(copy));
                     } else if link.to != NodeId::CLIENTS {
                         // The receiver drops a corrupted message because of its checksum.
-                        let host = self.host_mut(link.to);
-                        host.counters.damaged += 1;
-                        host.counters.missed += u64::from(host.absent);
+                        let machine = self.machine_mut(link.to);
+                        machine.counters.damaged += 1;
+                        machine.counters.missed += u64::from(machine.absent);
                     }
                 }
             }
@@ -128,15 +128,15 @@ impl SimWorld {
     }
 
     pub(super) fn message_arrives(&mut self, to: NodeId, envelope: Envelope) {
-        let host = self.host_mut(to);
-        host.counters.missed += u64::from(host.absent);
+        let machine = self.machine_mut(to);
+        machine.counters.missed += u64::from(machine.absent);
         let (link, sequence) = (Link { from: envelope.from, to }, envelope.sequence);
-        if !host.has_started() {
+        if !machine.has_started() {
             return self.undelivered(link, sequence, "the node was down");
         }
-        if host.paused {
-            if !host.keep(Input::Message(envelope)) {
-                host.counters.overflowed += 1;
+        if machine.paused {
+            if !machine.keep(Input::Message(envelope)) {
+                machine.counters.overflowed += 1;
                 self.switch.kernel_dropped(link);
                 self.undelivered(link, sequence, "the receive buffer was full");
             }
@@ -149,11 +149,11 @@ impl SimWorld {
     pub(super) fn receive(&mut self, to: NodeId, envelope: Envelope) {
         let Envelope { from, incarnation, message, .. } = envelope;
         let (now, attempts) = (self.now, self.clients.attempts());
-        let host = self.host_mut(to);
-        let latest = &mut host.incarnations[usize::from(from.0) - 1];
-        host.counters.stale += u64::from(incarnation < *latest);
+        let machine = self.machine_mut(to);
+        let latest = &mut machine.incarnations[usize::from(from.0) - 1];
+        machine.counters.stale += u64::from(incarnation < *latest);
         *latest = incarnation.max(*latest);
-        if !host.count_message(now, attempts) && host.has_started() {
+        if !machine.count_message(now, attempts) && machine.has_started() {
             let last = trace::text(&message);
             return self
                 .crash(to, format!("a storm of messages in the second before {now}, such as\n{last:.200}"));

@@ -4,15 +4,15 @@ use rashomon_core::erased::NodeInput;
 use rashomon_core::{AnyProbe, Event, NodeId, ProbeKind, Seed, TraceEvent};
 
 use super::{Scheduled, SimWorld};
-use crate::host::{Input, ProcessState};
+use crate::machine::{Input, ProcessState};
 
 impl SimWorld {
     /// Starts a process, which serves a while later.
     pub(super) fn launch(&mut self, node: NodeId) {
-        let host = self.host_mut(node);
-        host.incarnation += 1;
-        host.process = ProcessState::Starting;
-        let incarnation = host.incarnation;
+        let machine = self.machine_mut(node);
+        machine.incarnation += 1;
+        machine.process = ProcessState::Starting;
+        let incarnation = machine.incarnation;
         let key = self.incarnation_seed(self.seeds.boot, node);
         let duration = self.config.timing.boot.draw(key);
         self.queue.push(self.now + duration, Scheduled::Boot(node, incarnation));
@@ -20,17 +20,17 @@ impl SimWorld {
 
     /// The seed of a node's current incarnation.
     pub(super) fn incarnation_seed(&self, seed: Seed, node: NodeId) -> Seed {
-        seed.split_number(node.0.into()).split_number(self.host(node).incarnation.into())
+        seed.split_number(node.0.into()).split_number(self.machine(node).incarnation.into())
     }
 
     /// Boots a process after its startup delay, unless it was killed or is paused.
     pub(super) fn process_started(&mut self, node: NodeId, incarnation: u32) {
-        let host = self.host_mut(node);
-        if host.incarnation != incarnation || !host.is_alive() {
+        let machine = self.machine_mut(node);
+        if machine.incarnation != incarnation || !machine.is_alive() {
             return;
         }
-        if host.paused {
-            host.keep(Input::Boot);
+        if machine.paused {
+            machine.keep(Input::Boot);
             return;
         }
         self.boot(node);
@@ -41,10 +41,15 @@ impl SimWorld {
         let setup = self.setup.of(node);
         let rng = self.incarnation_seed(self.seeds.node, node).rng();
         let (through_json, codec) = (self.config.through_json, self.system.records);
-        let host = self.host_mut(node);
-        host.rng = rng;
+        let machine = self.machine_mut(node);
+        machine.rng = rng;
         let records = if through_json {
-            match host.disk.records().iter().map(|record| (codec.decode)(&(codec.encode)(record)?)).collect()
+            match machine
+                .disk
+                .records()
+                .iter()
+                .map(|record| (codec.decode)(&(codec.encode)(record)?))
+                .collect()
             {
                 Ok(records) => records,
                 Err(error) => {
@@ -52,15 +57,15 @@ impl SimWorld {
                 }
             }
         } else {
-            host.disk.records().to_vec()
+            machine.disk.records().to_vec()
         };
         match (self.system.boot)(&setup, records) {
             Ok(state) => {
-                let (at, incarnation) = (self.now, self.host(node).incarnation);
+                let (at, incarnation) = (self.now, self.machine(node).incarnation);
                 self.tracer.record(at, || TraceEvent::Boot { at, node, incarnation });
-                self.host_mut(node).process = ProcessState::Running(state);
+                self.machine_mut(node).process = ProcessState::Running(state);
                 self.step(node, NodeInput::Start);
-                if self.host(node).has_started() {
+                if self.machine(node).has_started() {
                     self.returned(node);
                     if self.reports_restarts && incarnation > 1 {
                         let probe = AnyProbe::event(ProbeKind::RESTART.record());
@@ -77,24 +82,24 @@ impl SimWorld {
         self.reset_connections(node);
         let at = self.now;
         self.tracer.record(at, || TraceEvent::End { at, node, how: report.clone() });
-        let host = self.host_mut(node);
-        host.process = ProcessState::Crashed(report.clone());
-        host.disk.process_died();
-        host.clear();
+        let machine = self.machine_mut(node);
+        machine.process = ProcessState::Crashed(report.clone());
+        machine.disk.process_died();
+        machine.clear();
         self.events.push_back(Event::Crash { node, report });
     }
 
     /// A sync ends. A paused process gets the result when it continues.
     pub(super) fn synced(&mut self, node: NodeId, incarnation: u32) {
-        let host = self.host_mut(node);
-        if host.incarnation != incarnation || !host.has_started() {
+        let machine = self.machine_mut(node);
+        if machine.incarnation != incarnation || !machine.has_started() {
             return;
         }
-        let writes = host.disk.end_sync();
-        let (paused, durable) = (host.paused, host.syncing);
+        let writes = machine.disk.end_sync();
+        let (paused, durable) = (machine.paused, machine.syncing);
         if paused {
             // On resume, a timer may begin the next sync before the process gets this result.
-            host.keep(Input::Synced(durable));
+            machine.keep(Input::Synced(durable));
         }
         let at = self.now;
         self.tracer.record(at, || TraceEvent::Durable { at, node, writes });
@@ -106,8 +111,8 @@ impl SimWorld {
     /// A wake-up event for the timers of a node. A paused process fires its timers when it continues.
     pub(super) fn wake_up(&mut self, node: NodeId) {
         let now = self.now;
-        let host = self.host_mut(node);
-        if host.expects_wake_up(now) && host.has_started() && !host.paused {
+        let machine = self.machine_mut(node);
+        if machine.expects_wake_up(now) && machine.has_started() && !machine.paused {
             self.fire_timers(node);
         }
     }
@@ -119,10 +124,10 @@ impl SimWorld {
         self.tracer.record(at, || TraceEvent::Resumed { at, node });
         let key = self.seeds.resume.split_number(node.0.into()).split_number(self.now.0);
         let timers_first = key.0.is_multiple_of(2);
-        if timers_first && self.host(node).has_started() {
+        if timers_first && self.machine(node).has_started() {
             self.fire_timers(node);
         }
-        while let Some(input) = self.host_mut(node).waiting.pop_front() {
+        while let Some(input) = self.machine_mut(node).waiting.pop_front() {
             match input {
                 Input::Boot => self.boot(node),
                 Input::Message(envelope) => self.receive(node, envelope),
@@ -130,7 +135,7 @@ impl SimWorld {
                 Input::Synced(durable) => self.release(node, durable),
             }
         }
-        if self.host(node).has_started() {
+        if self.machine(node).has_started() {
             self.fire_timers(node);
         }
     }

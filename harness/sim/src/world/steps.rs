@@ -8,7 +8,7 @@ use rashomon_core::{Event, NodeId, SyncBegins, TraceEvent};
 
 use super::{Scheduled, SimWorld};
 use crate::disk::Write;
-use crate::host::ProcessState;
+use crate::machine::ProcessState;
 use crate::trace;
 
 /// Maximum number of steps per millisecond. A node that exceeds it is in an endless loop.
@@ -18,21 +18,21 @@ impl SimWorld {
     /// Gives one input to a node and carries out the effects. Does nothing if the process does not run.
     pub(super) fn step(&mut self, node: NodeId, input: NodeInput) {
         let now = self.now;
-        let host = &mut self.hosts[usize::from(node.0) - 1];
-        if host.has_started() && !host.count_step(now, MAX_STEPS) {
+        let machine = &mut self.machines[usize::from(node.0) - 1];
+        if machine.has_started() && !machine.count_step(now, MAX_STEPS) {
             let reason =
                 format!("an endless loop: more than {MAX_STEPS} steps in the millisecond before {now}");
             return self.crash(node, reason);
         }
-        let ProcessState::Running(state) = &mut host.process else { return };
+        let ProcessState::Running(state) = &mut machine.process else { return };
         let mut effects = std::mem::take(&mut self.effects);
         let environment = Environment {
             me: node,
-            now: host.wall.reading(now),
+            now: machine.wall.reading(now),
             bugs: &self.setup.bugs,
             small_limits: self.config.small_limits,
-            slowdown: host.slowdown,
-            rng: &mut host.rng,
+            slowdown: machine.slowdown,
+            rng: &mut machine.rng,
         };
         // A node that panics is a process that crashed. Its state machine is never called again.
         let end = catch_unwind(AssertUnwindSafe(|| state.step(input, environment, &mut effects)));
@@ -60,41 +60,41 @@ impl SimWorld {
     fn carry_out(&mut self, node: NodeId, effect: AnyEffect) -> Result<(), String> {
         match effect {
             AnyEffect::Persist(record) => {
-                let host = self.host_mut(node);
-                host.gate.persist();
-                host.counters.records += 1;
-                host.disk.write(Write::Append(record));
+                let machine = self.machine_mut(node);
+                machine.gate.persist();
+                machine.counters.records += 1;
+                machine.disk.write(Write::Append(record));
                 Ok(())
             }
             AnyEffect::Checkpoint(records) => {
-                let host = self.host_mut(node);
-                host.gate.persist();
-                host.counters.records += records.len() as u64;
-                host.disk.write(Write::Checkpoint(records));
+                let machine = self.machine_mut(node);
+                machine.gate.persist();
+                machine.counters.records += records.len() as u64;
+                machine.disk.write(Write::Checkpoint(records));
                 Ok(())
             }
             AnyEffect::Visible(effect) => self.emit(node, effect),
             // Only the node itself sees its timers, so they need not wait for the disk.
             AnyEffect::SetTimer(timer, after) => {
                 let now = self.now;
-                let host = self.host_mut(node);
-                let due = host.monotonic.reading(now) + after;
-                host.timers.set(timer, due);
-                let at = host.monotonic.instant(due).max(now);
-                if host.needs_wake_up(at) {
+                let machine = self.machine_mut(node);
+                let due = machine.monotonic.reading(now) + after;
+                machine.timers.set(timer, due);
+                let at = machine.monotonic.instant(due).max(now);
+                if machine.needs_wake_up(at) {
                     self.queue.push(at, Scheduled::WakeUp(node));
                 }
                 Ok(())
             }
             AnyEffect::CancelTimer(timer) => {
-                self.host_mut(node).timers.cancel(&timer);
+                self.machine_mut(node).timers.cancel(&timer);
                 Ok(())
             }
         }
     }
 
     fn emit(&mut self, node: NodeId, effect: VisibleEffect) -> Result<(), String> {
-        match self.host_mut(node).gate.emit(effect) {
+        match self.machine_mut(node).gate.emit(effect) {
             Some(effect) => self.perform(node, effect),
             None => Ok(()),
         }
@@ -116,19 +116,19 @@ impl SimWorld {
     /// Begins to sync all pending writes, unless a sync is in progress. See [`SyncBegins::has_sent`].
     fn begin_sync(&mut self, node: NodeId, has_sent: bool) {
         let (seed, sync) = (self.seeds.sync.split_number(node.0.into()), self.config.timing.sync);
-        let host = self.host_mut(node);
-        if host.disk.begin_sync() == 0 {
+        let machine = self.machine_mut(node);
+        if machine.disk.begin_sync() == 0 {
             return;
         }
-        host.syncing = host.gate.persisted();
-        host.counters.syncs += 1;
-        let seed = seed.split_number(host.counters.syncs);
+        machine.syncing = machine.gate.persisted();
+        machine.counters.syncs += 1;
+        let seed = seed.split_number(machine.counters.syncs);
         let mut duration = sync.draw(seed);
-        if let Some(delay) = host.disk_delay {
-            host.counters.slow_syncs += 1;
+        if let Some(delay) = machine.disk_delay {
+            machine.counters.slow_syncs += 1;
             duration += delay.draw(seed.split_number(1));
         }
-        let incarnation = host.incarnation;
+        let incarnation = machine.incarnation;
         self.queue.push(self.now + duration, Scheduled::Synced(node, incarnation));
         self.report_sync(node, duration, has_sent);
     }
@@ -137,7 +137,7 @@ impl SimWorld {
     fn report_sync(&mut self, node: NodeId, takes: Duration, has_sent: bool) {
         let Some(known) = &mut self.record_kinds else { return };
         let mut records = 0;
-        for write in self.hosts[usize::from(node.0) - 1].disk.syncing() {
+        for write in self.machines[usize::from(node.0) - 1].disk.syncing() {
             let kind = match write {
                 Write::Checkpoint(_) => 0,
                 Write::Append(record) => {
@@ -154,9 +154,9 @@ impl SimWorld {
 
     /// Releases the effects that waited for a sync, and begins the next sync.
     pub(super) fn release(&mut self, node: NodeId, durable: u64) {
-        let host = self.host_mut(node);
-        host.gate.durable(durable);
-        while let Some(effect) = self.host_mut(node).gate.release() {
+        let machine = self.machine_mut(node);
+        machine.gate.durable(durable);
+        while let Some(effect) = self.machine_mut(node).gate.release() {
             if let Err(reason) = self.perform(node, effect) {
                 return self.crash(node, reason);
             }
@@ -168,10 +168,10 @@ impl SimWorld {
     pub(super) fn fire_timers(&mut self, node: NodeId) {
         let now = self.now;
         // A timer that is set again without delay fires in the next round, so that this loop terminates.
-        for _ in 0..self.host(node).timers.count() {
-            let host = self.host_mut(node);
-            let local = host.monotonic.reading(now);
-            let Some(timer) = host.timers.pop_due(local) else { break };
+        for _ in 0..self.machine(node).timers.count() {
+            let machine = self.machine_mut(node);
+            let local = machine.monotonic.reading(now);
+            let Some(timer) = machine.timers.pop_due(local) else { break };
             self.tracer.record(now, || TraceEvent::Timer { at: now, node, timer: trace::text(&timer) });
             self.step(node, NodeInput::Timer(timer));
         }
@@ -181,10 +181,10 @@ impl SimWorld {
     /// Schedules a wake-up for the next timer.
     pub(super) fn schedule_wake_up(&mut self, node: NodeId) {
         let now = self.now;
-        let host = self.host_mut(node);
-        let Some(next) = host.timers.next() else { return };
-        let at = host.monotonic.instant(next).max(now);
-        if host.needs_wake_up(at) {
+        let machine = self.machine_mut(node);
+        let Some(next) = machine.timers.next() else { return };
+        let at = machine.monotonic.instant(next).max(now);
+        if machine.needs_wake_up(at) {
             self.queue.push(at, Scheduled::WakeUp(node));
         }
     }

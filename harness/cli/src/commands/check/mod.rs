@@ -50,6 +50,16 @@ enum Exhausted {
     Memory,
 }
 
+/// The total size of the history files. [`run`] reports those that cannot be read.
+pub(crate) fn input_bytes(arguments: &CheckArguments) -> u64 {
+    let sources = arguments.files.iter().flat_map(|path| stores::find(path).unwrap_or_default());
+    let size = |source| match source {
+        Source::File(path) => path.metadata().map_or(0, |file| file.len()),
+        Source::StandardInput | Source::CobraLogs(_) => 0,
+    };
+    sources.map(size).sum()
+}
+
 pub(crate) fn run(arguments: &CheckArguments) -> Exit {
     let question = match question(arguments) {
         Ok(question) => question,

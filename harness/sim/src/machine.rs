@@ -104,7 +104,7 @@ impl AddAssign for NodeCounters {
 }
 
 /// A node, its process and its machine.
-pub(crate) struct Host {
+pub(crate) struct Machine {
     pub(crate) node: NodeId,
     /// Number of times the process was started.
     pub(crate) incarnation: u32,
@@ -145,10 +145,10 @@ pub(crate) struct Host {
     last_messages: (u64, u64, u64),
 }
 
-impl Host {
+impl Machine {
     /// A machine in a cluster of `nodes`, on which no process was ever started.
-    pub(crate) fn new(node: NodeId, nodes: usize, rng: Rng) -> Host {
-        Host {
+    pub(crate) fn new(node: NodeId, nodes: usize, rng: Rng) -> Machine {
+        Machine {
             node,
             incarnation: 0,
             process: ProcessState::Killed,
