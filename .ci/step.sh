@@ -73,7 +73,7 @@ need_tun() {
 need_xtask() {
     if [ ! -d "$work/bin" ]; then
         # Another step may hold the lock of the usual folder.
-        cargo build --quiet --package xtask --target-dir "$tools/xtask" --config profile.dev.opt-level=0
+        cargo build --quiet --package xtask --target-dir "$tools/xtask"
         mkdir "$work/bin"
         cp "$tools/xtask/debug/xtask" "$work/bin"
         [ -z "${rashomon:-}" ] || ln -s "$rashomon" "$work/bin/rashomon"

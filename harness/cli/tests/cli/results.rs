@@ -110,7 +110,11 @@ fn an_interrupted_zoo_names_what_was_not_run() {
     assert!(stdout.contains("interrupted") && !stdout.contains("MISSED"), "{stdout}");
 
     let Ended { stdout, stderr, .. } = interrupt_zoo(folder.path(), "raft");
-    assert_eq!(stderr.lines().next(), Some("raft correct: interrupted"));
+    let mut lines = stderr.lines();
+    if cfg!(debug_assertions) {
+        assert!(lines.next().unwrap().contains("cargo run --release"), "{stderr}");
+    }
+    assert_eq!(lines.next(), Some("raft correct: interrupted"));
     assert!(stdout.contains("not run: raft ") && !stdout.contains("MISSED"), "{stdout}");
 }
 

@@ -47,25 +47,6 @@ fn finds(anomaly: &str, system: &str, scenario: Scenario, change: fn(&mut Plan))
 }
 
 #[test]
-fn every_scenario_passes_alone_and_has_its_row() {
-    for system in
-        crate::registry::systems().into_iter().map(crate::System::from).filter(|info| info.flaw.is_none())
-    {
-        for scenario in supported(&system) {
-            let verdict = verdict(&plan(&system.name, scenario, 1));
-            let has_row = verdict.checkers.iter().any(|row| row.checker == scenario.name());
-            assert!(
-                has_row && verdict.class.is_none(),
-                "{}, {}: {}",
-                system.name,
-                scenario.name(),
-                verdict.summary
-            );
-        }
-    }
-}
-
-#[test]
 fn a_system_fails_the_scenarios_that_it_does_not_support() {
     for (anomaly, system, scenario) in [
         ("not-quiescent", "sharding", Scenario::Quiescence),

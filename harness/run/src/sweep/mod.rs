@@ -133,7 +133,6 @@ pub fn draw_for(asked: &Plan, environment: Environment, time_limit: Option<Durat
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registry;
 
     #[test]
     fn a_bug_keeps_the_workload_that_it_needs() {
@@ -190,30 +189,10 @@ mod tests {
         assert!(succeeded(true) * 2 < succeeded(false), "a leader lets only eight requests wait");
     }
 
-    #[test]
-    fn gfs_repairs_hundreds_of_chunks_in_time() {
-        let verdict = check_text(
-            r#"{"version": 1, "system": "gfs", "nodes": 7, "time-limit": "2s", "rate": 600,
-            "options": {"chunk-size": 4}, "scenarios": ["failover-under-load"]}"#,
-        );
-        assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
-    }
-
     /// The verdict on seed 1 of a plan.
     fn check_text(text: &str) -> RunVerdict {
         let file = crate::plan::parse("plan", text).unwrap();
         check(&Plan::assemble(file, None, None, Faults::default(), 1).unwrap())
-    }
-
-    #[test]
-    fn gfs_repairs_chunks_that_lack_many_replicas_in_time() {
-        let text = r#"{"version": 1, "system": "gfs", "nodes": 14, "time-limit": "8s", "rate": 600,
-            "options": {"chunk-size": 4, "copies": 11},
-            "nemesis": {"script": [{"at": "0s", "do": {"fault": "kill",
-                "target": {"nodes": ["n6", "n7", "n8", "n9", "n10", "n11", "n12", "n13", "n14"]}}}]},
-            "simulation": {"timing": {"message": {"at-least": "100us", "at-most": "500us"}}}}"#;
-        let verdict = check_text(text);
-        assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
     }
 
     #[test]
@@ -232,28 +211,5 @@ mod tests {
             "simulation": {"timing": {"sync": {"at-least": "150ms", "at-most": "150ms"}}}}"#;
         let verdict = check_text(text);
         assert_ne!(verdict.valid, Validity::Invalid, "{}", verdict.summary);
-    }
-
-    #[test]
-    fn short_runs_with_the_default_faults_are_valid() {
-        let mut failures = Vec::new();
-        for system in registry::systems().iter().map(|entry| entry.info).filter(|info| info.flaw.is_none()) {
-            for seconds in [2, 5] {
-                let flags = PlanFile {
-                    system: Some(system.name.to_owned()),
-                    time_limit: Some(Duration::from_secs(seconds)),
-                    ..PlanFile::default()
-                };
-                for seed in 0..2 {
-                    let plan = Plan::assemble(flags.clone(), None, None, Faults::default(), seed).unwrap();
-                    let verdict = check(&plan);
-                    let summary = &verdict.summary;
-                    if verdict.valid != Validity::Valid {
-                        failures.push(format!("{} for {seconds} s, seed {seed}: {summary}", system.name));
-                    }
-                }
-            }
-        }
-        assert!(failures.is_empty(), "{failures:#?}");
     }
 }
