@@ -44,6 +44,7 @@ pub mod logs;
 
 pub mod durability;
 pub mod echo;
+pub mod process_crash;
 pub mod stats;
 
 mod check;

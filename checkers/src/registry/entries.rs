@@ -34,6 +34,7 @@ use crate::linearizable::models::{
 use crate::logs::consumer_group::ConsumerGroup;
 use crate::logs::kafka::Kafka;
 use crate::logs::watch::Watch;
+use crate::process_crash::ProcessCrash;
 use crate::stats::{Availability, Stats};
 
 /// Only the process that holds a mutex may release it, unless the history comes from Jepsen.
@@ -122,6 +123,14 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     model("linearizable-mutex", &["mutex"], |setup| mutex(Mutex::plain(), setup)),
     model("linearizable-fenced-mutex", &["lock"], |setup| mutex(Mutex::fenced(), setup)),
     model("linearizable-bank", &[], |setup| setup.linearizable(Bank::new(BANK))),
+    CheckerEntry {
+        is_conclusive: true,
+        ..CheckerEntry::new("process-crash-register", |_| Box::new(ProcessCrash::Single))
+    },
+    CheckerEntry {
+        is_conclusive: true,
+        ..CheckerEntry::new("process-crash-replicas", |_| Box::new(ProcessCrash::Replicated))
+    },
     // Sets, queues and counters.
     CheckerEntry {
         aliases: &["set-full"],

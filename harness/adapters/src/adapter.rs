@@ -51,6 +51,8 @@ pub enum ClientProtocol {
     Adapter(Arc<dyn Adapter>),
     /// `[client.command]`: a program that translates requests. It receives every request unchanged.
     Command(Vec<Template>),
+    /// `[client.stdio]`: the node itself receives every request unchanged, on standard input.
+    Stdio,
 }
 
 impl ClientProtocol {
@@ -60,11 +62,14 @@ impl ClientProtocol {
         protocol: &Field,
         examples: impl IntoIterator<Item = &'a RequestExample<'a>>,
     ) -> Result<(Duration, ClientProtocol, Option<ProgramError>), ProgramError> {
-        let names: Vec<&str> = ADAPTERS.iter().map(|(name, _)| *name).chain(["command"]).collect();
+        let names: Vec<&str> = ADAPTERS.iter().map(|(name, _)| *name).chain(["command", "stdio"]).collect();
         let not_known = protocol.unknown("client protocol", &names);
         let kind = protocol.name.clone();
         let mut table = protocol.table(format!("[client.{kind}]"))?;
         let timeout = table.take("timeout").map_or(Ok(Duration::from_secs(1)), |field| field.duration())?;
+        if kind == "stdio" {
+            return table.end(&["timeout"]).map(|()| (timeout, ClientProtocol::Stdio, None));
+        }
         if kind == "command" {
             let command = table.need("command")?;
             let words = command.command(&[])?;
@@ -80,7 +85,7 @@ impl ClientProtocol {
     pub fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         match self {
             ClientProtocol::Adapter(adapter) => adapter.expresses(example),
-            ClientProtocol::Command(_) => Ok(()),
+            ClientProtocol::Command(_) | ClientProtocol::Stdio => Ok(()),
         }
     }
 }

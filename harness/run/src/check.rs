@@ -55,6 +55,15 @@ pub fn ask(names: &[&str], isolation: Option<Level>, history: &History, limits: 
         .collect()
 }
 
+/// The replacement of these checkers for `durable = "process-crash"`, if there is one.
+pub(crate) fn allowing_rollbacks(names: &[&str], nodes: u16) -> Option<&'static [&'static str]> {
+    (names == ["linearizable-register", "stats", "availability"]).then_some(if nodes == 1 {
+        &["process-crash-register", "stats", "availability"]
+    } else {
+        &["process-crash-replicas", "stats", "availability"]
+    })
+}
+
 /// The check of durability, if the system promises it and one of the named checkers accepts stale final
 /// reads.
 pub(crate) fn durability(names: &[&str], plan: &Plan, record: &Record) -> Option<Durability> {

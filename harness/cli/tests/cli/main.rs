@@ -8,6 +8,7 @@ mod book;
 mod check;
 mod commands;
 mod compare;
+mod embedded;
 mod events;
 mod formats;
 mod health;

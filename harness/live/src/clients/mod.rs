@@ -42,6 +42,8 @@ pub(crate) enum AnyServer {
     /// [reserved](Call::reserved) calls.
     Tcp(Vec<Box<dyn Endpoint>>, Body),
     Command(CommandClient),
+    /// The supervisor of a node that reads requests on standard input.
+    Stdio(Box<dyn Endpoint>),
 }
 
 impl AnyServer {
@@ -70,6 +72,7 @@ impl AnyServer {
                     .map(|name| (name.clone(), context.value(name).into()))
                     .collect(),
             ),
+            ClientProtocol::Stdio => AnyServer::Stdio(json_lines::endpoint(context.stdio_address())),
             ClientProtocol::Command(command) => {
                 let client = CommandClient::supervised(context.client_command(command), environment);
                 AnyServer::Command(client.map_err(|error| format!("preparing its clients: {error}"))?)
@@ -92,6 +95,9 @@ impl AnyServer {
                     (!values.is_empty()).then(|| values.clone().into_iter().chain(request.clone()).collect());
                 server.request(&|| connector.socket(), filled.as_ref().unwrap_or(request), *until).await
             }
+            AnyServer::Stdio(server) => {
+                server.request(&|| connector.socket(), request, *until).await.or_missing_key(request)
+            }
             AnyServer::Command(client) => client.request(request, until).await,
         }
     }
@@ -99,6 +105,7 @@ impl AnyServer {
     fn process_ended(&self) {
         match self {
             AnyServer::Tcp(servers, _) => servers.iter().for_each(|server| server.process_ended()),
+            AnyServer::Stdio(server) => server.process_ended(),
             // Client programs manage their own connections.
             AnyServer::Command(_) => {}
         }

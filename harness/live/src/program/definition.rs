@@ -38,6 +38,17 @@ pub struct PlanDefault {
     pub place: ProgramError,
 }
 
+/// The faults that a program's acknowledged writes survive: the key `durable`.
+#[derive(Clone, Debug)]
+pub enum Durable {
+    /// The nodes keep nothing on disk.
+    No,
+    /// Kills, but not power failures. It has the key's file and line.
+    ProcessCrash(ProgramError),
+    /// Kills and power failures.
+    Yes,
+}
+
 /// A valid system file.
 #[derive(Clone, Debug)]
 pub struct Program {
@@ -49,8 +60,8 @@ pub struct Program {
     pub nodes: u16,
     /// The workloads that it can serve, the default first. Clients can send all their requests.
     pub workloads: Vec<String>,
-    /// Whether its nodes keep their state on disk.
-    pub durable: bool,
+    /// The faults that its acknowledged writes survive.
+    pub durable: Durable,
     /// The declared isolation level of transactions. The name is validated when a plan is built.
     pub isolation: Option<String>,
     /// How long the system needs to converge once all faults are healed.

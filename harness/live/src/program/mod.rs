@@ -37,6 +37,7 @@ pub(crate) mod task;
 
 pub mod supervisor;
 pub(crate) mod ready;
+mod stdio;
 pub(crate) mod tree;
 
 mod faults;
@@ -50,7 +51,7 @@ mod clock;
 mod seccomp;
 mod vdso;
 
-pub use definition::{PlanDefault, Program, WorkloadRequests};
+pub use definition::{Durable, PlanDefault, Program, WorkloadRequests};
 pub use faults::{check_clocks, check_own_disks, check_slow_disks};
 pub use file::commands::CommandTemplate;
 pub use file::launch::BackendCapabilities;

@@ -10,6 +10,7 @@
 
 use std::convert::Infallible;
 use std::io::{self, BufRead};
+use std::net::SocketAddrV4;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -30,6 +31,7 @@ use super::context::NodeContext;
 use super::faults::MachineFaults;
 use super::file::commands::NodeCondition;
 use super::ready::Ready;
+use super::stdio::Bridge;
 use super::templates::RenderedFile;
 use super::tree;
 use crate::control::{Order, Report, report};
@@ -50,6 +52,8 @@ pub(crate) struct SupervisedProgram {
     pub(crate) syncs: bool,
     /// The readiness condition; `None` if the harness checks readiness.
     pub(crate) ready: Option<Ready>,
+    /// The address for clients, if the program reads their requests on standard input.
+    pub(crate) stdio: Option<SocketAddrV4>,
 }
 
 /// The system name that selects the supervisor: `PROGRAM node program-supervisor --config FILE`.
@@ -149,15 +153,26 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     if program.command.env.iter().all(|(name, _)| name != sdk::VARIABLE) {
         command.env(sdk::VARIABLE, output.with_file_name(sdk::file_name(config.incarnation)));
     }
-    let (child, mut machine) =
-        started(MachineFaults::start(&mut command, &config, own_pid(), report), &command);
-    let child = Pid::from_child(&child);
-    if let Some(ready) = program.ready {
-        thread("ready", move || {
-            ready.wait(&output, &start);
-            report(&Report::Ready);
-        })?;
+    if program.stdio.is_some() {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
     }
+    let (mut child, mut machine) =
+        started(MachineFaults::start(&mut command, &config, own_pid(), report), &command);
+    let pipes = program.stdio.zip(child.stdin.take().zip(child.stdout.take()));
+    let bridge = pipes.map(|(address, (stdin, stdout))| Bridge::start(address, stdin, stdout));
+    let bridge = bridge.transpose().map_err(doing("starting a thread"))?;
+    let child = Pid::from_child(&child);
+    thread("ready", move || {
+        let ready = program.ready.inspect(|ready| ready.wait(&output, &start));
+        if let Some(Err(error)) = bridge.map(Bridge::listen) {
+            log!("the program is ended, since its clients cannot connect: {error}");
+            report(&Report::LostControl);
+            end_tree();
+        }
+        if ready.is_some() {
+            report(&Report::Ready);
+        }
+    })?;
     thread("watcher", move || end_like(watch(child)))?;
     for order in orders {
         if let Order::Signal { signal, .. } = order
@@ -326,6 +341,7 @@ impl NodeContext<'_> {
             dir: self.dir(),
             syncs: false,
             ready: self.ready(),
+            stdio: self.uses_stdio().then(|| self.stdio_address()),
         })
     }
 }

@@ -90,7 +90,8 @@ fn placeholders_stand_for_the_node_and_its_peers() {
     assert_eq!(command.join(" "), expected);
     let ready = supervised(&program, 3, true).ready.unwrap();
     assert_eq!(ready, Ready::Http("http://127.7.9.3:8000/health".to_owned()));
-    assert_eq!((program.nodes, program.durable, program.timeout), (3, true, Duration::from_secs(1)));
+    assert!(matches!(program.durable, Durable::Yes));
+    assert_eq!((program.nodes, program.timeout), (3, Duration::from_secs(1)));
 }
 
 #[test]

@@ -2,13 +2,22 @@
 
 use std::sync::Arc;
 
-use rashomon_core::{Disruption, FaultKind, NodeId, Roles, Target, Value};
+use rashomon_core::{DataLoss, Disruption, FaultKind, NodeId, Roles, Target, Value};
 use rashomon_live::FabricKind;
-use rashomon_live::program::{PlanDefault, Program};
+use rashomon_live::program::{Durable, PlanDefault, Program};
 use serde_json::json;
 
-use super::{Environment, Faults, Nemesis, PlanError, PlanFile, overlay, parse_kinds, plain};
+use super::{Environment, Faults, Nemesis, Plan, PlanError, PlanFile, overlay, parse_kinds, plain};
 use crate::{System, registry};
+
+impl Plan {
+    /// Whether the system file allows a fault of this plan to lose acknowledged writes.
+    pub(crate) fn may_lose_writes(&self) -> bool {
+        self.system.kind.program().is_some_and(|program| matches!(program.durable, Durable::ProcessCrash(_)))
+            && (!self.scenarios.is_empty()
+                || self.kinds().iter().any(|kind| kind.spec().destroys == DataLoss::Unsynced))
+    }
+}
 
 /// The system of that name, or the program that this file describes.
 pub(super) fn find_system(

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rashomon_core::{AnyProbe, FaultKind, Recovery, SystemInfo, Tolerance};
-use rashomon_live::program::{Folder, Program, ProgramError, Selection, WorkloadRequests};
+use rashomon_live::program::{Durable, Folder, Program, ProgramError, Selection, WorkloadRequests};
 
 use super::{files, systems, workloads};
-use crate::{System, SystemKind};
+use crate::{System, SystemKind, check};
 
 /// The names of the programs with bundled system files.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
@@ -71,6 +71,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
     } else {
         Program::parse(&folder_of(path), &format!("{path}.toml"), &selection, &requests)
     }?;
+    check_process_crash(&program)?;
     let program = Arc::new(program);
     let wrong = |reason: String| ProgramError { origin: file.to_owned(), line: None, reason };
     let name = program.name.as_str();
@@ -91,7 +92,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         roles,
         // Nodes that the harness does not start support only custom faults.
         extra_faults: if program.capabilities().supervised { Vec::new() } else { program.custom_faults() },
-        durable: program.durable,
+        durable: !matches!(program.durable, Durable::No),
         isolation: program.isolation.clone(),
         settle: program.settle,
         recovery: Recovery {
@@ -109,6 +110,27 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         }),
         ..System::new(kind, &SystemInfo::DEFAULT)
     })
+}
+
+/// Refuses `durable = "process-crash"` with a workload whose checks would report the allowed losses.
+fn check_process_crash(program: &Program) -> Result<(), ProgramError> {
+    let Durable::ProcessCrash(place) = &program.durable else { return Ok(()) };
+    let supported: Vec<&str> = workloads()
+        .iter()
+        .filter(|info| check::allowing_rollbacks(info.checkers, 1).is_some())
+        .map(|info| info.name)
+        .collect();
+    let is_supported = |name: &String| match program.custom_workloads.iter().find(|own| own.name == *name) {
+        Some(own) => own.model.is_none(),
+        None => supported.contains(&name.as_str()),
+    };
+    let Some(name) = program.workloads.iter().find(|name| !is_supported(name)) else { return Ok(()) };
+    let reason = format!(
+        "`durable`: the workload `{name}` cannot be checked if a power failure may lose writes. Use {}, or \
+         your own workload with a `check` and no `model`",
+        supported.join(", ")
+    );
+    Err(ProgramError { reason, ..place.clone() })
 }
 
 #[cfg(test)]

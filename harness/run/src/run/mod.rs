@@ -220,7 +220,9 @@ impl Subject {
         Subject {
             invariants,
             clients,
-            checkers: workload.checkers,
+            checkers: check::allowing_rollbacks(workload.checkers, plan.nodes)
+                .filter(|_| plan.may_lose_writes())
+                .unwrap_or(workload.checkers),
             availability: None,
             rules: None,
             repeats: 0,

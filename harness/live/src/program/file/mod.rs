@@ -13,7 +13,7 @@ use rashomon_adapters::ClientProtocol;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::unknown;
 
-use super::definition::{PlanDefault, Program, WorkloadRequests};
+use super::definition::{Durable, PlanDefault, Program, WorkloadRequests};
 use super::installation::Installation;
 use super::templates;
 use commands::{CommandTemplate, CustomFault};
@@ -125,7 +125,7 @@ fn parse_variant(
         nodes: roles.iter().map(|role| role.count).sum(),
         workloads: workloads.iter().map(|workload| workload.name.to_owned()).collect(),
         custom_workloads: custom,
-        durable: file.read("durable", Field::flag)?.unwrap_or(true),
+        durable: file.read("durable", durable)?.unwrap_or(Durable::Yes),
         isolation: file.read("isolation", Field::text)?.or(former_isolation),
         settle: settle.unwrap_or_default(),
         recovery_timeout: file.read("recovery-timeout", Field::duration)?,
@@ -153,6 +153,17 @@ fn parse_variant(
     let upgrade = file.take("upgrade-to");
     file.end(&[])?;
     Ok((program, upgrade))
+}
+
+fn durable(field: &Field) -> Result<Durable, ProgramError> {
+    match field.flag() {
+        Ok(true) => Ok(Durable::Yes),
+        Ok(false) => Ok(Durable::No),
+        Err(_) if field.text().is_ok_and(|text| text == "process-crash") => {
+            Ok(Durable::ProcessCrash(field.error("")))
+        }
+        Err(_) => Err(field.error("it must be true, false or \"process-crash\"")),
+    }
 }
 
 /// A string that appears in results.

@@ -75,6 +75,9 @@ pub(super) fn read(
         if !role.clients && role.serves.is_some() {
             return Err(field.error("it has both `serves` and `clients = false`"));
         }
+        if role.clients && matches!(client, ClientProtocol::Stdio) && role.launch.process().is_none() {
+            return Err(field.error("[client.stdio] needs nodes that the harness starts, not `hosts`"));
+        }
         sum += role.count;
         if sum > MAX_NODES {
             return Err(field.error(format!("the roles have more than {MAX_NODES} nodes")));

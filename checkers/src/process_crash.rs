@@ -1,0 +1,217 @@
+//! Registers that survive the crash of a process, but may lose writes in a power failure.
+//!
+//! A power failure may *roll back* each register to any earlier value. The first operation that finds that
+//! value is treated as a write of it. With these writes, the history must be linearizable. So a loss at any
+//! other time is a violation, and so is a value that was never written.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use rashomon_core::history::Pair;
+use rashomon_core::{History, Kind, Op, Process, Validity, Value, Verdict};
+
+use crate::anomalies::completed;
+use crate::describe::returned;
+use crate::linearizable::models::{Register, RegisterAction};
+use crate::linearizable::{DataType, Effect, Linearizable};
+use crate::{Budget, Checker, ValueId};
+
+/// The events of the nemesis at which a node loses what it has not synced.
+const POWER_FAILURES: [&str; 2] = ["start-power-off", "stop-fsync-error"];
+
+/// Checks that registers are linearizable, apart from rollbacks in power failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProcessCrash {
+    /// One node. The first read or write after a power failure decides the value of a register.
+    Single,
+    /// Several nodes. Some may still have a lost value, so only a new write decides.
+    Replicated,
+}
+
+impl Checker for ProcessCrash {
+    fn name(&self) -> &'static str {
+        match self {
+            ProcessCrash::Single => "process-crash-register",
+            ProcessCrash::Replicated => "process-crash-replicas",
+        }
+    }
+
+    fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
+        let is_failure = |op: &&Op| op.process == Process::Nemesis && POWER_FAILURES.contains(&op.f.as_str());
+        let failures: Vec<u64> = history.ops().iter().filter(is_failure).map(|op| op.index).collect();
+        let mut keys = BTreeMap::<_, Vec<Pair<'_>>>::new();
+        for pair in history.pairs().filter(|pair| pair.outcome() != Kind::Fail) {
+            keys.entry(&pair.invoke.key).or_default().push(pair);
+        }
+        let rollbacks: BTreeSet<u64> = keys.values().flat_map(|ops| self.rollbacks(ops, &failures)).collect();
+        let count = rollbacks.len();
+        let model = WithRollbacks { register: Register::cas(), rollbacks: Arc::new(rollbacks) };
+        let mut verdict = Linearizable::named(self.name(), model).check(history, budget);
+        if verdict.valid == Validity::Valid && count > 0 {
+            verdict.summary = format!(
+                "{}; {count} of them could find any value from before a power failure",
+                verdict.summary
+            );
+        }
+        verdict
+    }
+}
+
+impl ProcessCrash {
+    /// The invocations of the operations on one key that may be the first to find a rollback.
+    fn rollbacks(self, ops: &[Pair<'_>], failures: &[u64]) -> Vec<u64> {
+        let failure_before = |index| failures[..failures.partition_point(|at| *at < index)].last().copied();
+        // When each value was first written, and when the value after each power failure was decided.
+        let (mut first_written, mut decided) = (BTreeMap::new(), BTreeMap::new());
+        for pair in ops.iter().filter(|pair| !is_mismatch(pair)) {
+            let written = match pair.invoke.f.as_str() {
+                "write" => Some(&pair.invoke.value),
+                "cas" => Some(&pair.invoke.value[1]),
+                _ => None,
+            };
+            if let Some(value) = written {
+                first_written.entry(value.to_string()).or_insert(pair.invoke.index);
+            }
+            if pair.outcome() == Kind::Ok
+                && (written.is_some() || self == ProcessCrash::Single)
+                && let Some(failure) = failure_before(pair.invoke.index)
+            {
+                let at = decided.entry(failure).or_insert(u64::MAX);
+                *at = completed(pair).min(*at);
+            }
+        }
+        let may_find_rollback = |pair: &&Pair<'_>| {
+            let found = match pair.invoke.f.as_str() {
+                "read" => returned(pair),
+                "cas" => Some(&pair.invoke.value[0]),
+                _ => None,
+            };
+            let end = if pair.outcome() == Kind::Ok { completed(pair) } else { u64::MAX };
+            let (Some(found), Some(failure)) = (found, failure_before(end)) else { return false };
+            decided.get(&failure).is_none_or(|at| pair.invoke.index < *at)
+                && (found.is_null() || first_written.get(&found.to_string()).is_some_and(|at| *at < failure))
+        };
+        ops.iter().filter(may_find_rollback).map(|pair| pair.invoke.index).collect()
+    }
+}
+
+fn is_mismatch(pair: &Pair<'_>) -> bool {
+    pair.invoke.f == "cas" && returned(pair) == Some(&Value::Bool(false))
+}
+
+/// A register on which some operations do not depend on the previous value.
+#[derive(Clone)]
+struct WithRollbacks {
+    register: Register,
+    /// The invocations of these operations.
+    rollbacks: Arc<BTreeSet<u64>>,
+}
+
+impl DataType for WithRollbacks {
+    type State = ValueId;
+    type Action = RegisterAction;
+
+    fn name(&self) -> &'static str {
+        self.register.name()
+    }
+
+    fn initial(&self) -> ValueId {
+        self.register.initial()
+    }
+
+    fn action(&mut self, pair: &Pair<'_>) -> Result<Option<RegisterAction>, String> {
+        use RegisterAction::{Cas, FailedCas, Read, Write};
+        Ok(match self.register.action(pair)? {
+            action if !self.rollbacks.contains(&pair.invoke.index) => action,
+            Some(Read(value) | Write(value) | Cas(_, value)) => Some(Write(value)),
+            Some(FailedCas(_)) | None => None,
+        })
+    }
+
+    fn step(&self, state: &ValueId, action: &RegisterAction) -> Option<ValueId> {
+        self.register.step(state, action)
+    }
+
+    fn effect(&self, action: &RegisterAction) -> Effect<ValueId> {
+        self.register.effect(action)
+    }
+
+    fn state_number(&self, state: &ValueId) -> Option<u32> {
+        self.register.state_number(state)
+    }
+
+    fn show(&self, state: &ValueId) -> Value {
+        self.register.show(state)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Checks steps that follow each other. A step is a fault, `F VALUE [RESULT]`, or an event in full.
+    fn anomaly(checker: ProcessCrash, steps: &str) -> String {
+        let lines = steps.split("; ").map(|step| match step.split(' ').collect::<Vec<_>>()[..] {
+            [fault] => format!("nemesis info start-{fault}\nnemesis info stop-{fault}\n"),
+            [f, value] => format!("0 invoke {f} {value}\n0 ok {f} {value}\n"),
+            [f, value, result] => format!("0 invoke {f} {value}\n0 ok {f} {result}\n"),
+            _ => format!("{step}\n"),
+        });
+        let verdict =
+            checker.check(&crate::notation::history(&lines.collect::<String>()), &Budget::unlimited());
+        assert_ne!(verdict.valid, Validity::Unknown, "{steps}: {}", verdict.summary);
+        verdict.anomalies.first().map(|anomaly| anomaly.name.clone()).unwrap_or_default()
+    }
+
+    #[test]
+    fn only_a_power_failure_may_lose_a_write() {
+        for (expected, steps) in [
+            ("", "write 1; write 2; read 2; power-off; read 1; read 1; fsync-error; read null"),
+            ("", "write 1; write 2; power-off; cas [2,3] false; cas [1,4]; read 4"),
+            ("", "write 1; write 2; power-off; 1 invoke cas [1,3]; 1 info cas [1,3]; read 3"),
+            ("", "write 1; 1 invoke write 2; power-off; 1 ok write 2; read 1"),
+            ("", "write 1; 1 invoke read null; power-off; 1 ok read null; read null"),
+            ("lost-write", "write 1; power-off; write 2; kill; read 1"),
+            ("lost-write", "write 1; kill; read null; power-off"),
+            ("garbage-read", "write 1; power-off; read 7"),
+            ("future-read", "write 1; power-off; read 2; write 2"),
+            ("dirty-read", "write 1; 1 invoke write 2; 1 fail write 2; power-off; read 2"),
+        ] {
+            for checker in [ProcessCrash::Single, ProcessCrash::Replicated] {
+                assert_eq!(anomaly(checker, steps), expected, "{steps}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_replicas_may_show_a_loss_late() {
+        let steps = "write 1; power-off; read 1; kill; read null";
+        assert_ne!(anomaly(ProcessCrash::Single, steps), "");
+        assert_eq!(anomaly(ProcessCrash::Replicated, steps), "");
+    }
+
+    proptest! {
+        #[test]
+        fn it_agrees_with_the_set_of_possible_values(steps in prop::collection::vec((0..3, 0..4), 0..10)) {
+            let (mut text, mut last, mut possible) = (vec!["write 0".to_owned()], 0, vec![0]);
+            let mut is_valid = true;
+            for (kind, value) in steps {
+                if kind == 0 {
+                    last += 1;
+                    possible = vec![last];
+                    text.push(format!("write {last}"));
+                } else if kind == 1 {
+                    possible = (0..=last).collect();
+                    text.push("power-off".to_owned());
+                } else {
+                    is_valid &= possible.contains(&value);
+                    possible = vec![value];
+                    text.push(format!("read {value}"));
+                }
+            }
+            prop_assert_eq!(anomaly(ProcessCrash::Single, &text.join("; ")).is_empty(), is_valid);
+        }
+    }
+}

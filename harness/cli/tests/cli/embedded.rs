@@ -1,0 +1,32 @@
+//! Nodes that read requests on standard input, and `durable = "process-crash"`.
+
+use crate::support::{self, Ended, store};
+
+const PLAN: &str = r#"{"version": 1, "system": "store.toml", "time-limit": "3s", "nemesis": {"script": [
+    {"on": {"probe": "ack"}, "after": "1s", "do": {"fault": "kill", "target": "all"}, "for": "300ms"}]}}"#;
+
+/// Tests a node that runs the shell command `first` at each start.
+fn test(workload: &str, first: &str) -> Ended {
+    let overrides = format!(
+        r#"workloads = ["{workload}"]
+        durable = "process-crash"
+        node.command = "sh -c 'cd {{dir}}; {first}; echo opened; exec test-store correct lines'"
+        node.ready = {{ log = "^opened" }}
+        [client.stdio]"#
+    );
+    store::run(&mut support::command(&store::folder(&overrides, PLAN), "test --plan plan.json --seed 1"))
+        .ended
+}
+
+#[test]
+fn a_node_serves_on_standard_input_and_a_kill_may_lose_nothing() {
+    test("many-registers", "true").exits(0);
+    test("many-registers", "rm -f key-*").exits(1).prints("linearizable-register");
+}
+
+#[test]
+fn a_workload_that_cannot_allow_losses_is_refused() {
+    for workload in ["set", "custom"] {
+        test(workload, "true").exits(254).logs("store.toml:4").logs("Use register, read-write");
+    }
+}
