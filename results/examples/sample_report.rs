@@ -6,7 +6,8 @@ mod sample;
 
 use std::time::Duration;
 
-use rashomon_results::report::{NodeLog, Parts, render_parts};
+use rashomon_results::logs::{LogLine, NodeLog};
+use rashomon_results::report::{Parts, render_parts};
 use sample::{Wanted, sample};
 
 fn main() -> std::io::Result<()> {
@@ -15,7 +16,7 @@ fn main() -> std::io::Result<()> {
     let busy = |seconds| Wanted { rate: 400, length: Duration::from_secs(seconds), ..Wanted::default() };
     let wanted = arguments.next().and_then(|seconds| seconds.parse().ok()).map_or_else(Wanted::default, busy);
     let sample = sample(wanted);
-    let last = vec!["thread 'main' panicked at src/log.rs:212:".into(), "log index 88 out of order".into()];
+    let lines = vec![LogLine { text: "log index 88 out of order".into(), ..LogLine::default() }];
     let page = render_parts(&Parts {
         title: "raft-20261120T153324Z",
         plan: Some(&sample.plan),
@@ -27,7 +28,7 @@ fn main() -> std::io::Result<()> {
         trace: None,
         shrunk: None,
         verdict: Some(&sample.verdict),
-        logs: &[NodeLog { node: "n3".into(), last, panicked: true, files: vec![] }],
+        logs: &[NodeLog { node: "n3".into(), lines, files: vec![] }],
         files: &["history.jsonl".into(), "schedule.jsonl".into(), "messages.jsonl.gz".into()],
         missing: &[],
     });

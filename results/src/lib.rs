@@ -17,6 +17,8 @@ pub mod comparison;
 mod describe;
 pub mod disruption;
 mod faults;
+mod headline;
+pub mod logs;
 pub mod measurement;
 mod plan;
 pub mod untested;
@@ -28,6 +30,7 @@ pub mod report;
 pub mod terminal;
 
 pub use describe::counted;
+pub use headline::headline;
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, LinkReport, Network, NodeReport, RunFolder, Schedule, ScheduleEntry,

@@ -68,7 +68,7 @@ fn result(case: &Case) -> String {
 }
 
 /// Escapes text for a table cell.
-fn text(text: &str) -> String {
+pub(crate) fn text(text: &str) -> String {
     let mut out = String::new();
     for next in describe::clean(text, 1000).chars() {
         match next {

@@ -129,7 +129,10 @@ fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<St
     let cases =
         run.verdict["cases"].as_array().with_context(|| format!("exploring {system} gave no verdict"))?;
     let summary = cases.last().and_then(|case| case["summary"].as_str()).filter(|_| run.exit == 1);
-    Ok(match summary.and_then(|summary| summary.split([' ', ',', ':']).next()) {
+    // The summary of a safety violation begins with the name of its anomaly. Other summaries are sentences.
+    let ends: &[char] =
+        if summary.is_some_and(|text| text.contains(", found by")) { &[' ', ','] } else { &[':', ';'] };
+    Ok(match summary.and_then(|summary| summary.split(ends).next()) {
         Some(anomaly) => format!("{anomaly} after {} s, in run {}", run.wall.as_secs(), cases.len()),
         None => format!("**missed** in {budget}"),
     })

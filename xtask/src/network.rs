@@ -126,7 +126,7 @@ fn five_on_veth() -> Result<Duration> {
 
 /// The time since `begun`, from the last line that `date +%s%N` printed.
 fn since(begun: SystemTime, text: &str) -> Result<Duration> {
-    let time = text.lines().rev().find_map(|line| line.trim().parse().ok());
+    let time = text.lines().rev().find_map(|line| line.split_whitespace().last()?.parse().ok());
     let nanos = time.with_context(|| format!("no time is in {text:?}"))?;
     Ok((SystemTime::UNIX_EPOCH + Duration::from_nanos(nanos)).duration_since(begun)?)
 }
@@ -161,7 +161,7 @@ fn on_veth() -> Result<Measurements> {
 }
 
 fn parse(text: &str) -> Result<Measurements> {
-    let line = text.lines().find_map(|line| line.strip_prefix("round trip "));
+    let line = text.lines().find_map(|line| Some(line.split_once("round trip ")?.1));
     let numbers: Vec<f64> =
         line.unwrap_or_default().split(' ').filter_map(|number| number.parse().ok()).collect();
     let [nanos, rate, megabytes] = numbers[..] else { bail!("nothing was measured: {text}") };

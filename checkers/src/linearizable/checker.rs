@@ -6,7 +6,7 @@ use rashomon_core::{Anomaly, History, HistoryError, Verdict};
 use serde_json::json;
 
 use super::details::{context, details, longest_order};
-use super::explain::explain;
+use super::explain::{explain, two_holders};
 use super::key_history::KeyHistory;
 use super::minimal_core::{self, Core};
 use super::recording::Recording;
@@ -28,7 +28,7 @@ const NAMED: usize = 8;
 /// - *Invalid*: one key has no order. Two searches with different fingerprints confirmed that, or a monitor
 ///   and a search. The anomaly's events are a minimal core: no order explains them, even if all other
 ///   operations may take effect at any time or never. Its reason names them, and its details contain what a
-///   diagram needs.
+///   diagram needs. A lock with two holders is shown by their two acquires instead.
 /// - *Unknown*: the budget ran out, the model does not support an operation, or no operation succeeded.
 #[derive(Clone, Debug)]
 pub struct Linearizable<M> {
@@ -239,6 +239,9 @@ fn prefix(key: Option<&str>) -> String {
 }
 
 fn anomaly(archive: &dyn Archive, history: &mut KeyHistory, core: &Core) -> Result<Anomaly, HistoryError> {
+    if let Some(anomaly) = two_holders(archive, history)? {
+        return Ok(anomaly);
+    }
     let attempt = longest_order(history, core);
     let candidates = attempt.candidates.iter().map(|op| *op as usize);
     let ops = core.ops.iter().copied().chain(context(history, core)).chain(candidates);

@@ -143,6 +143,11 @@ pub trait DataType: Clone + Send + Sync + 'static {
         None
     }
 
+    /// What the action does to a lock, if the object is one. Only explanations use this.
+    fn lock_op(&self, _action: &Self::Action) -> Option<LockOp> {
+        None
+    }
+
     /// Whether a violation is reduced to a minimal core. Without known effects, that tries every update in
     /// every state.
     fn reduces_cores(&self) -> bool {
@@ -238,4 +243,13 @@ impl CollectionOp {
             | CollectionOp::Unsupported => None,
         }
     }
+}
+
+/// An operation on a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockOp {
+    /// This owner takes the lock.
+    Acquire(u64),
+    /// This owner frees the lock.
+    Release(u64),
 }

@@ -37,6 +37,6 @@ mod checker;
 
 pub use checker::Linearizable;
 pub(crate) use checker::says_nothing;
-pub use data_type::{CollectionOp, DataType, Effect, ObjectType};
+pub use data_type::{CollectionOp, DataType, Effect, LockOp, ObjectType};
 pub(crate) use key_history::{KeyHistory, NEVER};
 pub(crate) use recording::key_histories;

@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::recording::Recording;
 use super::states::StateTable;
-use crate::linearizable::{CollectionOp, DataType, Effect, ObjectType};
+use crate::linearizable::{CollectionOp, DataType, Effect, LockOp, ObjectType};
 use crate::values::ValueId;
 
 /// The actions and the states of one key. Action `i` belongs to operation `i` on the key.
@@ -45,6 +45,9 @@ pub(crate) trait Object: Send + Sync {
 
     /// See [`DataType::collection_op`].
     fn collection_op(&self, action: usize) -> CollectionOp;
+
+    /// See [`DataType::lock_op`].
+    fn lock_op(&self, action: usize) -> Option<LockOp>;
 
     /// See [`DataType::elements`].
     fn elements(&self, action: usize) -> &[ValueId];
@@ -102,6 +105,10 @@ impl<M: DataType> Object for ModelObject<M> {
 
     fn reachable(&self, from: u32, to: u32) -> bool {
         self.model().reachable(self.states.get(from), self.states.get(to))
+    }
+
+    fn lock_op(&self, action: usize) -> Option<LockOp> {
+        self.model().lock_op(self.action(action))
     }
 
     fn state_count(&self) -> usize {

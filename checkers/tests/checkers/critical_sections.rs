@@ -251,8 +251,8 @@ fn a_mutex_has_one_owner() {
     let verdict = Linearizable::new(Mutex::plain()).check(&twice, &Budget::unlimited());
     assert_eq!(
         verdict.anomalies[0].because,
-        "acquire (op 0) and acquire (op 2) both replaced the value \"free\", which was present only once: one of the \
-         updates was lost"
+        "acquire (op 0) by process 0 and acquire (op 2) by process 1 both took the lock, and neither holder had \
+         begun to release it"
     );
 }
 
@@ -267,4 +267,22 @@ fn the_tokens_of_a_lock_increase() {
     assert_eq!(again(9), Validity::Valid);
     assert_eq!(again(3), Validity::Invalid);
     assert_eq!(again(2), Validity::Invalid);
+}
+
+#[test]
+fn two_holders_are_shown_as_two_acquires() {
+    let first = "3 invoke acquire\n3 ok acquire 1\n3 invoke release\n";
+    let both = "3 ok release\n1 invoke acquire\n2 invoke acquire\n2 ok acquire 2\n1 ok acquire 3\n2 invoke release\n2 ok release";
+    let anomaly = |model, rest: &str| {
+        Linearizable::new(model)
+            .check(&history(&format!("{first}{rest}")), &Budget::unlimited())
+            .anomalies
+            .remove(0)
+    };
+    for model in [Mutex::plain(), Mutex::fenced(), Mutex::plain().without_owner()] {
+        let found = anomaly(model, both);
+        assert_eq!((found.name.as_str(), found.events), ("two-holders", vec![4, 5, 6, 7]));
+    }
+    let same_token = "3 info release\n1 invoke acquire\n1 ok acquire 1";
+    assert_eq!(anomaly(Mutex::fenced(), same_token).name, "nonlinearizable");
 }

@@ -97,6 +97,26 @@ pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
             .iter()
             .map(|op| op["invoke"].as_u64().expect("an index"))
             .collect();
+        if anomaly.name == "two-holders" {
+            // These two acquires are not a core: the proof also needs the earlier acquires, and the times of
+            // releases.
+            let is_acquire = |op: &&Op| op.kind == Kind::Ok && op.f == "acquire";
+            prop_assert_eq!(
+                anomaly.events.iter().filter_map(|index| history.op(*index)).filter(is_acquire).count(),
+                2
+            );
+            let needed = history.pairs().filter(|pair| {
+                pair.invoke.f == "release" || pair.completion.is_some_and(|op| op.index <= anomaly.events[3])
+            });
+            let needed: Vec<u64> = needed.map(|pair| pair.invoke.index).collect();
+            prop_assert!(
+                !has_order(model.clone(), history, Some(&needed)),
+                "{:?}\n{}",
+                anomaly,
+                text(history)
+            );
+            continue;
+        }
         prop_assert_eq!(&anomaly.details["minimal"], &json!(true));
         prop_assert!(!anomaly.because.is_empty());
         let has_order_with = |keep: &[u64]| has_order(model.clone(), history, Some(keep));

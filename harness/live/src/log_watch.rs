@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use rashomon_core::{NodeId, ProbeRecord, Value};
+use rashomon_core::{NodeId, ProbeRecord, Time, Value};
 use regex_lite::Regex;
 
 use crate::notice::{Notice, beginning};
@@ -30,12 +30,15 @@ const EXCERPT: usize = 8;
 pub struct LogMatches {
     /// The number of matching lines.
     pub count: u64,
+    /// When the first matching line arrived.
+    pub at: Option<Time>,
     /// The first matching line, and a few lines after it.
     pub excerpt: Vec<String>,
 }
 
 impl LogMatches {
-    fn observe(&mut self, line: &str, matches: bool) {
+    fn observe(&mut self, now: Time, line: &str, matches: bool) {
+        self.at = self.at.or(matches.then_some(now));
         self.count += u64::from(matches);
         if self.count > 0 && self.excerpt.len() < EXCERPT {
             self.excerpt.push(beginning(line.as_bytes()));
@@ -96,12 +99,12 @@ impl LogWatch {
         self.events.iter().filter_map(event).chain(leads).collect()
     }
 
-    pub(crate) fn observe(&self, line: &str) {
+    pub(crate) fn observe(&self, now: Time, line: &str) {
         let is_fatal = self.fatal.as_ref().is_some_and(|fatal| fatal.is_match(line));
         let is_suspicious = !is_fatal && REPORTS.iter().any(|report| line.contains(report));
         let mut findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
-        findings.fatal.observe(line, is_fatal);
-        findings.suspicious.observe(line, is_suspicious);
+        findings.fatal.observe(now, line, is_fatal);
+        findings.suspicious.observe(now, line, is_suspicious);
     }
 
     /// Updates the SDK findings.
@@ -131,7 +134,7 @@ mod tests {
             "thread 'main' panicked at src/main.rs:2:5:",
             "PANIC: could not locate a valid checkpoint record",
         ] {
-            watch.observe(line);
+            watch.observe(Time::ZERO, line);
         }
         let LogFindings { fatal, suspicious, .. } = watch.findings();
         assert_eq!((fatal.count, suspicious.count), (1, 5));

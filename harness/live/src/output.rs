@@ -1,4 +1,7 @@
 //! Reads the standard output and standard error of the nodes, and keeps both in log files.
+//!
+//! Each line of text begins with the run's time at which it arrived: `[   4.123456] text`. Logs of JSON lines
+//! are kept as they are.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -12,6 +15,7 @@ use std::time::Duration;
 use rashomon_adapters::secrets;
 use rashomon_core::NodeId;
 
+use crate::clock::Clock;
 use crate::control::MAX_LINE;
 use crate::notice::{Notice, Notices, OutputLine, beginning};
 
@@ -44,7 +48,7 @@ impl PipeReader {
         notices: Notices,
     ) -> io::Result<PipeReader> {
         let mut invalid = 0;
-        PipeReader::start(pipe, log, false, move |lines, _| {
+        PipeReader::start(pipe, LogFile::append(log, None)?, false, move |lines, _| {
             for line in lines {
                 let line = OutputLine::parse(line);
                 if matches!(line, OutputLine::Invalid(_)) {
@@ -60,18 +64,23 @@ impl PipeReader {
     }
 
     /// Reads standard error. Every line is kept in `log`, and the last ones in memory.
-    pub(crate) fn stderr(pipe: impl Read + Send + 'static, log: &Path) -> io::Result<PipeReader> {
-        PipeReader::watched(pipe, log, |_| {})
+    pub(crate) fn stderr(
+        pipe: impl Read + Send + 'static,
+        log: &Path,
+        clock: Clock,
+    ) -> io::Result<PipeReader> {
+        PipeReader::watched(pipe, log, Some(clock), |_| {})
     }
 
-    /// Like `stderr`, but also passes each line to `watch`.
+    /// Like `stderr`, but also passes each line to `watch`. Without a clock, lines get no time.
     pub(crate) fn watched(
         pipe: impl Read + Send + 'static,
         log: &Path,
+        clock: Option<Clock>,
         watch: impl Fn(&str) + Send + 'static,
     ) -> io::Result<PipeReader> {
         let mut indented = 0;
-        PipeReader::start(pipe, log, true, move |lines, last| {
+        PipeReader::start(pipe, LogFile::append(log, clock)?, true, move |lines, last| {
             for line in lines {
                 watch(&String::from_utf8_lossy(line));
                 let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -91,11 +100,10 @@ impl PipeReader {
 
     fn start(
         mut pipe: impl Read + Send + 'static,
-        log: &Path,
+        mut file: LogFile,
         takes_partial_line: bool,
         mut take: impl FnMut(&[&[u8]], &Mutex<VecDeque<String>>) + Send + 'static,
     ) -> io::Result<PipeReader> {
-        let mut file = LogFile::append(log)?;
         let last_lines = Arc::new(Mutex::new(VecDeque::new()));
         let shared = Arc::clone(&last_lines);
         let (ending, ended) = channel();
@@ -126,6 +134,10 @@ impl PipeReader {
                 }
                 if has_secrets && !lines.partial.is_empty() {
                     file.write_redacted(&[&lines.partial]);
+                }
+                // The next process appends to the same file.
+                if file.is_in_line {
+                    file.write(b"\n");
                 }
                 if takes_partial_line {
                     lines.end(|rest| take(rest, &shared));
@@ -198,26 +210,49 @@ impl LineSplitter {
     }
 }
 
+/// A line of a log file without its time.
+pub(crate) fn without_time(line: &str) -> &str {
+    let is_time = |stamp: &str| stamp.trim_start().parse::<f64>().is_ok();
+    let parts = line.strip_prefix('[').and_then(|rest| rest.split_once("] "));
+    parts.filter(|(stamp, _)| is_time(stamp)).map_or(line, |(_, text)| text)
+}
+
 /// A log file with a maximum size.
 #[derive(Debug)]
-struct LogFile {
+pub(crate) struct LogFile {
     file: File,
     room: u64,
     full: bool,
+    clock: Option<Clock>,
+    /// Whether the last line has a time and no end yet.
+    is_in_line: bool,
 }
 
 impl LogFile {
-    fn append(path: &Path) -> io::Result<LogFile> {
+    pub(crate) fn append(path: &Path, clock: Option<Clock>) -> io::Result<LogFile> {
         let file = File::options().append(true).create(true).open(path)?;
         let room = MAX_LOG.saturating_sub(file.metadata()?.len());
-        Ok(LogFile { file, room, full: false })
+        Ok(LogFile { file, room, full: false, clock, is_in_line: false })
     }
 
     fn write_redacted(&mut self, lines: &[&[u8]]) {
         self.write((secrets::redact(&String::from_utf8_lossy(&lines.join(&b'\n'))) + "\n").as_bytes());
     }
 
-    fn write(&mut self, bytes: &[u8]) {
+    pub(crate) fn write(&mut self, bytes: &[u8]) {
+        let Some(clock) = self.clock.filter(|_| !self.full) else { return self.write_raw(bytes) };
+        let (stamp, mut stamped) = (format!("[{:11.6}] ", clock.now().as_secs_f64()), Vec::new());
+        for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+            if !self.is_in_line {
+                stamped.extend_from_slice(stamp.as_bytes());
+            }
+            stamped.extend_from_slice(line);
+            self.is_in_line = !line.ends_with(b"\n");
+        }
+        self.write_raw(&stamped);
+    }
+
+    fn write_raw(&mut self, bytes: &[u8]) {
         if self.full {
             return;
         }
@@ -281,10 +316,13 @@ mod tests {
         let log = dir.path().join("stderr.log");
         let lines: Vec<String> = (0..30).map(|number| format!("line {number}")).collect();
         let text = lines.join("\n");
-        let reader = PipeReader::stderr(io::Cursor::new(text.clone()), &log).unwrap();
+        let chunks = io::Cursor::new(text[..10].to_owned()).chain(io::Cursor::new(text[10..].to_owned()));
+        let reader = PipeReader::stderr(chunks, &log, Clock::starting_now()).unwrap();
         let last = reader.last_lines(Duration::from_mins(1));
         assert_eq!((last.len(), last[LAST_LINES - 1].as_str()), (LAST_LINES, "line 29"));
         reader.into_thread().join().unwrap();
-        assert_eq!(std::fs::read_to_string(&log).unwrap(), text);
+        let logged = std::fs::read_to_string(&log).unwrap();
+        assert!(logged.ends_with('\n') && logged.lines().all(|line| line.starts_with('[')), "{logged}");
+        assert_eq!(logged.lines().map(without_time).collect::<Vec<_>>(), lines);
     }
 }

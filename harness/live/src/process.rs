@@ -62,7 +62,7 @@ impl StartRequest<'_> {
         let owner = program.command.account.as_ref().map(|account| account.uid);
         let (tail, running) =
             Tail::create(self.dir.join(sdk::file_name(self.incarnation)), owner, watch.clone())?;
-        let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), move |line| {
+        let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), None, move |line| {
             for notice in watch.sdk(|findings| findings.observe(clock.now(), node, line)) {
                 // If the world has ended, the findings still record the violation.
                 let _ = notices.blocking_send(notice);
@@ -95,13 +95,13 @@ impl NodeProcess {
         launch: &StartRequest<'_>,
         notices: Notices,
     ) -> io::Result<NodeProcess> {
-        let StartRequest { executable, system, node, incarnation, dir, program, watch, .. } = *launch;
+        let StartRequest { executable, system, node, incarnation, dir, program, watch, clock } = *launch;
         let sdk = program.map(|program| launch.follow_sdk(program, notices.clone())).transpose()?;
         let (watch, events) = (watch.clone(), notices.clone());
         // The supervisor prints the command, which may contain the very pattern that is watched for.
         let watch = move |line: &str| {
             if !line.starts_with(SUPERVISOR_PREFIX) {
-                watch.observe(line);
+                watch.observe(clock.now(), line);
                 for notice in watch.notices(node, incarnation, line) {
                     let _ = events.blocking_send(notice);
                 }
@@ -131,7 +131,7 @@ impl NodeProcess {
             watcher,
             stdin,
             stdout: PipeReader::stdout(stdout, &dir.join("stdout.log"), node, incarnation, notices)?,
-            stderr: PipeReader::watched(stderr, &dir.join("stderr.log"), watch)?,
+            stderr: PipeReader::watched(stderr, &dir.join("stderr.log"), Some(clock), watch)?,
             child,
         })
     }

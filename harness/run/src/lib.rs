@@ -17,6 +17,7 @@ pub mod progress;
 pub mod registry;
 pub mod regression;
 mod replay;
+pub mod portable;
 mod run;
 pub mod scenarios;
 pub mod schedule;

@@ -9,7 +9,7 @@ use rashomon_core::{Anomaly, Op, Validity, Value};
 use super::data::ANOMALIES;
 use super::order::LongestOrder;
 use super::transactions::{self, Cycle};
-use super::{Parts, swimlanes};
+use super::{Parts, logs, swimlanes};
 use crate::anomalies::Group;
 use crate::describe::{self, Pair};
 use crate::faults::FaultSpan;
@@ -87,6 +87,7 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
                     (ruled_out(anomaly))
                 }
             }
+            (logs::link(parts, anomaly, number))
             @if let Some(marked) = &marked { (marked) }
             @if !shown.is_empty() {
                 @if cycle.is_some() || marked.is_some() { h4 { "When it happened" } }

@@ -69,6 +69,7 @@ const lanes = Math.min(4, Math.max(0, ...faults.map((fault) => fault.lane + 1)))
 
 // Scrolls the page and nested containers until an element is in view.
 function reveal(element) {
+  element.removeAttribute("hidden");
   for (let parent = element.parentElement; parent; parent = parent.parentElement) if (parent.tagName === "DETAILS") parent.open = true;
   const diagram = element.closest(".diagram");
   if (!diagram) {

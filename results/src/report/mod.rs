@@ -22,12 +22,15 @@ mod anomaly;
 mod availability;
 mod charts;
 mod levels;
+mod logs;
 mod network;
 mod spacetime;
 mod state;
 
+mod bug_report;
 mod page;
 
+pub use bug_report::BugReport;
 pub(crate) use page::{POLICY, STYLE};
 pub use page::{render, render_parts};
-pub use parts::{NodeLog, Parts};
+pub use parts::Parts;

@@ -1,4 +1,4 @@
-//! The messages of each link, and the state and the log of each node.
+//! The messages of each link, and the state and the files of each node.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +6,9 @@ use maud::{Markup, html};
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{Link, NodeId};
 
-use super::{NodeLog, Parts};
+use super::Parts;
 use crate::describe;
+use crate::logs::NodeLog;
 use crate::store::{Network, NodeReport};
 
 /// Maximum number of nodes that the matrix shows.
@@ -179,7 +180,6 @@ fn nodes(parts: &Parts<'_>) -> Markup {
             }
         }
         @for log in parts.logs {
-            (last_lines(log, reports))
             @if reports.is_empty() && !log.files.is_empty() {
                 p.files { "Files of " (describe::clean(&log.node, 40)) ": " (files(log)) }
             }
@@ -208,21 +208,4 @@ fn node(report: &NodeReport, parts: &Parts<'_>, columns: &[Column]) -> Markup {
 /// Links to the files of a node.
 fn files(log: &NodeLog) -> Markup {
     html! { @for file in &log.files { a href=(file) { (file.rsplit('/').next().unwrap_or(file)) } " " } }
-}
-
-/// The end of a node's log.
-fn last_lines(log: &NodeLog, reports: &[NodeReport]) -> Markup {
-    let crashed = reports.iter().any(|report| report.crash.is_some() && report.node.to_string() == log.node);
-    html! {
-        @if !log.last.is_empty() {
-            details.log open[log.panicked || crashed] {
-                summary {
-                    "Last lines of " (describe::clean(&log.node, 40))
-                    @if log.panicked { " " span.warn { "a panic" } }
-                    @else if crashed { " " span.warn { "crashed" } }
-                }
-                pre { @for line in &log.last { (describe::clean(line, 300)) "\n" } }
-            }
-        }
-    }
 }

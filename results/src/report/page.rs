@@ -8,19 +8,20 @@ use rashomon_core::{History, Time, Validity};
 
 use super::data::{self, Data, Operations};
 use super::parts::Loaded;
-use super::{Parts, anomaly, availability, charts, levels, network, spacetime, state};
+use super::{Parts, anomaly, availability, charts, levels, logs, network, spacetime, state};
 use crate::measurement::Metric;
 use crate::plan::PlanView;
 use crate::store::{RunFolder, StoreError, document};
 use crate::{RunVerdict, SeenControl, Totals, describe, faults};
 
 pub(crate) const STYLE: &str = include_str!("page.css");
-const SCRIPTS: [&str; 7] = [
+const SCRIPTS: [&str; 8] = [
     include_str!("base.js"),
     include_str!("state.js"),
     include_str!("timeline.js"),
     include_str!("curves.js"),
     include_str!("spacetime.js"),
+    include_str!("logs.js"),
     include_str!("start.js"),
     include_str!("search.js"),
 ];
@@ -29,6 +30,9 @@ const SCRIPTS: [&str; 7] = [
 pub(crate) const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
 
+/// The budget for log lines in bytes, before they are escaped.
+const LOG_BUDGET: usize = 800_000;
+
 /// Maximum number of problems and notes listed.
 const LINES: usize = 30;
 
@@ -36,7 +40,12 @@ const LINES: usize = 30;
 pub fn render(run: &RunFolder) -> Result<String, StoreError> {
     // A missing folder is an error, a missing file in it is not.
     let run = RunFolder::open(run.path())?;
-    Ok(render_parts(&Loaded::read(&run, true).parts()))
+    Ok(render_with_logs(&run, &Loaded::read(&run, true).parts()))
+}
+
+fn render_with_logs(run: &RunFolder, parts: &Parts<'_>) -> String {
+    let focus = logs::focus(parts.history, &logs::drawn(parts), &faults::spans(&parts.schedule.entries, []));
+    render_parts(&Parts { logs: &crate::logs::read(run.path(), &focus, LOG_BUDGET), ..*parts })
 }
 
 impl RunFolder {
@@ -51,7 +60,7 @@ impl RunFolder {
         let loaded = Loaded::read(self, false);
         let ops = loaded.verdict.as_ref().map_or(0, |verdict| verdict.totals.ops);
         let left_out = ops.saturating_sub(excerpt.pairs().count() as u64);
-        let page = render_parts(&Parts { history: excerpt, left_out, ..loaded.parts() });
+        let page = render_with_logs(self, &Parts { history: excerpt, left_out, ..loaded.parts() });
         document::write_whole(&self.report_file(), page.as_bytes())?;
         Ok(self.report_file())
     }
@@ -93,6 +102,7 @@ pub fn render_parts(parts: &Parts<'_>) -> String {
                     (levels::section(parts))
                     (spacetime::section(parts, &spans))
                     (charts::timeline(parts, &operations, &data.shown))
+                    (logs::section(parts, &spans))
                     (state::section(parts, end))
                     // Rates and latencies of an excerpt mean nothing.
                     @if parts.left_out == 0 && parts.has_times() {
@@ -120,7 +130,8 @@ fn contents(parts: &Parts<'_>) -> Markup {
     let measured = measured.filter(|_| parts.left_out == 0 && parts.has_times());
     let rest = [("faults", "Faults"), ("network", "Network"), ("plan", "Plan")];
     let state = state::is_available(parts).then_some(("state", "State"));
-    let rest = [("timeline", "Timeline")].into_iter().chain(state).chain(measured).chain(rest);
+    let logs = logs::is_available(parts).then_some(("logs", "Logs"));
+    let rest = [("timeline", "Timeline")].into_iter().chain(logs).chain(state).chain(measured).chain(rest);
     html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
 }
 

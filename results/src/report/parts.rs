@@ -1,25 +1,15 @@
 //! The input of a page.
 
-use std::fs::{self, File};
-use std::io::{Read, Seek, SeekFrom};
+use std::fs;
 use std::path::Path;
 
 use rashomon_core::{History, NodeId, RecordedView, Trace};
 use serde_json::Value;
 
 use crate::anomalies::{Group, groups};
+use crate::logs::NodeLog;
 use crate::store::{Network, RunFolder, Schedule, Shrunk, StoreError};
 use crate::{RunVerdict, describe};
-
-/// Number of bytes read from the end of a node's log.
-const TAIL: u64 = 32 << 10;
-
-/// Maximum number of log lines shown, and their maximum length in characters.
-const LINES: usize = 14;
-const LONGEST_LINE: usize = 300;
-
-/// Maximum number of nodes whose logs are shown.
-const NODES: usize = 40;
 
 /// The input of a page. Only the history is required, and it may be empty.
 #[derive(Clone, Copy, Debug)]
@@ -114,20 +104,7 @@ impl<'a> Parts<'a> {
     }
 }
 
-/// The log of a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeLog {
-    /// The node.
-    pub node: String,
-    /// The last lines of the node's standard error.
-    pub last: Vec<String>,
-    /// Whether these lines report a panic.
-    pub panicked: bool,
-    /// The node's files, relative to the page: `nodes/n1/stderr.log`.
-    pub files: Vec<String>,
-}
-
-/// The input for a run on disk.
+/// The input for a run on disk, except for its logs.
 #[derive(Debug, Default)]
 pub(crate) struct Loaded {
     pub(crate) title: String,
@@ -139,7 +116,6 @@ pub(crate) struct Loaded {
     pub(crate) trace: Option<Trace>,
     pub(crate) shrunk: Option<Shrunk>,
     pub(crate) verdict: Option<RunVerdict>,
-    pub(crate) logs: Vec<NodeLog>,
     pub(crate) files: Vec<String>,
     pub(crate) missing: Vec<String>,
 }
@@ -171,6 +147,7 @@ impl Loaded {
             "trace.json",
             "shrunk.json",
             "original",
+            "system",
             "nodes",
         ];
         let files = files.into_iter().filter(|name| has_content(&run.path().join(name)));
@@ -185,7 +162,6 @@ impl Loaded {
             trace,
             shrunk,
             verdict,
-            logs: logs(run.path()),
             files,
             missing,
         }
@@ -203,7 +179,7 @@ impl Loaded {
             trace: self.trace.as_ref(),
             shrunk: self.shrunk.as_ref(),
             verdict: self.verdict.as_ref(),
-            logs: &self.logs,
+            logs: &[],
             files: &self.files,
             missing: &self.missing,
         }
@@ -257,38 +233,4 @@ fn has_content(path: &Path) -> bool {
         Ok(mut entries) => entries.next().is_some(),
         Err(_) => fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0),
     }
-}
-
-/// The logs of all nodes of a run.
-fn logs(run: &Path) -> Vec<NodeLog> {
-    let Ok(entries) = fs::read_dir(run.join("nodes")) else { return Vec::new() };
-    let mut nodes: Vec<String> =
-        entries.filter_map(Result::ok).filter_map(|entry| entry.file_name().into_string().ok()).collect();
-    // n2 comes before n10.
-    nodes.sort_by_key(|node| (node.len(), node.clone()));
-    let log = |node: String| {
-        let files =
-            ["stderr.log", "stdout.log", "config.json", "wal"].map(|file| format!("nodes/{node}/{file}"));
-        let files: Vec<String> = files.into_iter().filter(|file| has_content(&run.join(file))).collect();
-        let tail = tail(&run.join("nodes").join(&node).join("stderr.log")).unwrap_or_default();
-        let lines: Vec<&str> = tail.lines().collect();
-        let panicked = lines.iter().any(|line| line.contains("panicked at"));
-        let last = lines[lines.len().saturating_sub(LINES)..]
-            .iter()
-            .map(|line| describe::clean(line, LONGEST_LINE))
-            .collect();
-        NodeLog { node, last, panicked, files }
-    };
-    nodes.into_iter().take(NODES).map(log).collect()
-}
-
-/// The end of a file as text, from the start of a line.
-fn tail(path: &Path) -> Option<String> {
-    let mut file = File::open(path).ok()?;
-    let length = file.metadata().ok()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(TAIL))).ok()?;
-    let mut bytes = Vec::new();
-    file.take(TAIL).read_to_end(&mut bytes).ok()?;
-    let text = String::from_utf8_lossy(&bytes).into_owned();
-    if length > TAIL { text.split_once('\n').map(|(_, rest)| rest.to_owned()) } else { Some(text) }
 }

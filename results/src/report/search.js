@@ -3,7 +3,7 @@
   const form = document.querySelector(".search"), input = form.querySelector("input"), status = form.querySelector(".count");
   const buttons = form.querySelectorAll("button"), section = document.getElementById("timeline");
   const PARTS = "#anomaly :is(.because, li, tbody tr, .card, .drawing g.op, .ring .transaction), #levels tbody tr, "
-    + "#story :is(li, .spacetime g[data-tip]):not(.keys *), :is(#state, #availability, #faults, #network) tbody tr, .log pre";
+    + "#story :is(li, .spacetime g[data-tip]):not(.keys *), :is(#state, #availability, #faults, #network) tbody tr, .merged p";
   let parts = null, matches = [], current = -1, waiting = 0;
   form.hidden = false;
 

@@ -26,6 +26,7 @@ mod network;
 mod schedule;
 mod shrunk;
 mod state;
+mod system;
 
 pub use error::StoreError;
 pub use folder::RunFolder;
@@ -35,3 +36,4 @@ pub use schedule::{Schedule, ScheduleEntry, ScheduleEvent, ScheduleWriter};
 pub use shrunk::{Finding, Shrunk, Size};
 pub(crate) use shrunk::{ShrunkFile, TraceFile};
 pub(crate) use state::StateFile;
+pub use system::SystemCopy;

@@ -9,4 +9,5 @@ mod table;
 mod text;
 
 pub use table::{Align, Table, wrap};
+pub(crate) use text::anomaly;
 pub use text::{Shown, render};

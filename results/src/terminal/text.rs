@@ -45,6 +45,13 @@ pub struct Shown<'a> {
     pub width: usize,
 }
 
+/// One anomaly as plain text.
+pub(crate) fn anomaly(anomaly: &Anomaly, history: &History) -> String {
+    let mut page = Page { lines: Vec::new(), paint: Paint { on: false }, width: WIDEST, has_times: true };
+    page.anomaly(anomaly, Some(history));
+    page.lines.join("\n")
+}
+
 /// The verdict as text, with a final newline.
 pub fn render(shown: &Shown<'_>) -> String {
     let mut page = Page {

@@ -334,9 +334,7 @@ fn summary(valid: Validity, checkers: &[Verdict], problems: &[Problem]) -> Strin
         }
         Validity::Invalid => {
             let invalid = checkers.iter().filter(|verdict| verdict.valid == Validity::Invalid);
-            let finding =
-                |verdict: &Verdict| format!("{}, found by {}", describe::finding(verdict), verdict.checker);
-            return invalid.map(finding).collect::<Vec<_>>().join("; ");
+            return invalid.map(crate::headline::of_checker).collect::<Vec<_>>().join("; ");
         }
         Validity::Unknown => {
             problems.iter().map(|problem| problem.text.as_str()).chain(of(Validity::Unknown)).collect()

@@ -7,7 +7,8 @@ use rashomon_core::{
     Anomaly, Cause, FaultId, History, Kind, Map, NodeId, Op, Problem, Process, RecordedView, Time, Value,
     Verdict,
 };
-use rashomon_results::report::{NodeLog, Parts, render, render_parts};
+use rashomon_results::logs::{LogLine, NodeLog};
+use rashomon_results::report::{Parts, render, render_parts};
 use rashomon_results::{
     Ended, Network, NodeReport, RunVerdict, Schedule, ScheduleEntry, ScheduleEvent, Totals,
 };
@@ -329,7 +330,11 @@ fn text_from_outside_is_never_markup() {
         trace: None,
         shrunk: None,
         verdict: Some(&verdict),
-        logs: &[NodeLog { node: evil(), last: vec![evil()], panicked: true, files: vec![evil()] }],
+        logs: &[NodeLog {
+            node: evil(),
+            lines: vec![LogLine { text: evil(), ..LogLine::default() }],
+            files: vec![evil()],
+        }],
         files: &[evil()],
         missing: &[evil()],
     });

@@ -38,6 +38,8 @@ pub(in crate::linearizable) fn explain(
         return Ok((name, format!("{because}; {} earlier operations belong to them", core.left_out)));
     }
     let explanation = match history.object.object_type() {
+        // A lock has no reads or writes.
+        ObjectType::Register if history.object.lock_op(0).is_some() => None,
         ObjectType::Register => explainer.register(archive)?,
         ObjectType::Queue | ObjectType::Stack | ObjectType::PriorityQueue => explainer.queue(),
         ObjectType::Set => explainer.set_element(),

@@ -7,6 +7,8 @@ mod explainer;
 
 mod collections;
 mod grow_only;
+mod locks;
 mod registers;
 
 pub(super) use explainer::explain;
+pub(super) use locks::two_holders;

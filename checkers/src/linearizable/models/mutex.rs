@@ -4,7 +4,7 @@ use rashomon_core::history::Pair;
 use rashomon_core::{Process, Value};
 
 use crate::describe::returned;
-use crate::linearizable::{DataType, Effect};
+use crate::linearizable::{DataType, Effect, LockOp};
 
 /// A mutex, free at first, with or without fencing tokens.
 ///
@@ -114,6 +114,13 @@ impl DataType for Mutex {
                 Effect::Unknown
             }
         }
+    }
+
+    fn lock_op(&self, action: &MutexAction) -> Option<LockOp> {
+        Some(match *action {
+            MutexAction::Acquire(process) | MutexAction::AcquireToken(process, _) => LockOp::Acquire(process),
+            MutexAction::Release(process) => LockOp::Release(process),
+        })
     }
 
     fn reachable(&self, from: &MutexState, to: &MutexState) -> bool {

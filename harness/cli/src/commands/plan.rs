@@ -35,7 +35,15 @@ impl PlanRequest {
         let read = path.map(plan::read).transpose()?;
         let replayed = replay.map(rashomon_run::replay).transpose()?.map(|file| (file, String::new()));
         let origin = path.or(replay).map(|path| path.display().to_string()).unwrap_or_default();
-        let file = read.or(replayed).map(|(file, text)| (file, origin, text));
+        let mut file = read.or(replayed).map(|(file, text)| (file, origin, text));
+        if let Some((file, ..)) = &mut file
+            && let Some(path) = path.map(Path::to_owned).or(replay.map(|run| run.join("plan.json")))
+            && arguments.fields.system.as_deref().is_none_or(|system| !registry::is_program(system))
+        {
+            for note in rashomon_run::portable::locate(file, &resolved(&path))? {
+                errln!("note: {note}");
+            }
+        }
         let mut flags = arguments.fields.clone();
         let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
         let is_program = system.is_some_and(registry::is_program);

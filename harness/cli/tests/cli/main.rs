@@ -16,6 +16,7 @@ mod machines;
 mod maelstrom;
 mod operations;
 mod parsers;
+mod portable;
 mod results;
 mod scripted;
 mod word_count;

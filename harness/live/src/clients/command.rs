@@ -16,6 +16,7 @@ use rustix::process::Signal;
 use tokio::net::unix::pipe::{Receiver, Sender};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::clock::Clock;
 use crate::logging::OrLog;
 use crate::machine::Machine;
 use crate::output::PipeReader;
@@ -44,6 +45,8 @@ pub(crate) struct ClientEnvironment<'a> {
     pub(crate) dir: &'a Path,
     /// What the clients of all nodes have seen.
     pub(crate) last_seen: &'a LastSeen,
+    /// The clock of the run, for their logs.
+    pub(crate) clock: Clock,
 }
 
 /// The client processes of one node. Each has at most one request at a time.
@@ -54,6 +57,7 @@ pub(crate) struct CommandClient {
     program: String,
     machine: Arc<Machine>,
     log: PathBuf,
+    clock: Clock,
     processes: Mutex<Processes>,
 }
 
@@ -73,20 +77,25 @@ impl CommandClient {
         command: CommandLine,
         environment: ClientEnvironment<'_>,
     ) -> io::Result<CommandClient> {
-        let ClientEnvironment { machine, executable, dir, .. } = environment;
+        let ClientEnvironment { machine, executable, dir, clock, .. } = environment;
         let parent = machine.harness_pid();
         let program = serde_json::to_string(&PipedProgram { parent, command, detaches: false })?;
         let supervisor = [&*executable.to_string_lossy(), "node", PIPES, "--config", "-"].map(str::to_owned);
         Ok(CommandClient {
             program,
-            ..CommandClient::new(supervisor.to_vec(), Arc::clone(machine), dir.join("client.log"))
+            ..CommandClient::new(supervisor.to_vec(), Arc::clone(machine), dir.join("client.log"), clock)
         })
     }
 
     /// Clients that run `command`, a program and its arguments. The `machine` spawns them, and `log` gets
     /// what they write to standard error.
-    pub(super) fn new(command: Vec<String>, machine: Arc<Machine>, log: PathBuf) -> CommandClient {
-        CommandClient { command, program: String::new(), machine, log, processes: Mutex::default() }
+    pub(super) fn new(
+        command: Vec<String>,
+        machine: Arc<Machine>,
+        log: PathBuf,
+        clock: Clock,
+    ) -> CommandClient {
+        CommandClient { command, program: String::new(), machine, log, clock, processes: Mutex::default() }
     }
 
     /// Passes a request to a process and waits for its reply. `until` is extended by the time that a new
@@ -209,7 +218,7 @@ impl CommandClient {
             stdin: Sender::from_owned_fd(stdin.into())?,
             stdout: Receiver::from_owned_fd(stdout.into())?,
             input: Input::default(),
-            stderr: PipeReader::stderr(stderr, &self.log)?,
+            stderr: PipeReader::stderr(stderr, &self.log, self.clock)?,
         })
     }
 }

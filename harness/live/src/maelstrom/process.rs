@@ -14,6 +14,7 @@ use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::MaelstromConfig;
+use crate::clock::Clock;
 use crate::log_watch::LogWatch;
 use crate::output::{LineSplitter, PipeReader, excerpt};
 use crate::process::{piped, pipes};
@@ -57,6 +58,7 @@ impl Process {
         node: NodeId,
         dir: &Path,
         watch: LogWatch,
+        clock: Clock,
     ) -> io::Result<Process> {
         let program = PipedProgram {
             parent: std::process::id().cast_signed(),
@@ -74,7 +76,7 @@ impl Process {
         let pid = Pid::from_child(&host);
         let is_shown = config.shows.stderr;
         let watch = move |line: &str| {
-            watch.observe(line);
+            watch.observe(clock.now(), line);
             if is_shown {
                 eprintln!("{node}: {line}");
             }
@@ -90,7 +92,7 @@ impl Process {
             stdout: Some(stdout),
             lines: LineSplitter::new(MAX_MESSAGE),
             chunk: vec![0; CHUNK],
-            stderr: PipeReader::watched(stderr, &dir.join("stderr.log"), watch)?,
+            stderr: PipeReader::watched(stderr, &dir.join("stderr.log"), Some(clock), watch)?,
         })
     }
 

@@ -186,7 +186,7 @@ impl MaelstromWorld {
     pub(super) fn launch(&mut self, node: NodeId) -> Result<(), WorldError> {
         let ready_by = self.clock.now() + self.config.ready_timeout;
         let member = self.members.get_mut(&node).expect("every node has a state");
-        let process = Process::start(&self.config, node, &member.dir, member.watch.clone())
+        let process = Process::start(&self.config, node, &member.dir, member.watch.clone(), self.clock)
             .map_err(doing(format!("starting {node}")))?;
         self.watch(node, &process).map_err(doing(format!("watching {node}")))?;
         let msg_id = self.clients.next_msg_id();

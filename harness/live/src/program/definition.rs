@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_adapters::ClientProtocol;
 use rashomon_adapters::fields::ProgramError;
+use rashomon_adapters::{ClientProtocol, Template};
 use rashomon_core::Value;
 use rashomon_core::rpc::RequestExample;
 
@@ -74,6 +74,8 @@ pub struct Program {
     pub(super) folder: Folder,
     /// The names of the system file and of its bases.
     pub(super) system_files: Vec<String>,
+    /// All strings of the selected variant, which may name more files.
+    pub(super) strings: Vec<Template>,
     pub(super) path: Vec<PathBuf>,
     pub(super) settings: Vec<templates::Setting>,
     /// The node placeholders that requests use.

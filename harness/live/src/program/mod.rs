@@ -24,6 +24,8 @@ pub(crate) mod command_line;
 mod definition;
 mod description;
 mod installation;
+mod recipe;
+mod sources;
 
 pub mod redactor;
 pub(crate) mod context;
@@ -59,6 +61,8 @@ pub use file::{Folder, Selection};
 pub use line_protocol::LineProtocol;
 pub use rashomon_adapters::fields::ProgramError;
 pub use rashomon_adapters::{plain, secrets};
+pub use recipe::Recipe;
+pub use sources::Sources;
 pub use task::{Task, TaskError};
 
 /// The JSON Schema of system files.

@@ -65,7 +65,10 @@ impl Ready {
                 let (_, new) =
                     text.rsplit_once(start).unwrap_or(("", if text.len() < MAX_KEPT { "" } else { &text }));
                 // Lines of the supervisor itself do not count.
-                let mut lines = new.lines().filter(|line| !line.starts_with(super::SUPERVISOR_PREFIX));
+                let mut lines = new
+                    .lines()
+                    .map(crate::output::without_time)
+                    .filter(|line| !line.starts_with(super::SUPERVISOR_PREFIX));
                 if lines.any(|line| regex.is_match(line)) {
                     return Ok(());
                 }
@@ -168,12 +171,12 @@ mod tests {
     #[test]
     fn only_output_of_the_current_process_counts() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let ready = Ready::Log("listening on .*:80".to_owned());
+        let ready = Ready::Log("^listening on .*:80".to_owned());
         let check = |text: &str| {
             std::fs::write(file.path(), text).unwrap();
             ready.check(file.path(), "n1 starts, incarnation 2\n")
         };
-        assert_eq!(check("n1 starts, incarnation 2\nlistening on :80\n"), Ok(()));
+        assert_eq!(check("n1 starts, incarnation 2\n[   0.100000] listening on :80\n"), Ok(()));
         let old =
             "listening on :80\nn1 starts, incarnation 2\n[rashomon] not ready yet: no listening on x:80\n";
         assert!(check(old).unwrap_err().contains("no line"));

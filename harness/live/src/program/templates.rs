@@ -101,10 +101,14 @@ impl FileTemplate {
     }
 }
 
+/// Addresses for nodes that do not run.
+pub(super) fn example_addresses(nodes: u16) -> crate::address::NodeAddresses {
+    (1..=nodes).map(|node| (NodeId(node), Ipv4Addr::new(10, 77, 0, node as u8))).collect()
+}
+
 /// Renders every file, so that a mistake shows before anything runs.
 pub(super) fn try_out(program: &Program) -> Result<(), ProgramError> {
-    let addresses =
-        (1..=program.nodes).map(|node| (NodeId(node), Ipv4Addr::new(10, 77, 0, node as u8))).collect();
+    let addresses = example_addresses(program.nodes);
     for node in NodeId::first(program.nodes) {
         let context = NodeContext { program, addresses: &addresses, run: Path::new("/"), node };
         context.role().files().iter().try_for_each(|file| file.render(context).map(drop))?;

@@ -188,11 +188,7 @@ impl LiveWorld {
     }
 
     fn log_command(&self, node: NodeId, what: &str, result: &JobResult) {
-        log(
-            &self.states[&node].dir.join("commands.log"),
-            &format!("{}: {what} at {node}", self.clock.now()),
-            result,
-        );
+        log(&self.states[&node].dir.join("commands.log"), self.clock, &format!("{what} at {node}"), result);
     }
 
     /// A node that was asked to leave may exit. It stays down until `join` has succeeded.

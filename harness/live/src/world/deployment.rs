@@ -1,7 +1,7 @@
 //! Brings a program up: its roles in order, the checks of readiness and leadership, and the setup of the
 //! cluster.
 
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,9 +11,11 @@ use rashomon_core::{AnyProbe, Event, NodeId, WorldError};
 use super::job::{Job, JobResult};
 use super::node::NodeState;
 use super::{LiveWorld, POLL, doing};
+use crate::clock::Clock;
 use crate::control::Report;
 use crate::logging::OrLog;
 use crate::notice::{Notice, OutputLine};
+use crate::output::LogFile;
 use crate::program::context::NodeContext;
 use crate::program::file::commands::NodeCondition;
 use crate::program::ready::check_url;
@@ -183,7 +185,7 @@ impl LiveWorld {
             self.pump(self.clock.now() + POLL);
             self.check_start(interrupted)?;
             let Some(result) = job.result() else { continue };
-            log(&self.config.dir.join("setup.log"), "setup", &result);
+            log(&self.config.dir.join("setup.log"), self.clock, "setup", &result);
             let reason =
                 |error| format!("the cluster was not set up within {:.0} s: {error}", timeout.as_secs_f64());
             return result
@@ -207,17 +209,15 @@ impl LiveWorld {
 }
 
 /// Appends the result of a command to a log. A full disk must not stop the run.
-pub(super) fn log(path: &Path, what: &str, result: &JobResult) {
+pub(super) fn log(path: &Path, clock: Clock, what: &str, result: &JobResult) {
     let (Ok(text) | Err(text)) = result;
-    let file = std::fs::File::options().append(true).create(true).open(path);
     match result {
         Ok(_) => tracing::info!("{what} succeeded"),
         Err(error) => tracing::warn!("{what} failed: {error}"),
     }
-    file.and_then(|mut file| {
-        writeln!(file, "{}{what}\n{:.65000}", crate::program::SUPERVISOR_PREFIX, text.trim_end())
-    })
-    .or_log(path.display());
+    let entry =
+        format!("{}{what}\n{text:.65000}", crate::program::SUPERVISOR_PREFIX).trim_end().to_owned() + "\n";
+    LogFile::append(path, Some(clock)).map(|mut file| file.write(entry.as_bytes())).or_log(path.display());
 }
 
 #[cfg(test)]

@@ -206,8 +206,13 @@ impl LiveWorld {
                 None => Ok(AnyServer::reference(fabric.addresses().client_address(node))),
                 Some(context) => {
                     let executable = &config.executable;
-                    let environment =
-                        ClientEnvironment { machine: &clients, executable, dir: &dir, last_seen: &last_seen };
+                    let environment = ClientEnvironment {
+                        machine: &clients,
+                        executable,
+                        dir: &dir,
+                        last_seen: &last_seen,
+                        clock,
+                    };
                     AnyServer::of_program(context, environment)
                 }
             };

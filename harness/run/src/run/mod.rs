@@ -243,6 +243,7 @@ fn execute(
     let file = crate::plan::PlanFile { command: Some(settings.command.clone()), ..source.plan().to_file() };
     let stored_plan = serde_json::to_value(file).expect("a plan is plain data");
     folder.write_plan(&stored_plan)?;
+    crate::portable::store(&plan, &folder)?;
     let (history, schedule) = (folder.history_writer()?, folder.schedule_writer()?);
     let mut sink = Files { history, schedule, state: StateRecorder::default() };
 

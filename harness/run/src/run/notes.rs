@@ -53,6 +53,7 @@ pub(super) fn logs(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
         if fatal.count > 0 {
             let text = format!("{file} matches `fatal-log` {}", times(fatal.count));
             let mut anomaly = Failure::new(Class::Assertion, "fatal-log", &text).anomaly;
+            anomaly.details.extend(fatal.at.map(|at| ("time".to_owned(), at.0.into())));
             anomaly.evidence = unseen(fatal, record);
             record.add_anomaly("logs", Class::Assertion, anomaly);
         }

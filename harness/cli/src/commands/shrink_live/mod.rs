@@ -1,5 +1,6 @@
 //! `rashomon shrink`: makes a small plan of a failed run of real processes.
 
+mod bug_report;
 mod runner;
 
 use std::fmt;
@@ -21,10 +22,10 @@ use runner::LiveRunner;
 
 pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let run = resolved(&arguments.run);
-    let original = Original::read(&run)?;
+    let original = Original::read(&run, |note| errln!("note: {note}"))?;
     let system = &original.plan.system;
     let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
-    let file = out.join("shrunk-plan.json");
+    let file = out.join(rashomon_run::portable::SHRUNK_PLAN);
     let driver =
         Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
     let budget = Budget {
@@ -45,8 +46,14 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let mut runner = LiveRunner::new(&original, &driver, &file);
     let reduction = shrink(&original, budget, &mut runner);
     let took = runner.elapsed();
-    let (example, error) = runner.finish();
-    let summary = Summary { original, before, reduction, file, example, took };
+    let (example, mut error) = runner.finish();
+    let mut summary = Summary { original, before, reduction, file, example, bug_report: None, took };
+    if let Some(plan) = &summary.reduction.plan {
+        match bug_report::write(&summary, plan, &run) {
+            Ok(file) => summary.bug_report = Some(file),
+            Err(cause) => error = error.or(Some(format!("{cause:#}"))),
+        }
+    }
     if arguments.json {
         outln!("{:#}", summary.json());
     } else if let Some(plan) = &summary.reduction.plan {
@@ -100,6 +107,7 @@ struct Summary {
     reduction: Reduction,
     file: PathBuf,
     example: Option<PathBuf>,
+    bug_report: Option<PathBuf>,
     took: Duration,
 }
 
@@ -123,6 +131,9 @@ impl Summary {
         outln!("  repeat  {} --times 10", command(&self.file));
         if let Some(example) = &self.example {
             outln!("  report  {}", example.join("report.html").display());
+        }
+        if let Some(file) = &self.bug_report {
+            outln!("  submit  {}", file.display());
         }
         if measured.other > 0 {
             print_paragraph(
@@ -163,6 +174,7 @@ impl Summary {
             "plan": plan.map(|_| self.file.display().to_string()),
             "sentence": plan.map(sentence),
             "run": self.example.as_ref().map(|run| run.display().to_string()),
+            "bug_report": self.bug_report.as_ref().map(|file| file.display().to_string()),
             "before": self.before.json(),
             "after": plan.map(|plan| Size::of(plan).json()),
             "searched": self.reduction.searched,

@@ -15,7 +15,12 @@ fn client(script: &str, folder: &Path) -> AnyServer {
     let script = format!("cd '{}'; {}", folder.display(), script.replace("REPLY", REPLY));
     let machine = Arc::new(Machine::start("clients".to_owned(), Isolation::None).unwrap());
     let command = ["sh", "-c", &script].map(str::to_owned).to_vec();
-    AnyServer::Command(CommandClient::new(command, machine, folder.join("client.log")))
+    AnyServer::Command(CommandClient::new(
+        command,
+        machine,
+        folder.join("client.log"),
+        crate::clock::Clock::starting_now(),
+    ))
 }
 
 /// Clients of a node, and their folder.

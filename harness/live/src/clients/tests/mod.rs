@@ -58,8 +58,13 @@ fn unused_address() -> SocketAddrV4 {
 fn of_program(program: &Program, addresses: &NodeAddresses) -> Result<AnyServer, String> {
     let machine = Arc::new(Machine::start("clients".to_owned(), Isolation::None).unwrap());
     let root = Path::new("/");
-    let environment =
-        ClientEnvironment { machine: &machine, executable: root, dir: root, last_seen: &LastSeen::default() };
+    let environment = ClientEnvironment {
+        machine: &machine,
+        executable: root,
+        dir: root,
+        last_seen: &LastSeen::default(),
+        clock: Clock::starting_now(),
+    };
     AnyServer::of_program(NodeContext { program, addresses, run: root, node: NodeId(1) }, environment)
 }
 

@@ -77,6 +77,7 @@ fn parse_variant(
 ) -> Result<(Program, Option<Field>), ProgramError> {
     let Selected { table: mut file, suffix, scalars } = layers::select(folder, name, selection)?;
     let scope = file.scope.clone();
+    let strings = file.clone().rest().flat_map(|field| super::sources::strings(&field)).collect();
     let system_files = folder.with_base_names(name);
     if let Some(field) =
         file.clone().rest().find(|field| !KEYS.contains(&field.name.as_str()) && field.name != "promised")
@@ -140,6 +141,7 @@ fn parse_variant(
         selection: selection.clone(),
         folder: folder.clone(),
         system_files,
+        strings,
         path: scope.path.clone(),
         settings: templates::settings(&scope, &scalars),
         in_requests: scope.in_requests.take().into_iter().collect(),

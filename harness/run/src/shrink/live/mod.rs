@@ -16,7 +16,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::plan::Plan;
-pub use original::Original;
+pub use original::{Original, history};
 use search::LiveShrinker;
 pub use sentence::sentence;
 

@@ -33,8 +33,8 @@ pub struct Original {
 }
 
 impl Original {
-    /// Reads the folder of an invalid run.
-    pub fn read(run: &Path) -> Result<Original, PlanError> {
+    /// Reads the folder of an invalid run. `note` receives remarks on the files that its plan names.
+    pub fn read(run: &Path, note: impl FnMut(String)) -> Result<Original, PlanError> {
         let wrong = |reason: &str| PlanError {
             origin: run.display().to_string(),
             line: None,
@@ -48,15 +48,12 @@ impl Original {
         }
         let schedule =
             folder.schedule().map_err(unreadable)?.ok_or_else(|| wrong("the run has no schedule"))?;
-        let (file, _) = plan::read(&folder.plan_file())?;
+        let (mut file, _) = plan::read(&folder.plan_file())?;
+        crate::portable::locate(&mut file, &folder.plan_file())?.into_iter().for_each(note);
         let faults = Faults { environment: Environment::Processes, ..Faults::default() };
         let plan = Plan::assemble(file, None, None, faults, 0).map_err(|error| wrong(&error.reason))?;
         // The history only decides which faults are tried first.
-        let history = match HistoryFile::longer_than(Limits::default().in_memory, folder.history_file()) {
-            Some(_) => None,
-            None => folder.history().map_err(unreadable)?,
-        };
-        Original::new(plan, &verdict, &schedule.entries, &history.unwrap_or_default())
+        Original::new(plan, &verdict, &schedule.entries, &history(&folder).map_err(unreadable)?)
             .ok_or_else(|| wrong("its verdict names no anomaly to search for"))
     }
 
@@ -125,6 +122,14 @@ impl Original {
             Validity::Invalid if self.finding.among(&verdict.checkers).next().is_some() => Trial::Failed,
             Validity::Invalid | Validity::Unknown => Trial::Other,
         }
+    }
+}
+
+/// The history of a run; empty if it is too long for memory.
+pub fn history(run: &RunFolder) -> Result<History, StoreError> {
+    match HistoryFile::longer_than(Limits::default().in_memory, run.history_file()) {
+        Some(_) => Ok(History::default()),
+        None => run.history().map(Option::unwrap_or_default),
     }
 }
 

@@ -1,0 +1,62 @@
+//! Explains a lock with two holders by their two acquires.
+//!
+//! A minimal core is a poor explanation here. It lets all other releases happen at any time, so it needs more
+//! operations, or others than the two that conflict.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rashomon_core::{Anomaly, HistoryError, Map};
+
+use super::explainer::Explainer;
+use crate::archive::{Archive, Excerpt};
+use crate::describe::operation;
+use crate::linearizable::LockOp;
+use crate::linearizable::key_history::{KeyHistory, NEVER, Operation};
+
+/// The anomaly of a lock that certainly had two holders, if it had.
+pub(in crate::linearizable) fn two_holders(
+    archive: &dyn Archive,
+    history: &KeyHistory,
+) -> Result<Option<Anomaly>, HistoryError> {
+    let Some(both @ [first, second]) = overlap(history) else { return Ok(None) };
+    let excerpt = Excerpt::new(archive, both.iter().map(|acquire| acquire.call))?;
+    let explainer = Explainer { excerpt: &excerpt, history, core: Vec::new(), ops: Vec::new() };
+    let [one, two] = both.map(|acquire| explainer.full_name(&acquire));
+    let mut events = [first.call, first.ret, second.call, second.ret].map(u64::from);
+    events.sort_unstable();
+    Ok(Some(Anomaly {
+        name: "two-holders".to_owned(),
+        key: history.key.clone(),
+        events: events.into(),
+        evidence: Vec::new(),
+        because: format!("{one} and {two} both took the lock, and neither holder had begun to release it"),
+        details: Map::from_iter([
+            ("model".to_owned(), history.object.model_name().into()),
+            ("ops".to_owned(), both.iter().map(|acquire| operation(&explainer.pair(acquire))).collect()),
+            ("minimal".to_owned(), false.into()),
+        ]),
+    }))
+}
+
+/// The first two acquires that had both returned before a matching release was called.
+fn overlap(history: &KeyHistory) -> Option<[Operation; 2]> {
+    let (mut acquires, mut releases) = (BTreeMap::new(), BTreeMap::<u64, VecDeque<u32>>::new());
+    for (index, operation) in history.operations.iter().enumerate() {
+        match history.object.lock_op(index)? {
+            LockOp::Acquire(_) if operation.ret == NEVER => {}
+            LockOp::Acquire(owner) => drop(acquires.insert(operation.ret, (owner, *operation))),
+            LockOp::Release(owner) => releases.entry(owner).or_default().push_back(operation.call),
+        }
+    }
+    let mut holder = None;
+    for (owner, acquire) in acquires.into_values() {
+        let released = releases.get_mut(&owner).and_then(VecDeque::pop_front).unwrap_or(NEVER);
+        if released > acquire.ret
+            && let Some((first, until)) = holder.replace((acquire, released))
+            && until > acquire.ret
+        {
+            return Some([first, acquire]);
+        }
+    }
+    None
+}

@@ -1,0 +1,86 @@
+//! From a failed run to a bug report, on a machine that has only the run's folder.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use crate::support::{Ended, command, store, wait};
+
+const SECRET: &str = "correct-horse";
+const PLAN: &str = r#"{"version": 1, "time-limit": "300ms", "concurrency": 1, "fabric": "loopback",
+    "nemesis": {"script": [{"at": "100ms", "do": {"fault": "kill"}, "for": "50ms"}]}}"#;
+const SYSTEM: &str = "
+settings.script = 'start.sh'
+[node]
+command = './{script} {node} {ip} {dir} {first}'
+env = { TOKEN = '{env.STORE_TOKEN}', FILES = 'tls.pem password.txt login.conf' }
+files.conf = '../conf.j2'";
+
+fn run(folder: &Path, arguments: &str) -> Ended {
+    wait(command(folder, arguments).env("STORE_TOKEN", SECRET).spawn().unwrap())
+}
+
+/// A store that cannot restart, whose files are in several folders.
+fn project() -> tempfile::TempDir {
+    let project = store::folder("", PLAN);
+    let tests = project.path().join("tests");
+    fs::create_dir(&tests).unwrap();
+    fs::rename(project.path().join("correct.toml"), tests.join("correct.toml")).unwrap();
+    for (name, text) in [
+        ("kv.toml", &*format!("base = '{}/store.toml' # {SECRET}{SYSTEM}", project.path().display())),
+        ("start.sh", "#!/bin/sh\n. ./flaw.sh\necho \"<img> $TOKEN\"\nexec test-store $flaw \"$@\""),
+        ("flaw.sh", "flaw=then-cannot-start"),
+        ("../conf.j2", "name {{ node }} {{ env.STORE_TOKEN }}"),
+        ("tls.pem", "-----BEGIN PRIVATE KEY-----\nconfidential"),
+        ("password.txt", "confidential"),
+        ("login.conf", SECRET),
+    ] {
+        fs::write(tests.join(name), text).unwrap();
+    }
+    fs::set_permissions(tests.join("start.sh"), Permissions::from_mode(0o755)).unwrap();
+    project
+}
+
+#[test]
+fn a_copied_run_replays_and_shrinks_without_the_original_files() {
+    let (project, elsewhere) = (project(), tempfile::tempdir().unwrap());
+    let (there, here) = (project.path(), elsewhere.path());
+    let headline = "n1 exited with status 101 while it restarted: corrupt log";
+    run(there, "test tests/kv.toml --plan plan.json").exits(1).prints(headline);
+    fs::rename(there.join("runs/latest").canonicalize().unwrap(), here.join("copy")).unwrap();
+    let page = fs::read_to_string(here.join("copy/report.html")).unwrap();
+    let position = |text: &str| page[page.find("id=\"logs\"").unwrap()..].find(text).expect(text);
+    assert!(["&lt;img&gt;", "kill n1", "incarnation 2", "id=\"moment-1\""].map(position).is_sorted());
+
+    // The originals take precedence while they exist.
+    fs::write(there.join("tests/flaw.sh"), "echo edited; exit 9").unwrap();
+    run(here, "test --replay copy").exits(254).logs("edited").logs("differ from those of the run");
+
+    project.close().unwrap();
+    // Another system has the path of the original.
+    fs::create_dir(here.join("tests")).unwrap();
+    fs::write(here.join("tests/kv.toml"), "base = 'redis'").unwrap();
+    fs::set_permissions(here.join("copy/system/tests/start.sh"), Permissions::from_mode(0o644)).unwrap();
+    run(here, "test --replay copy").exits(1).prints(headline).logs("tls.pem was not copied");
+    run(here, "shrink copy --times 2").exits(0).prints("submit  copy/shrunk/bug-report.md");
+    let report = fs::read_to_string(here.join("copy/shrunk/bug-report.md")).unwrap();
+    for text in [
+        "# store: crash after kill",
+        headline,
+        "./start.sh n1",
+        "name n1 {env.STORE_TOKEN}",
+        "s: kill n1",
+        "<img>",
+        "2 of 2",
+    ] {
+        assert!(report.contains(text), "no `{text}` in {report}");
+    }
+    assert!(!report.contains(here.to_str().unwrap()), "{report}");
+
+    fs::rename(here.join("copy"), here.join("moved")).unwrap();
+    run(here, "test --plan moved/shrunk/shrunk-plan.json").exits(1).prints(headline);
+    let leaks =
+        Command::new("grep").args(["-rl", "-e", SECRET, "-e", "confidential"]).arg(here).output().unwrap();
+    assert_eq!(leaks.status.code(), Some(1), "{leaks:?}");
+}

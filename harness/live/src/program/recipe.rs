@@ -1,0 +1,86 @@
+//! Describes how a program is started, for readers who do not have Rashomon.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use rashomon_adapters::{ClientProtocol, secrets};
+use rashomon_core::NodeId;
+
+use super::Program;
+use super::command_line::CommandLine;
+use super::context::NodeContext;
+use super::templates::example_addresses;
+
+/// The commands and files of a cluster, with example addresses and without secrets.
+#[derive(Debug, Default)]
+pub struct Recipe {
+    /// Shell commands, each after a comment that says when it runs.
+    pub commands: String,
+    /// The name and text of the rendered files, of the system file, and of its bases.
+    pub files: Vec<(String, String)>,
+}
+
+impl Program {
+    /// The recipe for this many nodes, in a run whose folder is `run`. `quote` quotes a word for the shell.
+    pub fn recipe(&self, nodes: u16, run: &Path, quote: fn(&str) -> String) -> Recipe {
+        let addresses = example_addresses(nodes);
+        let context = |node| NodeContext { program: self, addresses: &addresses, run, node };
+        let contexts: Vec<_> = NodeId::first(nodes).into_iter().map(context).collect();
+        let shell = |(when, line): (String, CommandLine)| {
+            let word = |word: &String| quote(&secrets::redact(word));
+            let env = line.env.iter().map(|(name, value)| format!("{name}={}", word(value)));
+            format!("# {when}\n{}\n", env.chain(line.words.iter().map(word)).collect::<Vec<_>>().join(" "))
+        };
+        let mut commands: Vec<_> = contexts.iter().copied().flat_map(node_commands).collect();
+        if let Some(first) = contexts.iter().find(|context| context.role().clients) {
+            commands.extend(
+                self.setup
+                    .iter()
+                    .map(|setup| ("once all nodes are ready".to_owned(), first.client_command(&setup.words))),
+            );
+            if let ClientProtocol::Command(words) = &self.client {
+                commands.push((format!("a client of {}", first.node), first.client_command(words)));
+            }
+        }
+        let mut files = rendered_files(&contexts);
+        for name in &self.system_files {
+            let title = format!("{name}, the definition of the test");
+            files.extend(self.folder.read(name).map(|(_, text)| (title, text)));
+        }
+        files.retain(|(_, text)| !text.contains("PRIVATE KEY-----"));
+        Recipe {
+            commands: commands.into_iter().map(shell).collect(),
+            files: files.iter().map(|(name, text)| (secrets::redact(name), secrets::redact(text))).collect(),
+        }
+    }
+}
+
+fn node_commands(context: NodeContext<'_>) -> Vec<(String, CommandLine)> {
+    let Some(process) = context.process() else { return Vec::new() };
+    let first = process.first_command.as_ref().filter(|_| context.position().1 == 0);
+    let init = process.init.iter().map(|init| ("to prepare its empty data folder", init));
+    init.chain(first.map(|first| ("to start for the first time", first)))
+        .chain([("to start", &process.command)])
+        .chain(process.restart_command.iter().map(|restart| ("to restart", restart)))
+        .map(|(when, command)| {
+            (
+                format!("{} at {}, {when}", context.node, secrets::redact(&context.value("ip"))),
+                context.command(command),
+            )
+        })
+        .collect()
+}
+
+/// A file that is the same for several nodes is listed once.
+fn rendered_files(contexts: &[NodeContext<'_>]) -> Vec<(String, String)> {
+    let mut owners = BTreeMap::<_, Vec<String>>::new();
+    for context in contexts {
+        for file in context.role().files().iter().flat_map(|file| file.render(*context)) {
+            owners.entry((file.path, file.text)).or_default().push(context.node.to_string());
+        }
+    }
+    owners
+        .into_iter()
+        .map(|((path, text), nodes)| (format!("{} of {}", path.display(), nodes.join(", ")), text))
+        .collect()
+}

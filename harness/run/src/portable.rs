@@ -1,0 +1,102 @@
+//! Copies the files that a plan names into its run's folder, and finds them when the plan is repeated.
+//!
+//! The originals take precedence, so that a repeated plan tests a fix. The copy is for other machines.
+
+use std::path::Path;
+
+use rashomon_live::program::Sources;
+use rashomon_results::store::SystemCopy;
+use rashomon_results::{RunFolder, StoreError};
+
+use crate::plan::{Plan, PlanError, PlanFile};
+use crate::registry::{read_program, split_variant};
+
+/// The name of the plan that `shrink` writes beside a run of it.
+pub const SHRUNK_PLAN: &str = "shrunk-plan.json";
+/// The name of the copy of a workload's input.
+const INPUT: &str = "input.txt";
+
+pub(crate) fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
+    if let Some(input) = &plan.input {
+        run.write_result(INPUT, &input.text)?;
+    }
+    let sources = plan.system.kind.program().and_then(|program| program.sources(plan.nodes));
+    let Some(Sources { folder, files, omitted }) = sources else { return Ok(()) };
+    let argument = plan.system.argument();
+    let copy = SystemCopy {
+        version: 1,
+        name: plan.system.name.clone(),
+        argument: argument.to_owned(),
+        original: folder.join(Path::new(split_variant(argument).0).file_name().unwrap_or_default()),
+        files: files.iter().map(|(name, (_, is_executable))| (name.clone(), *is_executable)).collect(),
+        omitted,
+    };
+    run.write_system(&copy, |name| &files[name].0)
+}
+
+/// Points the plan that was read from `path` to files that exist here, if it belongs to a run. Returns notes
+/// for the user.
+pub fn locate(plan: &mut PlanFile, path: &Path) -> Result<Vec<String>, PlanError> {
+    let wrong = |error: StoreError| PlanError::of_flags(error.to_string());
+    let folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
+    let runs = if path.ends_with(SHRUNK_PLAN) {
+        RunFolder::all(folder).into_iter().flatten().chain(RunFolder::open(&folder.join(".."))).collect()
+    } else {
+        Vec::from_iter(RunFolder::open(folder))
+    };
+    for run in runs.iter().filter(|run| run.schedule_file().exists()) {
+        let input = run.path().join(INPUT);
+        if plan.input.as_ref().is_some_and(|file| !Path::new(file).exists()) && input.exists() {
+            plan.input = Some(input.display().to_string());
+        }
+        if let Some(copy) =
+            run.system().map_err(wrong)?.filter(|copy| plan.system.as_ref() == Some(&copy.argument))
+        {
+            return locate_system(plan, run, &copy).map_err(wrong);
+        }
+    }
+    Ok(Vec::new())
+}
+
+fn locate_system(plan: &mut PlanFile, run: &RunFolder, copy: &SystemCopy) -> Result<Vec<String>, StoreError> {
+    let (named, variant) = split_variant(&copy.argument);
+    let argument = |file: &Path| {
+        file.display().to_string() + &variant.map(|name| format!(":{name}")).unwrap_or_default()
+    };
+    let stored = copy.file(run);
+    for file in [Path::new(named), &copy.original].into_iter().filter(|file| file.is_file()) {
+        // An error in the file is reported when the plan is built.
+        let system = read_program(&argument(file), &plan.settings).ok();
+        if system.as_ref().is_some_and(|system| system.name != copy.name) {
+            continue;
+        }
+        plan.system = Some(argument(file));
+        let now = system.and_then(|system| system.kind.program()?.sources(plan.nodes?)).unwrap_or_default();
+        let has_changed = copy.files.keys().any(|name| {
+            std::fs::read_to_string(stored.with_file_name(name)).ok().as_ref()
+                != now.files.get(name).map(|(text, _)| text)
+        });
+        let note = || {
+            format!(
+                "using {}, whose files differ from those of the run in {}",
+                file.display(),
+                stored.display()
+            )
+        };
+        return Ok(has_changed.then(note).into_iter().collect());
+    }
+    copy.restore_permissions(run)?;
+    plan.system = Some(argument(&stored));
+    let mut notes = vec![format!(
+        "the run's {named} is not here; executing the commands of its copy {}",
+        stored.display()
+    )];
+    for (name, reason) in &copy.omitted {
+        let path = stored.with_file_name(name);
+        notes.extend(
+            (!path.exists())
+                .then(|| format!("{} was not copied ({reason}); add it if it is needed", path.display())),
+        );
+    }
+    Ok(notes)
+}

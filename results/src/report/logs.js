@@ -1,0 +1,45 @@
+// Filters the merged logs by text and node. Faults and anomalies always stay, as landmarks.
+(() => {
+  const form = document.querySelector("#logs form"), list = document.querySelector("#logs .merged");
+  if (!form) return;
+  const { text, node, events, status } = form.elements;
+  const rows = [...list.children].map((row) => (
+    { row, source: row.dataset.is, owner: row.querySelector("b").textContent, words: row.textContent.toLowerCase() }));
+
+  function filter() {
+    const query = text.value.trim().toLowerCase();
+    let found = 0;
+    for (const { row, source, owner, words } of rows) {
+      const isWanted = (!node.value || owner === node.value) && (events.checked || source !== "event");
+      const matches = isWanted && words.includes(query);
+      found += matches;
+      row.hidden = !matches && owner !== "";
+    }
+    status.value = `${count(found)} of ${count(rows.length)} lines`;
+  }
+
+  // The cause comes before the anomaly, so most of the view shows earlier lines.
+  function scrollTo(row) {
+    if (row) list.scrollTop = row.offsetTop - list.clientHeight * 0.7;
+  }
+
+  function show(row) {
+    form.reset();
+    filter();
+    scrollTo(row);
+    form.parentElement.scrollIntoView({ behavior: "instant" });
+  }
+
+  form.hidden = false;
+  form.addEventListener("input", filter);
+  form.addEventListener("submit", (event) => event.preventDefault());
+  document.querySelectorAll("a.moment").forEach((link) => link.addEventListener("click", (event) => {
+    event.preventDefault();
+    history.pushState(null, "", link.hash);
+    show(document.querySelector(link.hash));
+  }));
+  // A click on the time of a match shows the lines around it.
+  list.addEventListener("click", ({ target }) => { if (target.matches("time")) show(target.parentElement); });
+  filter();
+  scrollTo(list.querySelector("[id]"));
+})();
