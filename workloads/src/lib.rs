@@ -31,6 +31,8 @@ mod keyed;
 mod lock;
 mod lookup;
 mod mutex;
+mod numbers;
+mod overwrites;
 mod queue;
 mod register;
 mod removal_set;

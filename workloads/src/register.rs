@@ -7,6 +7,8 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Ne
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 
+use crate::numbers::Numbers;
+use crate::overwrites::{Access, OverwriteGuard};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The register workload.
@@ -19,7 +21,8 @@ pub struct Register {
     keys: Keys,
     /// The last value seen on each key.
     seen: BTreeMap<String, Value>,
-    last_written: i64,
+    numbers: Numbers,
+    guard: Option<OverwriteGuard>,
     has_cas: bool,
     /// Whether requests have integers as keys, as Maelstrom's do.
     has_integer_keys: bool,
@@ -99,7 +102,8 @@ impl Register {
         Register {
             keys: Keys::new(ACTIVE_KEYS),
             seen: BTreeMap::new(),
-            last_written: 0,
+            numbers: Numbers::default(),
+            guard: None,
             has_cas: true,
             has_integer_keys: false,
         }
@@ -108,11 +112,6 @@ impl Register {
     /// The same with integers as keys in requests: programs for Maelstrom may accept nothing else.
     pub fn with_integer_keys() -> Register {
         Register { has_integer_keys: true, ..Register::new() }
-    }
-
-    fn fresh(&mut self) -> Value {
-        self.last_written += 1;
-        self.last_written.into()
     }
 }
 
@@ -124,24 +123,32 @@ impl Default for Register {
 
 impl Generator<Invocation> for Register {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
-        let key = self.keys.draw(context.rng);
-        let invocation = match context.rng.random_range(0..10_u8) {
+        let mut key = self.keys.draw(context.rng);
+        let (choice, mut may_cas) = (context.rng.random_range(0..10_u8), self.has_cas);
+        if let Some(guard) = &mut self.guard {
+            if choice < 5 {
+                key = guard.key_to_read(key, &self.keys, context.rng);
+            } else if let Some(new) = guard.key_to_write(&key, &self.keys, context.rng) {
+                (key, may_cas) = (new, false);
+            }
+        }
+        let invocation = match choice {
             0..5 => Invocation::new("read", key, Value::Null),
-            8.. if self.has_cas => {
+            8.. if may_cas => {
                 let from = self.seen.get(&key).cloned().unwrap_or_default();
-                let to = self.fresh();
+                let to = self.numbers.draw(context.rng).into();
                 Invocation::new("cas", key, vec![from, to])
             }
-            _ => {
-                let value = self.fresh();
-                Invocation::new("write", key, value)
-            }
+            _ => Invocation::new("write", key, self.numbers.draw(context.rng)),
         };
         Next::Do(context.thread(), invocation)
     }
 
-    fn update(&mut self, _thread: usize, op: &Op) {
+    fn update(&mut self, thread: usize, op: &Op) {
         let Some(key) = &op.key else { return };
+        if let Some(guard) = &mut self.guard {
+            guard.update(thread, op.kind, || Access::of(key.parse().map(|key| (key, op.f != "read"))));
+        }
         let seen = match (op.kind, op.f.as_str()) {
             (Kind::Info, _) => return self.keys.info(key),
             (Kind::Ok, "read" | "write") => &op.value,
@@ -194,12 +201,24 @@ impl Workload for Register {
         Some(Invocation::new("read", write.key.clone()?, Value::Null))
     }
 
+    fn test_storage(&mut self) {
+        self.numbers.has_mixed_lengths = true;
+        self.guard = Some(OverwriteGuard::default());
+    }
+
+    fn observe_crash(&mut self) {
+        if let Some(guard) = &mut self.guard {
+            guard.observe_crash();
+        }
+    }
+
     fn keys(&mut self) -> Option<&mut Keys> {
         Some(&mut self.keys)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        self.keys.all().iter().map(|key| Invocation::new("read", key.as_str(), Value::Null)).collect()
+        let keys = OverwriteGuard::final_keys(self.guard.as_ref(), &self.keys);
+        keys.into_iter().map(|key| Invocation::new("read", key, Value::Null)).collect()
     }
 }
 

@@ -6,6 +6,8 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
+use crate::numbers::Numbers;
+use crate::overwrites::{Access, OverwriteGuard};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The workloads of transactions: a list of micro-ops `[f, key, value]`, which take effect together.
@@ -21,7 +23,8 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 #[derive(Debug)]
 pub struct Transactions {
     keys: Keys,
-    last_written: i64,
+    numbers: Numbers,
+    guard: Option<OverwriteGuard>,
     /// The name of the micro-op that writes.
     write: &'static str,
     /// The most micro-ops of one transaction.
@@ -92,7 +95,7 @@ impl Transactions {
         let Contention { keys, writes_per_key, longest } = contention;
         // Half of the micro-ops write.
         let keys = Keys::with_limits(keys, 2 * writes_per_key, Keys::MAX_INFOS);
-        Transactions { keys, last_written: 0, write, longest }
+        Transactions { keys, numbers: Numbers::default(), guard: None, write, longest }
     }
 
     /// Whether a read may return this value.
@@ -129,16 +132,23 @@ impl Generator<Invocation> for Transactions {
         let micro_ops = (0..length).map(|_| {
             let key = self.keys.draw(context.rng);
             if context.rng.random_range(0..2_u8) == 0 {
-                return read(&key);
+                return read(&match &mut self.guard {
+                    Some(guard) => guard.key_to_read(key, &self.keys, context.rng),
+                    None => key,
+                });
             }
-            self.last_written += 1;
-            json!([self.write, number(&key), self.last_written])
+            let new = self.guard.as_mut().and_then(|guard| guard.key_to_write(&key, &self.keys, context.rng));
+            json!([self.write, number(&new.unwrap_or(key)), self.numbers.draw(context.rng)])
         });
         let invocation = transaction(micro_ops.collect());
         Next::Do(context.thread(), invocation)
     }
 
-    fn update(&mut self, _thread: usize, op: &Op) {
+    fn update(&mut self, thread: usize, op: &Op) {
+        if let Some(guard) = &mut self.guard {
+            let access = |micro_op: &Value| Some((micro_op[1].as_u64()?, micro_op[0] != "r"));
+            guard.update(thread, op.kind, || Access::of(micro_ops(&op.value).iter().filter_map(access)));
+        }
         if op.kind == Kind::Info {
             for micro_op in micro_ops(&op.value) {
                 self.keys.info(&micro_op[1].to_string());
@@ -175,6 +185,20 @@ impl Workload for Transactions {
         Ok(done.clone().into())
     }
 
+    fn test_storage(&mut self) {
+        // An append overwrites nothing.
+        if self.write == "w" {
+            self.numbers.has_mixed_lengths = true;
+            self.guard = Some(OverwriteGuard::default());
+        }
+    }
+
+    fn observe_crash(&mut self) {
+        if let Some(guard) = &mut self.guard {
+            guard.observe_crash();
+        }
+    }
+
     fn keys(&mut self) -> Option<&mut Keys> {
         Some(&mut self.keys)
     }
@@ -187,7 +211,7 @@ impl Workload for Transactions {
 
     fn final_reads(&self) -> Vec<Invocation> {
         let reads = |keys: &[String]| transaction(keys.iter().map(|key| read(key)).collect());
-        self.keys.all().chunks(self.longest).map(reads).collect()
+        OverwriteGuard::final_keys(self.guard.as_ref(), &self.keys).chunks(self.longest).map(reads).collect()
     }
 }
 

@@ -8,6 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
+use crate::numbers::Numbers;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 
 /// The watch workload: every client writes and deletes keys, reads all of them, and watches them.
@@ -18,7 +19,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 /// run begin with that delete.
 #[derive(Debug, Default)]
 pub struct Watch {
-    last_put: i64,
+    numbers: Numbers,
     /// The revision from which each client watches next.
     next: BTreeMap<usize, u64>,
     /// The revisions of deletes that watches have shown.
@@ -87,10 +88,7 @@ impl Generator<Invocation> for Watch {
                 self.compacted = delete;
                 invocation("compact", delete)
             }
-            (0..50, _) => {
-                self.last_put += 1;
-                invocation("put", json!([key, self.last_put]))
-            }
+            (0..50, _) => invocation("put", json!([key, self.numbers.draw(context.rng)])),
             (50..60, _) => invocation("delete", key),
             (60..70, _) => invocation("range", Value::Null),
             _ => invocation("watch", next(thread)),
@@ -141,6 +139,10 @@ impl Workload for Watch {
             "compact" => Ok(invocation.value.clone()),
             f => Err(format!("{f}_ok without the fields of its example")),
         }
+    }
+
+    fn test_storage(&mut self) {
+        self.numbers.has_mixed_lengths = true;
     }
 
     fn is_write(&self, invocation: &Invocation) -> bool {

@@ -64,6 +64,13 @@ pub trait Workload: Generator<Invocation> {
         None
     }
 
+    /// Adapts the workload to a program with its own storage, before the first operation. A workload that
+    /// overwrites values then draws numbers of mixed length, and keeps overwrites from hiding a lost write.
+    fn test_storage(&mut self) {}
+
+    /// Learns that a node may just have crashed or restarted. One crash can cause several calls.
+    fn observe_crash(&mut self) {}
+
     /// Learns which nodes serve each type of request, before the first operation.
     fn set_nodes(&mut self, _serving: &dyn Fn(&str) -> Vec<NodeId>) {}
 

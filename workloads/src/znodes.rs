@@ -8,6 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
+use crate::numbers::Numbers;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The workload: every client has a session, in which it changes a few nodes, reads them, and watches them.
@@ -16,7 +17,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 /// effect is replaced by a new one. That begins a session of its own, and ends the former one.
 #[derive(Debug, Default)]
 pub struct Znodes {
-    last_value: i64,
+    numbers: Numbers,
     clients: BTreeMap<usize, Client>,
     /// When the operations of another run are repeated: the thread that had each of its sessions.
     repeated: BTreeMap<u64, usize>,
@@ -119,10 +120,7 @@ impl Generator<Invocation> for Znodes {
         let path = format!("/{}{number}", if is_ephemeral { 'e' } else { 'p' });
         let version = client.versions.get(&path).filter(|_| context.rng.random_bool(0.5));
         let known = client.known();
-        if kind < 40 {
-            self.last_value += 1;
-        }
-        let value = self.last_value;
+        let value = (kind < 40).then(|| self.numbers.draw(context.rng));
         let invocation = match kind {
             0..4 => invocation(
                 "create",
@@ -210,6 +208,10 @@ impl Workload for Znodes {
             return Ok(Value::Object(fields.map(|(name, value)| (name.clone(), value.clone())).collect()));
         }
         Err(format!("{}_ok without the fields of its example", invocation.f))
+    }
+
+    fn test_storage(&mut self) {
+        self.numbers.has_mixed_lengths = true;
     }
 
     fn is_write(&self, invocation: &Invocation) -> bool {

@@ -133,6 +133,10 @@ impl Interpreter<'_> {
         if op.kind == Kind::Info {
             // The operation may still take effect, so this process must not do anything else.
             self.pool.retire(open.thread);
+            // A fault may end a process long after its injection, and a client notices that first.
+            if self.faults.active_crashes() > 0 {
+                self.clients.inner_mut().observe_crash();
+            }
         }
         Ok(Completed {
             thread: open.thread,

@@ -104,6 +104,14 @@ impl Faults {
         self.active.values().find(|fault| is_mild(fault))
     }
 
+    /// Number of active faults that can end a process. A custom fault may do anything.
+    pub(super) fn active_crashes(&self) -> usize {
+        let kinds = self.active.values().map(Disruption::kind);
+        kinds
+            .filter(|kind| kind.ends_process() || matches!(kind, rashomon_core::FaultKind::Custom(_)))
+            .count()
+    }
+
     /// Records that a fault disturbs the system until this time.
     pub(super) fn disturb(&mut self, until: Time) {
         self.disturbed = self.disturbed.max(Some(until));

@@ -150,6 +150,7 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn report_exit(&mut self, exit: &ProcessExit, report: &str) {
+        self.clients.inner_mut().observe_crash();
         let node = exit.node;
         let mut anomaly = Failure::new(Class::Crash, "crash", &format!("{node} {report}")).anomaly;
         anomaly.details.insert("time".to_owned(), exit.at.0.into());

@@ -385,6 +385,7 @@ impl<'a> Interpreter<'a> {
 
     pub(crate) fn carry_out(&mut self, command: FaultCommand) -> Result<(), InterpreterError> {
         let measured = self.meter.is_some().then(|| command.clone());
+        let crashes = self.faults.active_crashes();
         let ops = self.faults.carry_out(
             command,
             self.world,
@@ -392,6 +393,9 @@ impl<'a> Interpreter<'a> {
             self.observer,
             &mut self.record,
         )?;
+        if self.faults.active_crashes() != crashes {
+            self.clients.inner_mut().observe_crash();
+        }
         if let (Some(meter), Some(command)) = (&mut self.meter, measured) {
             meter.fault(&command, &ops);
         }

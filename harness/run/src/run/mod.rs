@@ -214,6 +214,9 @@ impl Subject {
                 .and_then(Result::ok)
                 .expect("the input of a plan fits its workload");
         }
+        if plan.system.kind.is_program() {
+            clients.test_storage();
+        }
         if let (Some(keys), Some(sizes)) = (clients.keys(), plan.keys) {
             keys.resize(sizes);
         }

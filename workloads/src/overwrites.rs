@@ -1,0 +1,233 @@
+//! Chooses the keys of registers so that an overwrite does not hide a lost write.
+//!
+//! - After a crash, a recently written key is not written again until a read of it has succeeded. Reads
+//!   prefer these keys, the latest write first.
+//! - Some keys are written once and read later. They show a loss that no known crash has caused, and the loss
+//!   of old data.
+//!
+//! Only keys change: a write of a key that waits for its read goes to a new key. So the mix of reads and
+//! writes stays the same, and writes continue even if no read succeeds.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rand::RngExt;
+use rashomon_core::generator::Keys;
+use rashomon_core::{Kind, Rng};
+
+/// Number of recently written keys that are read after a crash.
+const RECENT: usize = 32;
+/// Maximum number of keys that wait for a read.
+const MAX_UNREAD: usize = 256;
+/// The first write-once key. If ordinary keys ever get this far, a key merely has both uses.
+const FIRST_WRITE_ONCE: u64 = 100_000;
+/// One of this many operations uses a write-once key.
+const WRITE_ONCE_RATIO: u32 = 16;
+/// Maximum number of write-once keys that are drawn between two crashes.
+const MAX_DRAWN: u32 = 32;
+/// Number of write-once keys that are kept for later reads. Each costs a final read at every node.
+const MAX_KEPT: usize = 64;
+
+/// The keys that an operation reads and writes.
+#[derive(Debug, Default)]
+pub(crate) struct Access {
+    reads: Vec<u64>,
+    writes: Vec<u64>,
+}
+
+impl Access {
+    /// Collects keys, each with whether it is written.
+    pub(crate) fn of(keys: impl IntoIterator<Item = (u64, bool)>) -> Access {
+        let mut access = Access::default();
+        for (key, is_write) in keys {
+            if is_write {
+                access.writes.push(key);
+            } else {
+                access.reads.push(key);
+            }
+        }
+        access
+    }
+}
+
+/// Replaces some of the keys that a workload draws. See the module.
+#[derive(Debug, Default)]
+pub(crate) struct OverwriteGuard {
+    /// The open operation of each thread. Reads from before the last crash are left out.
+    open: BTreeMap<usize, Access>,
+    /// The keys of the last writes that may have taken effect, the latest first.
+    recent: VecDeque<u64>,
+    /// The keys that wait for a read, the latest write first.
+    unread: VecDeque<u64>,
+    /// The unread keys that the next reads use.
+    due: VecDeque<u64>,
+    /// Write-once keys with an acknowledged write: a sample that favours the latest.
+    kept: Vec<u64>,
+    /// Number of write-once keys so far, and of those drawn since the last crash.
+    created: u64,
+    drawn: u32,
+}
+
+impl OverwriteGuard {
+    /// The key to read instead of `drawn`.
+    pub(crate) fn key_to_read(&mut self, drawn: String, keys: &Keys, rng: &mut Rng) -> String {
+        // Reading a drawn key that waits lets its writes continue, even if crashes keep the queue long.
+        if self.is_unread(&drawn) {
+            return drawn;
+        }
+        let other = self.due.pop_front().or_else(|| {
+            let is_due = !self.kept.is_empty() && rng.random_ratio(1, WRITE_ONCE_RATIO);
+            is_due.then(|| self.kept[rng.random_range(0..self.kept.len())])
+        });
+        other.map_or(drawn, |key| name(key, keys))
+    }
+
+    /// A new key to write instead of `drawn`, or `None` if `drawn` is written.
+    pub(crate) fn key_to_write(&mut self, drawn: &str, keys: &Keys, rng: &mut Rng) -> Option<String> {
+        if !self.is_unread(drawn) {
+            if self.drawn == MAX_DRAWN || !rng.random_ratio(1, WRITE_ONCE_RATIO) {
+                return None;
+            }
+            self.drawn += 1;
+        }
+        while self.kept.len() >= MAX_KEPT {
+            // The first keys stay, since they have the oldest data.
+            self.kept.remove(rng.random_range(MAX_KEPT / 8..MAX_KEPT / 2));
+        }
+        self.created += 1;
+        Some(name(FIRST_WRITE_ONCE + self.created - 1, keys))
+    }
+
+    fn is_unread(&self, key: &str) -> bool {
+        key.parse().is_ok_and(|key| self.unread.contains(&key))
+    }
+
+    /// Records the invocation or the completion of an operation.
+    pub(crate) fn update(&mut self, thread: usize, kind: Kind, access: impl FnOnce() -> Access) {
+        if kind == Kind::Invoke {
+            self.open.insert(thread, access());
+            return;
+        }
+        let Some(Access { reads, writes }) = self.open.remove(&thread) else { return };
+        for key in writes {
+            let is_write_once = (FIRST_WRITE_ONCE..FIRST_WRITE_ONCE + self.created).contains(&key);
+            // The many new keys of an outage must not displace the last acknowledged writes.
+            if kind == Kind::Ok || kind == Kind::Info && !is_write_once {
+                move_to_front(&mut self.recent, key, RECENT);
+                if is_write_once && !self.kept.contains(&key) {
+                    self.kept.push(key);
+                }
+            }
+        }
+        if kind == Kind::Ok && reads.iter().any(|key| self.unread.contains(key)) {
+            self.unread.retain(|key| !reads.contains(key));
+            // Failed reads are repeated only after such progress, so an unreadable key cannot take all reads.
+            let is_open = |key: &u64| self.open.values().any(|access| access.reads.contains(key));
+            self.due = self.unread.iter().copied().filter(|key| !is_open(key)).collect();
+        }
+    }
+
+    /// Makes the recently written keys wait for a read.
+    pub(crate) fn observe_crash(&mut self) {
+        // The acknowledgement of an open write may already be on its way.
+        let open = self.open.values().flat_map(|access| &access.writes);
+        for key in self.recent.iter().rev().chain(open.filter(|key| **key < FIRST_WRITE_ONCE)) {
+            move_to_front(&mut self.unread, *key, MAX_UNREAD);
+        }
+        self.open.values_mut().for_each(|access| access.reads.clear());
+        self.due.clone_from(&self.unread);
+        self.drawn = 0;
+    }
+
+    /// The keys that the final reads cover: those of the workload, and write-once keys.
+    pub(crate) fn final_keys(guard: Option<&OverwriteGuard>, keys: &Keys) -> Vec<String> {
+        let kept = guard.into_iter().flat_map(|guard| &guard.kept);
+        keys.all().iter().cloned().chain(kept.map(|key| name(*key, keys))).collect()
+    }
+}
+
+/// The name of a key, padded like the first key of the workload.
+fn name(key: u64, keys: &Keys) -> String {
+    format!("{key:00$}", keys.all()[0].len())
+}
+
+fn move_to_front(keys: &mut VecDeque<u64>, key: u64, limit: usize) {
+    keys.retain(|other| *other != key);
+    keys.push_front(key);
+    keys.truncate(limit);
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::generator::{GeneratorContext, Next};
+    use rashomon_core::{Op, Process, Seed, Time};
+
+    use super::*;
+    use crate::{Workload, by_name};
+
+    const WORKLOADS: [&str; 3] = ["register", "many-registers", "rw-register"];
+
+    /// Runs operations that all end as `outcome`. Returns each key that they use, and whether it is written.
+    fn run(workload: &mut dyn Workload, count: usize, outcome: Kind, rng: &mut Rng) -> Vec<(String, bool)> {
+        let mut accesses = Vec::new();
+        for _ in 0..count {
+            let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng };
+            let Next::Do(_, asked) = workload.next(&mut context) else { panic!("it never waits") };
+            match (&asked.key, asked.value.as_array()) {
+                (Some(key), _) => accesses.push((key.clone(), asked.f != "read")),
+                (None, ops) => {
+                    accesses.extend(ops.unwrap().iter().map(|op| (op[1].to_string(), op[0] == "w")));
+                }
+            }
+            for kind in [Kind::Invoke, outcome] {
+                let op = Op::new(Process::Client(0), kind, &*asked.f, asked.value.clone());
+                workload.update(0, &Op { key: asked.key.clone(), ..op });
+            }
+        }
+        accesses
+    }
+
+    fn start(name: &str) -> (Box<dyn Workload>, Rng) {
+        let mut workload = (by_name(name).unwrap().make)();
+        workload.test_storage();
+        (workload, Seed(1).rng())
+    }
+
+    #[test]
+    fn after_every_crash_the_last_write_is_read_before_it_is_overwritten() {
+        for (mut workload, mut rng) in WORKLOADS.map(start) {
+            let mut served = run(&mut *workload, 60, Kind::Ok, &mut rng);
+            for _ in 0..100 {
+                let (last, _) = served.iter().rfind(|(_, is_write)| *is_write).cloned().unwrap();
+                workload.observe_crash();
+                let outage = run(&mut *workload, 40, Kind::Fail, &mut rng);
+                assert!(outage.iter().any(|(_, is_write)| *is_write), "writes continue");
+                assert!(!outage.contains(&(last.clone(), true)));
+                served = run(&mut *workload, 100, Kind::Ok, &mut rng);
+                assert_eq!(served.iter().find(|(key, _)| *key == last), Some(&(last, false)));
+                assert!(served.iter().any(|(key, is_write)| *is_write && key.len() < 6), "overwrites resume");
+            }
+        }
+    }
+
+    #[test]
+    fn some_keys_are_written_once_and_read_later() {
+        for (mut workload, mut rng) in WORKLOADS.map(start) {
+            let mut accesses = run(&mut *workload, 2000, Kind::Ok, &mut rng);
+            accesses.retain(|(key, _)| key == "100000");
+            assert!(
+                accesses.len() > 1 && accesses[0].1 && accesses[1..].iter().all(|(_, is_write)| !is_write)
+            );
+            assert!(format!("{:?}", workload.final_reads()).contains("100000"));
+        }
+    }
+
+    #[test]
+    fn replies_from_before_a_crash_release_no_key() {
+        let mut guard = OverwriteGuard::default();
+        guard.update(0, Kind::Invoke, || Access { reads: vec![], writes: vec![3] });
+        guard.update(1, Kind::Invoke, || Access { reads: vec![3], writes: vec![] });
+        guard.observe_crash();
+        (0..2).for_each(|thread| guard.update(thread, Kind::Ok, Access::default));
+        assert!(guard.is_unread("003"));
+    }
+}
