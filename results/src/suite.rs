@@ -43,6 +43,11 @@ impl Shard {
         (self.index - 1..items).step_by(usize::try_from(self.of).unwrap_or(usize::MAX))
     }
 
+    /// Rounds a first seed down, so that shards with different first seeds still have no seed in common.
+    pub fn align(self, seed: u64) -> u64 {
+        seed - seed % self.of
+    }
+
     /// Number of positions in `0..items` that belong to this shard.
     pub fn count(self, items: u64) -> u64 {
         (items + self.of - self.index) / self.of

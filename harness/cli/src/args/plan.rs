@@ -19,10 +19,10 @@ pub(crate) struct PlanArguments {
     /// See `rashomon list systems NAME`, or the `[settings]` of a system file. May be given more than once.
     #[arg(long, value_name = "NAME=VALUE", help_heading = "System")]
     pub(crate) set: Vec<String>,
-    /// The faults, such as partition,kill; see `rashomon list faults`.
+    /// The faults, such as partition,kill or all,-clock; see `rashomon list faults`.
     ///
     /// Also `none`, `default`, `packet` (all faults of single messages) and `all`. Default: those of
-    /// partition,kill,pause,power-off that fit into the time limit.
+    /// partition,kill,pause,power-off that fit into the time limit. Each run of `explore` draws some of the list.
     #[arg(long, value_name = "KINDS", help_heading = "Faults")]
     pub(crate) nemesis: Option<String>,
     /// The mean time between faults, such as `500ms`.

@@ -1,13 +1,13 @@
 //! `rashomon explore`: a sweep of real processes, for as long as a budget lasts.
 
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard};
 
 use indicatif::ProgressBar;
 use rashomon_core::{FaultKind, Validity};
 use rashomon_results::{Case, RunVerdict, Suite, counted};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::sweep::{describe, not_run};
+use rashomon_run::sweep::{Experience, describe, not_run};
 use rashomon_run::{FabricKind, FinishedRun, Plan, RunError};
 
 use super::driver::{Driver, stop_if};
@@ -17,13 +17,11 @@ use crate::args::ExploreArguments;
 use crate::exit::{CommandError, Exit, fail};
 use crate::progress;
 
-/// A shorter run has no time for its faults.
-const SHORTEST_RUN: Duration = Duration::from_secs(15);
-
 struct Exploration<'a> {
     arguments: &'a ExploreArguments,
     driver: Driver,
     bar: ProgressBar,
+    experience: Mutex<Experience>,
 }
 
 #[derive(Default)]
@@ -40,22 +38,27 @@ struct Results {
 
 pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
-    let first = request.drawn(request.seed().unwrap_or(0))?;
+    let start = request.seed().unwrap_or_else(|| arguments.shard.align(plan::fresh_seed()));
+    let first = request.drawn_with_default_workload(start)?;
     let driver =
         Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(arguments.jobs.into());
     let budget = humantime::format_duration(arguments.budget).to_string().replace(' ', "");
     let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
     let limits = if is_limited { " (without network faults)" } else { "" };
-    errln!("exploring {} for {budget}, fabric {}{limits}", first.system.name, first.fabric);
+    errln!("exploring {} for {budget} from seed {start}, fabric {}{limits}", first.system.name, first.fabric);
     let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
-    let search = Exploration { arguments, driver, bar };
+    let search = Exploration { arguments, driver, bar, experience: Mutex::default() };
     let positions = arguments.shard.positions(arguments.seeds.unwrap_or(u64::MAX)).enumerate();
-    let seeds = positions
-        .take_while(|(count, _)| *count == 0 || search.time_left() >= SHORTEST_RUN)
-        .map(|(_, position)| first.seed.0.wrapping_add(position));
+    let plans = positions.map_while(|(count, position)| {
+        let seed = start.wrapping_add(position);
+        let mut plan = if position == 0 { Ok(first.clone()) } else { request.drawn(seed) };
+        let left = arguments.budget.saturating_sub(search.driver.elapsed());
+        let fits = plan.as_mut().map_or(true, |plan| search.experience().prepare(plan, left));
+        (fits || count == 0).then_some((seed, plan))
+    });
     let mut results = Results::default();
-    let execute = |seed| (seed, request.drawn(seed).map(|plan| search.run(plan)));
-    search.driver.for_each(seeds, execute, |(seed, run)| {
+    let execute = |(seed, plan): (u64, Result<Plan, _>)| (seed, plan.map(|plan| search.run(plan)));
+    search.driver.for_each(plans.fuse(), execute, |(seed, run)| {
         match run {
             Ok((plan, outcome)) => search.record(&plan, outcome.as_ref(), &mut results),
             Err(error) => results.error = Some((Exit::Usage, format!("seed {seed}: {error}"))),
@@ -67,25 +70,27 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
 }
 
 impl Exploration<'_> {
-    fn time_left(&self) -> Duration {
-        self.arguments.budget.saturating_sub(self.driver.elapsed())
+    fn experience(&self) -> MutexGuard<'_, Experience> {
+        self.experience.lock().expect("no thread panics while it holds the lock")
     }
 
     fn log(&self, plan: &Plan, text: &str) {
         self.bar.suspend(|| errln!("{:4} s  seed {}: {text}", self.driver.elapsed().as_secs(), plan.seed));
     }
 
-    /// Shortens a plan to fit into the budget, and runs it.
-    fn run(&self, mut plan: Plan) -> (Plan, Result<FinishedRun, RunError>) {
+    /// Runs a plan, and learns from the run.
+    fn run(&self, plan: Plan) -> (Plan, Result<FinishedRun, RunError>) {
+        // The workload and the time limit depend on the position of the run in its search.
         let mut flags = self.arguments.plan.clone();
-        let left = Duration::from_secs(self.time_left().as_secs()).max(SHORTEST_RUN);
-        if left < plan.time_limit && plan.nemesis.closed_loop().is_some() {
-            plan.time_limit = left;
-            flags.fields.time_limit = Some(left);
-        }
+        flags.fields.workload = Some(plan.workload.clone());
+        flags.fields.time_limit = Some(plan.time_limit);
+        let begun = self.driver.elapsed();
         self.log(&plan, &describe(&plan));
         let command = plan::command("explore", &plan, &flags) + " --seeds 1";
         let outcome = self.driver.run(&plan, &command, &mut NoObserver);
+        if let Ok(run) = &outcome {
+            self.experience().add(run, self.driver.elapsed().saturating_sub(begun));
+        }
         (plan, outcome)
     }
 
@@ -122,7 +127,9 @@ impl Exploration<'_> {
             self.driver.is_interrupted().then(|| "interrupted before the end of the budget".to_owned()),
         );
         let seeds = seeds.map(|seeds| format!(" --seeds {seeds}")).unwrap_or_default();
-        let command = format!("{} --budget {budget}{seeds}", plan::command("explore", first, flags));
+        // Shards are merged by their command, and each may have chosen another first seed.
+        let command = if shard.part().is_some() { plan::command_as_given } else { plan::command };
+        let command = format!("{} --budget {budget}{seeds}", command("explore", first, flags));
         let mut info = self.driver.suite_info(first, command);
         info.workload.clone_from(&flags.fields.workload);
         let (name, count) = (format!("explore {}", first.system.name), cases.len().max(1) as u64);

@@ -10,6 +10,7 @@ use rashomon_run::{Plan, Schedule, System, registry, schedule};
 use crate::args::PlanArguments;
 
 /// The flags and the plan file, before validation.
+#[derive(Clone)]
 pub(super) struct PlanRequest {
     flags: PlanFile,
     file: Option<(PlanFile, String, String)>,
@@ -90,6 +91,12 @@ impl PlanRequest {
             self.time_limit(),
         );
         self.plan(Some(drawn), seed)
+    }
+
+    /// Like [`PlanRequest::drawn`], but draws no workload.
+    pub(super) fn drawn_with_default_workload(&self, seed: u64) -> Result<Plan, PlanError> {
+        let flags = PlanFile { workload: Some(self.plan(None, seed)?.workload), ..self.flags.clone() };
+        PlanRequest { flags, ..self.clone() }.drawn(seed)
     }
 
     /// The seed that the flags or the file give.

@@ -264,49 +264,51 @@ impl Target {
 }
 
 impl Shape {
-    /// The links that this shape cuts.
+    /// The links that this shape cuts. Nodes that faults spare stay together, on the larger side.
     fn cut(&self, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Link> {
         let nodes = &cluster.roles.fault_targets()[..];
         let mut shuffled = nodes.to_vec();
         shuffled.shuffle(rng);
-        let half = nodes.len() / 2;
+        let spared: Vec<NodeId> =
+            cluster.nodes.iter().copied().filter(|node| !nodes.contains(node)).collect();
+        // Even a single target can be cut off from the spared nodes.
+        let fewest = usize::from(!spared.is_empty()).min(nodes.len());
+        let half = (nodes.len() / 2).max(fewest);
+        let split = |few: &[NodeId], rest: &[NodeId]| {
+            outside(cluster.nodes, &[few.to_vec(), [rest, &spared].concat()])
+        };
         let alone = |node: NodeId| {
-            let rest = nodes.iter().copied().filter(|other| *other != node).collect();
-            outside(nodes, &[vec![node], rest])
+            let (one, rest): (Vec<NodeId>, Vec<NodeId>) = nodes.iter().partition(|other| **other == node);
+            split(&one, &rest)
         };
         match self {
             Shape::One => alone(shuffled[0]),
             Shape::Leader => cluster.leader.map(alone).unwrap_or_default(),
             Shape::Follower => cluster.follower(rng).map(alone).unwrap_or_default(),
-            Shape::Halves => outside(nodes, &[nodes[..half].to_vec(), nodes[half..].to_vec()]),
-            Shape::RandomHalves => outside(nodes, &[shuffled[..half].to_vec(), shuffled[half..].to_vec()]),
+            Shape::Halves => split(&nodes[..half], &nodes[half..]),
+            Shape::RandomHalves => split(&shuffled[..half], &shuffled[half..]),
             Shape::Minority => {
                 // A leader in the minority shows whether a system really needs a quorum.
                 if let Some(position) = shuffled.iter().position(|node| Some(*node) == cluster.leader) {
                     shuffled.swap(0, position);
                 }
-                let few = (nodes.len() - 1) / 2;
-                outside(nodes, &[shuffled[..few].to_vec(), shuffled[few..].to_vec()])
+                let few = ((nodes.len() - 1) / 2).max(fewest);
+                split(&shuffled[..few], &shuffled[few..])
             }
-            Shape::Bridge => {
-                let middle = shuffled[half];
-                let (mut left, mut right) = (shuffled[..half].to_vec(), shuffled[half + 1..].to_vec());
-                left.push(middle);
-                right.push(middle);
-                outside(nodes, &[left, right])
-            }
+            Shape::Bridge => split(&shuffled[..=nodes.len() / 2], &shuffled[half..]),
             Shape::MajorityRing => {
                 // On a shuffled ring, each node reaches itself and enough neighbours for a majority.
                 let reach = (nodes.len() / 2).div_ceil(2);
-                let groups: Vec<Vec<NodeId>> = (0..shuffled.len())
+                let mut groups: Vec<Vec<NodeId>> = (0..shuffled.len())
                     .map(|at| (0..=reach).map(|step| shuffled[(at + step) % shuffled.len()]).collect())
                     .collect();
-                outside(nodes, &groups)
+                groups.iter_mut().take(1).for_each(|group| group.extend(&spared));
+                outside(cluster.nodes, &groups)
             }
             Shape::OneWay => {
                 let node = shuffled[0];
                 let cannot_receive = rand::RngExt::random_bool(rng, 0.5);
-                Link::all(nodes)
+                Link::all(cluster.nodes)
                     .filter(|link| if cannot_receive { link.to == node } else { link.from == node })
                     .collect()
             }
@@ -475,6 +477,31 @@ mod tests {
         let cluster = Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader, source: leader };
         for target in [Target::Leader, Target::Follower, Target::Source] {
             assert_eq!(Fault::Kill { target }.resolve(&cluster, &mut Seed(1).rng()), None);
+        }
+    }
+
+    #[test]
+    fn partitions_cut_workers_from_a_spared_role_and_never_split_that_role() {
+        let store = RoleInfo { at_most: 2, faults: false, ..RoleInfo::new("store", "") };
+        for nodes in (3..=6).map(NodeId::first) {
+            let roles = Roles::assign(&[store, RoleInfo::PEER], &nodes).unwrap();
+            let cluster =
+                Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader: None, source: None };
+            for shape in [
+                Shape::One,
+                Shape::Halves,
+                Shape::RandomHalves,
+                Shape::Minority,
+                Shape::Bridge,
+                Shape::OneWay,
+            ] {
+                let stores = |link: &Link| [link.from, link.to].iter().filter(|node| node.0 <= 2).count();
+                assert_eq!(
+                    shape.cut(&cluster, &mut Seed(1).rng()).iter().map(stores).max(),
+                    Some(1),
+                    "{shape:?}"
+                );
+            }
         }
     }
 

@@ -39,7 +39,9 @@ impl Interpreter<'_> {
             fallback,
             reserved,
         };
-        self.pool.begin(process, Open { thread, invocation, first, invoked: op.time, is_recorded });
+        let open = Open { thread, invocation, first, invoked: op.time, is_recorded };
+        self.observe_call(&open);
+        self.pool.begin(process, open);
         self.world.call(call);
         Ok(())
     }

@@ -27,6 +27,8 @@ pub struct Faults {
     /// When a fault or a membership change last disturbed the system.
     disturbed: Option<Time>,
     stopped: bool,
+    /// How often a node was started again.
+    pub(super) restarts: u64,
     nodes: Vec<NodeId>,
     /// All nodes as a set, to describe partitions as groups.
     all: BTreeSet<NodeId>,
@@ -61,6 +63,7 @@ impl Faults {
             changed: Time::ZERO,
             disturbed: None,
             stopped: true,
+            restarts: 0,
             all: nodes.iter().copied().collect(),
             membership: Membership::new(nodes.clone()),
             nodes,
@@ -380,6 +383,7 @@ impl Faults {
                     }
                 }
                 let kind = disruption.kind();
+                self.restarts += restarts(&disruption, &impact);
                 record.add_details(kind, &impact.details);
                 record.coverage.entry(kind).or_insert_with(|| Coverage::new(kind)).add(&impact);
                 self.retry(kind, record);
@@ -390,6 +394,15 @@ impl Faults {
                 Ok(vec![begun, op(world.now(), "stop", &disruption, &description)])
             }
         }
+    }
+}
+
+/// The number of processes that a healed fault has ended and started again.
+fn restarts(disruption: &Disruption, impact: &Impact) -> u64 {
+    match disruption.kind().spec().downtime {
+        Downtime::UntilHealed | Downtime::Restart => disruption.nodes().len() as u64,
+        Downtime::Rolling => impact.counts.get(Counter::Stops),
+        Downtime::None | Downtime::Unreachable | Downtime::DiskError => 0,
     }
 }
 

@@ -204,6 +204,9 @@ impl<'a> Interpreter<'a> {
         if self.record.ended == Ended::TimeLimit && self.has_no_faults_left() {
             self.record.ended = Ended::FaultsDone;
         }
+        if self.record.totals.tested > Time::ZERO {
+            self.report_observations();
+        }
         self.end_recovery_watch();
         self.record.totals.leader_changes = self.faults.leader_changes();
         (self.record, failure)
@@ -240,7 +243,6 @@ impl<'a> Interpreter<'a> {
             Some(usage) => self.run_measured(start, usage),
             None => self.run_clients_until(self.plan.time_limit, &Self::has_no_faults_left),
         };
-        self.report_observations();
         (self.record.totals.tested, self.last_ok) = (Time::ZERO + self.world.now().since(start), None);
         if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
             self.report_unfired_steps();
@@ -433,7 +435,10 @@ impl<'a> Interpreter<'a> {
             WorldEvent::NotReady { node, report } => self.report_late_start(node, &report),
             WorldEvent::LostControl { node } => self.report_lost_control(node),
             WorldEvent::InvalidOutput { node, line } => self.report_output(node, &line),
-            WorldEvent::Exit { exit, report } => self.report_exit(&exit, &report),
+            WorldEvent::Exit { exit, report } => {
+                self.faults.restarts += u64::from(exit.restarts);
+                self.report_exit(&exit, &report);
+            }
             WorldEvent::NotStopped { timeout, report } => {
                 self.report("stops", Failure::liveness("stop-timeout", timeout, &report));
             }

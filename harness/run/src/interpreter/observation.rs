@@ -13,7 +13,7 @@ use rashomon_results::{Note, NoteKind, counted};
 
 use super::leader::{Evidence, Inference};
 use super::{Interpreter, InterpreterError, Open};
-use crate::nemesis::Reached;
+use crate::nemesis::{Reached, Write};
 use crate::plan::Plan;
 
 /// Minimum interval between a reader's reads: around a fault, and at other times.
@@ -44,7 +44,27 @@ impl ExternalView {
     }
 }
 
+impl Open {
+    fn as_write(&self) -> Write<'_> {
+        Write {
+            key: self.invocation.key.as_deref().unwrap_or_default(),
+            invoked: self.invoked,
+            first: self.first,
+        }
+    }
+}
+
 impl Interpreter<'_> {
+    /// Passes a write that is about to be sent to a closed loop.
+    pub(super) fn observe_call(&mut self, open: &Open) {
+        if self.last_ok.is_some()
+            && self.plan.nemesis.closed_loop().is_some()
+            && self.clients.inner().is_write(&open.invocation)
+        {
+            self.faults.scheduler.observe_write(open.as_write());
+        }
+    }
+
     /// If the client stays on its side of a partition, removes the nodes on other sides from `nodes`.
     pub(super) fn keep_side(&self, thread: usize, nodes: &mut Vec<NodeId>) {
         if self.plan.both_sides
@@ -86,7 +106,8 @@ impl Interpreter<'_> {
             return Ok(());
         };
         if is_write || op.time.since(state.last_write) > STALL.max(self.world.call_limit() * 2) {
-            self.faults.scheduler.observe_progress(open.invoked, node);
+            self.faults.scheduler.observe_progress(open.invoked);
+            self.faults.scheduler.observe_ack(op.time, open.as_write(), node);
         }
         if !is_write || op.kind != Kind::Ok {
             return Ok(());
@@ -143,8 +164,10 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Records how the leader was found, and what a closed loop has reached.
+    /// Records how the leader was found, and what the faults have reached, once they are all healed.
     pub(super) fn report_observations(&mut self) {
+        let restarts = self.faults.restarts;
+        self.record.totals.restarts = self.plan.system.kind.is_black_box().then_some(restarts);
         let evidence = self.observation.inference.as_ref().and_then(|inference| inference.evidence);
         let leader = evidence.map(|evidence| match evidence {
             Evidence::Writes => "the leader was inferred: the node that acknowledges writes",
@@ -154,14 +177,15 @@ impl Interpreter<'_> {
             self.record.notes.extend(leader.map(|text| Note::new(NoteKind::Reached, text.to_owned())));
             return;
         };
-        let Reached { failovers, restarts, triggered, no_reaction, .. } = &closed.reached;
-        (self.record.totals.failovers, self.record.totals.restarts) = (Some(*failovers), Some(*restarts));
+        let Reached { failovers, triggered, learned, .. } = &closed.reached;
+        self.record.learned.clone_from(learned);
+        (self.record.totals.failovers, self.record.totals.restarts) = (Some(*failovers), Some(restarts));
         let leader = leader.or(self.faults.leader(&self.nodes).map(|_| "the system reported its leader"));
         let disk = if self.plan.system.durable { " from disk" } else { "" };
         let mut reached = format!(
             "reached: {}, {}{disk}, {} right after an event",
             counted(*failovers, "failover", "failovers"),
-            counted(*restarts, "restart", "restarts"),
+            counted(restarts, "restart", "restarts"),
             counted(*triggered, "fault", "faults"),
         );
         reached.extend(leader.map(|leader| format!("; {leader}")));
@@ -172,10 +196,10 @@ impl Interpreter<'_> {
             missed
                 .push(format!("a failover{}", if leader.is_none() { " (no leader was found)" } else { "" }));
         }
-        missed.extend((*restarts == 0).then(|| format!("a restart{disk}")));
-        let seconds = |time: &Duration| format!("{:.1} s", time.as_secs_f64());
+        missed.extend((restarts == 0).then(|| format!("a restart{disk}")));
+        let seconds = |time: Duration| format!("{:.1} s", time.as_secs_f64());
         missed.extend(
-            no_reaction.iter().map(|(kind, time)| format!("a reaction to {kind} within {}", seconds(time))),
+            learned.missed().map(|(kind, time)| format!("a reaction to {kind} within {}", seconds(time))),
         );
         if !missed.is_empty() && !self.observer.has_violation() {
             self.record

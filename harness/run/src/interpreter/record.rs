@@ -14,6 +14,7 @@ use rashomon_results::{
 
 use super::state::StateRecorder;
 use super::{MAX_KEPT, TICK};
+use crate::nemesis::Learned;
 use crate::verdict::{InjectedFault, Late, Observation, Work};
 
 /// Where the events of a run are written.
@@ -111,6 +112,8 @@ pub struct Record {
     pub(crate) messages: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
     pub(crate) final_reads: std::ops::Range<u64>,
+    /// The observations of a closed loop.
+    pub(crate) learned: Learned,
     /// The statistics of the run.
     pub totals: Totals,
     /// The measurement, if the plan requests one.
@@ -145,6 +148,7 @@ impl Record {
     pub(crate) fn new(requested: BTreeSet<FaultKind>) -> Record {
         Record {
             totals: Totals::default(),
+            learned: Learned::default(),
             measurement: None,
             coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
             violations: Vec::new(),

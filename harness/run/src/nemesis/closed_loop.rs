@@ -4,22 +4,25 @@
 //! This nemesis knows no program. It sees only acknowledged writes, ready nodes, events and the leader. So it
 //! also runs in a simulation, where it is tested.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rand::seq::{IndexedRandom, SliceRandom};
-use rashomon_core::{
-    AnyProbe, Cluster, Disruption, Fault, FaultId, FaultKind, NodeId, Rng, Shape, Target, Time,
-};
+use rashomon_core::{AnyProbe, Cluster, Fault, FaultId, FaultKind, NodeId, Rng, Shape, Target, Time};
 
 use super::FaultCommand;
 use super::cycles::{CycleStep, Cycles};
+use super::learned::{Learned, Reaction};
+use super::outage::{can_fail_over, hit};
+use super::stalls::{Keys, Stalls, Write};
 use crate::plan::Random;
 
 /// Polling interval while waiting for the system.
 const POLL: Duration = Duration::from_millis(20);
 /// For how long a system works undisturbed after it has recovered, and before the first fault.
 const CALM: Duration = Duration::from_millis(500);
+/// The longest rest of a single node after a cycle.
+const MAX_REST: Duration = Duration::from_secs(5);
 /// The longest wait for an event.
 const EVENT_LIMIT: Duration = Duration::from_secs(2);
 /// Maximum number of event kinds that trigger faults.
@@ -45,14 +48,12 @@ pub struct Timeouts {
 /// The system's reactions to the faults.
 #[derive(Debug, Default)]
 pub struct Reached {
-    /// How often a leader was replaced after a fault had hit it.
+    /// How often a leader, or the owner of some keys, was replaced after a fault had hit it.
     pub failovers: u64,
-    /// Number of times a node became ready again after a fault had stopped it.
-    pub restarts: u64,
     /// How many faults followed an event.
     pub triggered: u64,
-    /// The kinds to which the system never reacted, each with the longest wait for that.
-    pub no_reaction: BTreeMap<FaultKind, Duration>,
+    /// The observations of this run alone.
+    pub learned: Learned,
     /// Whether the faults ended early because the system did not recover.
     pub gave_up: bool,
 }
@@ -94,15 +95,15 @@ pub struct ClosedLoop {
     wake: Option<Time>,
     active: Vec<Active>,
     next_id: u32,
-    /// The longest wait for a reaction, and the longest reaction to the loss of a leader.
-    reaction_timeout: Duration,
-    reaction: Option<Duration>,
-    reacted: BTreeSet<FaultKind>,
-    /// For each node, the invocation time of the latest write that it acknowledged.
-    progress: BTreeMap<NodeId, Time>,
+    /// The observations of this run and of the earlier runs of its search.
+    known: Learned,
+    pub(super) stalls: Stalls,
+    /// When the latest acknowledged write was invoked.
+    pub(super) progress: Time,
+    /// When a fault of this cycle first stopped the service of a node.
+    down_since: Option<Time>,
     /// The nodes that have finished starting, and that no fault is still working on.
     pub(crate) ready: Vec<NodeId>,
-    restarting: BTreeSet<NodeId>,
     /// The nodes that were not restarted since their disks failed.
     broken: Vec<NodeId>,
     /// The leader, if a fault of this cycle has hit it.
@@ -137,12 +138,11 @@ impl ClosedLoop {
             wake: Some(Time::ZERO),
             active: Vec::new(),
             next_id: 0,
-            reaction_timeout: timeouts.recovery / 6,
-            reaction: None,
-            reacted: BTreeSet::new(),
-            progress: BTreeMap::new(),
+            known: plan.learned.clone(),
+            stalls: Stalls::default(),
+            progress: Time::ZERO,
+            down_since: None,
             ready: Vec::new(),
-            restarting: BTreeSet::new(),
             broken: Vec::new(),
             hit_leader: None,
             events: Vec::new(),
@@ -172,9 +172,8 @@ impl ClosedLoop {
     }
 
     /// Handles a write that a node has acknowledged.
-    pub(super) fn observe_progress(&mut self, invoked: Time, node: NodeId) {
-        let latest = self.progress.entry(node).or_default();
-        *latest = invoked.max(*latest);
+    pub(super) fn observe_ack(&mut self, now: Time, write: Write<'_>, node: NodeId) {
+        self.reached.failovers += u64::from(self.stalls.acknowledged(now, write, node));
     }
 
     pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
@@ -200,11 +199,10 @@ impl ClosedLoop {
         }
         if std::mem::take(&mut self.has_acted) {
             self.since = now;
+            self.stalls.set_hit(now + POLL, self.unavailable());
         }
         let is_replaced = self.hit_leader.take_if(|old| cluster.leader.is_some_and(|new| new != *old));
-        self.reached.failovers += u64::from(is_replaced.is_some());
-        self.reached.restarts +=
-            self.restarting.extract_if(.., |node| self.ready.contains(node)).count() as u64;
+        self.reached.failovers += u64::from(is_replaced.is_some() && !self.stalls.has_owners());
         self.wake = Some(now);
         let Some(step) = self.steps.front().cloned() else {
             self.begin_cycle(now, rng);
@@ -221,11 +219,10 @@ impl ClosedLoop {
             }
             CycleStep::HealAll => commands.extend((0..self.active.len()).map(|_| self.heal(0))),
             CycleStep::Sleep(duration) => until = self.deadline(duration),
-            CycleStep::Linger(percent) => until = self.deadline(self.pace() * percent / 100),
+            CycleStep::Linger(percent) => until = self.deadline(self.linger(percent, cluster)),
             CycleStep::React { may_repeat } => until = self.await_reaction(now, may_repeat, cluster),
             CycleStep::Event => until = self.await_event(now, rng),
-            // A new leader may not have shown itself yet.
-            CycleStep::Rest => until = self.deadline(CALM * if self.hit_leader.is_some() { 3 } else { 1 }),
+            CycleStep::Rest => until = self.deadline(self.rest(cluster)),
             CycleStep::Repair if self.broken.is_empty() => {}
             CycleStep::Repair => {
                 let target = Target::Nodes(std::mem::take(&mut self.broken));
@@ -254,7 +251,8 @@ impl ClosedLoop {
             }
         };
         self.steps.extend([CycleStep::HealAll, CycleStep::Recover, CycleStep::Rest]);
-        (self.hit_leader, self.source) = (None, None);
+        (self.hit_leader, self.source, self.down_since) = (None, None, None);
+        self.stalls.begin_cycle();
     }
 
     /// When a wait of this length ends. It is cut short if some kind would otherwise miss its cycle.
@@ -273,7 +271,34 @@ impl ClosedLoop {
 
     /// The system's time scale: the longer of its reaction time and half the request timeout, clamped.
     fn pace(&self) -> Duration {
-        self.reaction.unwrap_or_default().max(self.timeouts.request / 2).clamp(CALM * 2, CALM * 6)
+        self.known
+            .reaction_time()
+            .unwrap_or_default()
+            .max(self.timeouts.request / 2)
+            .clamp(CALM * 2, CALM * 6)
+    }
+
+    /// This percentage of the pace. Nothing happens while a single node is unavailable, except that timers expire.
+    /// So only its longest outages keep their length.
+    fn linger(&self, percent: u32, cluster: &Cluster<'_>) -> Duration {
+        let is_idle = cluster.nodes.len() == 1 && !self.unavailable().is_empty();
+        self.pace() * if is_idle && percent < 125 { 10 + percent / 5 } else { percent } / 100
+    }
+
+    /// The time without faults after a cycle. A single node did no work during the cycle, so it gets longer.
+    fn rest(&self, cluster: &Cluster<'_>) -> Duration {
+        match self.down_since {
+            Some(down) if cluster.nodes.len() == 1 => (self.since.since(down) * 2).clamp(CALM, MAX_REST),
+            // A new leader may not have shown itself yet.
+            _ if self.hit_leader.is_some() => CALM * 3,
+            _ => CALM,
+        }
+    }
+
+    /// The nodes that the active faults stop or isolate. A custom fault may leave its node running.
+    fn unavailable(&self) -> BTreeSet<NodeId> {
+        let builtin = self.active.iter().filter(|active| !matches!(active.kind, FaultKind::Custom(_)));
+        builtin.flat_map(|active| active.hit.iter().copied()).collect()
     }
 
     fn inject(
@@ -285,7 +310,15 @@ impl ClosedLoop {
     ) -> FaultCommand {
         let (id, kind) = (FaultId(self.next_id), fault.kind());
         self.next_id += 1;
-        let cluster = Cluster { source: self.source, ..cluster.clone() };
+        // Each shard has a leader of its own.
+        let owners = self.stalls.owners();
+        let leader = if owners.len() > 1 { owners.choose(rng).copied() } else { cluster.leader };
+        let only_leader = cluster.leader.filter(|_| owners.len() <= 1);
+        let cluster =
+            Cluster { source: self.source, leader: leader.or(owners.first().copied()), ..cluster.clone() };
+        if kind.is_outage() || kind.ends_process() {
+            self.down_since.get_or_insert(self.since);
+        }
         // The cluster may be too small for the shape, or the target may be unknown or down.
         let others = match kind {
             FaultKind::Partition => [Shape::Leader, Shape::One].map(|shape| Fault::Partition { shape }),
@@ -296,7 +329,7 @@ impl ClosedLoop {
             .chain(others)
             .find_map(|fault| Some((fault.resolve(&cluster, rng)?, fault)));
         let hit = resolved.as_ref().map(|(disruption, _)| hit(disruption, &cluster)).unwrap_or_default();
-        self.hit_leader = cluster.leader.filter(|leader| hit.contains(leader)).or(self.hit_leader);
+        self.hit_leader = only_leader.filter(|leader| hit.contains(leader)).or(self.hit_leader);
         self.source = self.hit_leader.filter(|leader| hit.contains(leader)).or(hit.first().copied());
         self.reached.triggered += u64::from(std::mem::take(&mut self.is_triggered) && resolved.is_some());
         self.broken.extend(
@@ -310,14 +343,7 @@ impl ClosedLoop {
     }
 
     fn heal(&mut self, position: usize) -> FaultCommand {
-        let Active { id, kind, hit, .. } = self.active.remove(position);
-        self.restarting.extend(hit.into_iter().filter(|_| kind.is_crash()));
-        FaultCommand::Heal { id }
-    }
-
-    /// Whether a write invoked during this step has succeeded at a node outside `except`.
-    fn has_progress(&self, except: &BTreeSet<NodeId>) -> bool {
-        self.progress.iter().any(|(node, invoked)| *invoked > self.since + POLL && !except.contains(node))
+        FaultCommand::Heal { id: self.active.remove(position).id }
     }
 
     /// Like the other waits, returns its deadline, or `now` if the wait is over.
@@ -325,53 +351,39 @@ impl ClosedLoop {
         let hit: BTreeSet<NodeId> =
             self.active.iter().flat_map(|active| active.hit.iter().copied()).collect();
         let Some(kind) = self.active.last().map(|active| active.kind) else { return now };
-        let is_role_gone = cluster
-            .roles
-            .iter()
-            .any(|(_, nodes)| !nodes.is_empty() && nodes.iter().all(|node| hit.contains(node)));
-        if kind == FaultKind::Restart
-            || hit.len() * 2 > cluster.nodes.len()
-            || is_role_gone && self.hit_leader.is_some()
+        if kind == FaultKind::Restart || !can_fail_over(&hit, self.hit_leader.is_some(), cluster) {
+            return now;
+        }
+        let recovery = self.timeouts.recovery;
+        let longer = self.known.longer_wait(kind, recovery).filter(|_| may_repeat);
+        let end =
+            self.deadline(self.known.usual_wait(kind, recovery, self.pace()).max(longer.unwrap_or_default()));
+        let waited = Duration::from_millis(now.since(self.since).as_millis() as u64 + 1);
+        let has_other_leader =
+            self.hit_leader.is_none() && cluster.leader.is_some() && !self.stalls.has_owners();
+        let reaction = match self.stalls.keys(self.timeouts.request) {
+            Keys::Resumed => Reaction::After(waited),
+            Keys::Unaffected => Reaction::NotNeeded,
+            Keys::Stalled if now < end => return end,
+            // A longer wait cannot bring a failover that has already happened.
+            Keys::Stalled if has_other_leader || end == self.since => return now,
+            Keys::Stalled => Reaction::NotWithin(waited),
+        };
+        if may_repeat {
+            self.learn(kind, reaction);
+        }
+        now
+    }
+
+    /// Records the result of a plain cycle, and repeats the cycle if a longer wait may bring a reaction.
+    fn learn(&mut self, kind: FaultKind, reaction: Reaction) {
+        self.known.record(kind, reaction);
+        self.reached.learned.record(kind, reaction);
+        if matches!(reaction, Reaction::NotWithin(_))
+            && self.known.longer_wait(kind, self.timeouts.recovery).is_some()
         {
-            return now;
+            self.again.push(kind);
         }
-        let waited = now.since(self.since);
-        let first = self.timeouts.recovery / 6;
-        let usual = self.reaction.map_or(first, |reaction| (reaction * 2).max(self.pace() * 2));
-        let limit =
-            if may_repeat { self.reaction_timeout.max(usual) } else { usual }.min(self.timeouts.recovery);
-        let end = self.deadline(limit);
-        // A custom fault may leave its node running.
-        let except = if matches!(kind, FaultKind::Custom(_)) { BTreeSet::new() } else { hit };
-        let has_other_leader = self.hit_leader.is_none() && cluster.leader.is_some();
-        if self.has_progress(&except) || now >= end && has_other_leader {
-            if may_repeat && now < end && waited > POLL * 5 {
-                self.reaction = self.reaction.max(Some(waited));
-            }
-            if may_repeat {
-                self.reacted.insert(kind);
-                self.reached.no_reaction.remove(&kind);
-            }
-            return now;
-        }
-        if now >= end && may_repeat && !self.reacted.contains(&kind) {
-            let longest = self.reached.no_reaction.entry(kind).or_default();
-            *longest = waited.max(*longest);
-            // Detecting a silent node takes longer than detecting a crash, but assume at most 8 times the
-            // known reaction time.
-            let most = self
-                .reaction
-                .map_or(Duration::MAX, |reaction| (reaction * 8).max(first * 2))
-                .min(self.timeouts.recovery);
-            if limit >= most {
-                self.again.retain(|kind| !self.reached.no_reaction.contains_key(kind));
-                self.reaction_timeout = Duration::ZERO;
-            } else if !self.reaction_timeout.is_zero() {
-                self.reaction_timeout = (limit * 5 / 2).min(most);
-                self.again.push(kind);
-            }
-        }
-        end
     }
 
     fn await_event(&mut self, now: Time, rng: &mut Rng) -> Time {
@@ -387,7 +399,7 @@ impl ClosedLoop {
     }
 
     fn await_recovery(&mut self, now: Time, cluster: &Cluster<'_>) -> Time {
-        if self.ready.len() == cluster.nodes.len() && self.has_progress(&BTreeSet::new()) {
+        if self.ready.len() == cluster.nodes.len() && self.progress > self.since + POLL {
             return now;
         }
         if !self.is_settled {
@@ -404,22 +416,4 @@ impl ClosedLoop {
         }
         end
     }
-}
-
-/// The nodes that a disruption stops or isolates. For a partition, the nodes that cannot reach a majority.
-fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
-    let links = match disruption {
-        _ if !disruption.kind().is_outage() => return Vec::new(),
-        Disruption::Links { links, .. } => links,
-        _ => return disruption.nodes().to_vec(),
-    };
-    let side = |node: NodeId| -> Vec<NodeId> {
-        let is_cut = |other: &NodeId| {
-            links.iter().any(|link| [(node, *other), (*other, node)].contains(&(link.from, link.to)))
-        };
-        cluster.nodes.iter().copied().filter(|other| !is_cut(other)).collect()
-    };
-    let hit: Vec<NodeId> =
-        cluster.nodes.iter().copied().filter(|node| side(*node).len() * 2 <= cluster.nodes.len()).collect();
-    if hit.len() == cluster.nodes.len() { side(cluster.leader.unwrap_or(hit[0])) } else { hit }
 }

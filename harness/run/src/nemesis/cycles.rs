@@ -65,6 +65,7 @@ pub(super) struct Cycles {
     cuts: Bag<FaultKind>,
     /// The kinds under which nodes go on working.
     others: Bag<FaultKind>,
+    no_slow_disk: bool,
 }
 
 impl Cycles {
@@ -84,6 +85,7 @@ impl Cycles {
             outages: bag(FaultKind::is_outage),
             crashes: bag(FaultKind::is_crash),
             cuts: bag(|kind| kind.is_outage() && !kind.is_crash()),
+            no_slow_disk: plan.no_slow_disk,
             others: bag(|kind| !kind.is_outage()),
         }
     }
@@ -120,7 +122,7 @@ impl Cycles {
                 pause(300, rng),
             ]);
         }
-        with_slow_disks(steps)
+        if self.no_slow_disk { steps } else { with_slow_disks(steps) }
     }
 
     /// A cycle of any pattern and kinds.
@@ -173,7 +175,7 @@ impl Cycles {
                 steps.push(linger(rng));
             }
         }
-        with_slow_disks(steps)
+        if self.no_slow_disk { steps } else { with_slow_disks(steps) }
     }
 
     fn any(&mut self, kind: FaultKind, rng: &mut Rng) -> CycleStep {

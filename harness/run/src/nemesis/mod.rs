@@ -7,10 +7,13 @@ mod bag;
 mod choices;
 mod closed_loop;
 mod cycles;
+mod learned;
 mod names;
+mod outage;
 mod random;
 mod recorded;
 mod script;
+mod stalls;
 
 use std::time::Duration;
 
@@ -18,10 +21,12 @@ use rashomon_core::{AnyProbe, Cluster, Disruption, Fault, FaultId, NodeId, Rng, 
 
 use crate::plan::{Nemesis, ProbeMatch};
 pub use closed_loop::{ClosedLoop, Reached, Timeouts};
+pub use learned::{Learned, Reaction};
 use random::RandomFaults;
 pub(crate) use random::{REACTION, up_to};
 use recorded::RecordedFaults;
 use script::ScriptedFaults;
+pub use stalls::Write;
 
 /// A command for the interpreter.
 #[derive(Clone, Debug, PartialEq)]
@@ -99,11 +104,27 @@ impl FaultScheduler {
         }
     }
 
-    /// Records that a node has acknowledged a write, for a closed loop.
-    pub fn observe_progress(&mut self, invoked: Time, node: NodeId) {
+    /// Records that the system has served a request that was invoked at this time, for a closed loop.
+    pub fn observe_progress(&mut self, invoked: Time) {
         let invoked = self.elapsed(invoked);
         if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.observe_progress(invoked, node);
+            closed.progress = closed.progress.max(invoked);
+        }
+    }
+
+    /// Records that a client has sent a write, for a closed loop.
+    pub fn observe_write(&mut self, write: Write<'_>) {
+        let invoked = self.elapsed(write.invoked);
+        if let Kind::ClosedLoop(closed) = &mut self.kind {
+            closed.stalls.sent(Write { invoked, ..write });
+        }
+    }
+
+    /// Records that a node has acknowledged a write, for a closed loop.
+    pub fn observe_ack(&mut self, now: Time, write: Write<'_>, node: NodeId) {
+        let (now, invoked) = (self.elapsed(now), self.elapsed(write.invoked));
+        if let Kind::ClosedLoop(closed) = &mut self.kind {
+            closed.observe_ack(now, Write { invoked, ..write }, node);
         }
     }
 

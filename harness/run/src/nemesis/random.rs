@@ -29,6 +29,7 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) const REACTION: Duration = Duration::from_millis(30);
 
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "most are options of the plan")]
 pub(super) struct RandomFaults {
     interval: Duration,
     kinds: Bag<FaultKind>,
@@ -48,6 +49,7 @@ pub(super) struct RandomFaults {
     planned: BTreeMap<FaultId, Planned>,
     max_active: usize,
     triggered: bool,
+    no_slow_disk: bool,
     /// One sample of each probe name emitted so far, with its count.
     probes: Vec<(AnyProbe, u32)>,
     /// How often each kind of record was synced so far.
@@ -110,6 +112,7 @@ impl RandomFaults {
             planned: BTreeMap::new(),
             max_active: plan.at_once.unwrap_or(MAX_ACTIVE).into(),
             triggered: plan.triggered,
+            no_slow_disk: plan.no_slow_disk,
             probes: Vec::new(),
             records: BTreeMap::new(),
             choices: Choices::new(plan),
@@ -329,7 +332,7 @@ impl RandomFaults {
         };
         let slow = Fault::SlowDisk { target: Target::Nodes(nodes.clone()) };
         let slow_id = self.fresh_id();
-        let slow_disk = slow.resolve(cluster, rng);
+        let slow_disk = slow.resolve(cluster, rng).filter(|_| !self.no_slow_disk);
         let at = now + SLOW_BEFORE_POWER_OFF + timeout;
         let power_off = Some((disruption, slow_id));
         self.planned.insert(id, Planned { at, fault, power_off, trigger, source: None });

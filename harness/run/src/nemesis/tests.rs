@@ -416,7 +416,7 @@ fn a_closed_loop_restarts_every_node_whose_disk_has_failed_before_the_run_ends()
         let timeouts = Timeouts { run, recovery: RUN, request: Duration::from_secs(1) };
         let mut scheduler = FaultScheduler::observing(&plan, timeouts, Seed(seconds).rng());
         scheduler.observe_ready(true, || NODES.to_vec());
-        scheduler.observe_progress(Time::ZERO + run, NODES[0]);
+        scheduler.observe_progress(Time::ZERO + run);
         let (mut broken, mut failures) = (Vec::new(), 0);
         for (_, command) in commands(&mut scheduler, run) {
             let FaultCommand::Inject { disruption, .. } = command else { continue };

@@ -13,6 +13,8 @@ use rashomon_sim::Timing;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::nemesis::Learned;
+
 /// The options of a run, from flags, a plan file or the `[defaults]` of a system file.
 ///
 /// Everything is optional, and only the types are checked. A field is also a flag unless it has `arg(skip)`,
@@ -84,7 +86,7 @@ pub struct PlanFile {
     pub measure: Option<super::Measure>,
     /// The seed of all random choices.
     ///
-    /// Default: a new one, which is printed; 0 for the first of many seeds.
+    /// Default: a new one, which is printed. With --seeds, `test` and `sim` start at 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[arg(long, short, help_heading = "Repeating a run")]
     pub seed: Option<u64>,
@@ -229,6 +231,10 @@ pub struct Random {
     /// In a closed loop, the run ends when each kind has had its cycle, but not before this time. By default
     /// it ends at the time limit.
     pub at_least: Option<Duration>,
+    /// Whether `power-off` comes without the `slow-disk` that usually precedes it.
+    pub no_slow_disk: bool,
+    /// In a closed loop, what the earlier runs of a search have observed.
+    pub learned: Learned,
 }
 
 /// Scripted faults.
@@ -263,6 +269,10 @@ struct NemesisFile {
     closed_loop: bool,
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     at_least: Option<Duration>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    no_slow_disk: bool,
+    #[serde(skip_serializing_if = "Learned::is_empty")]
+    learned: Learned,
     #[serde(skip_serializing_if = "Option::is_none")]
     script: Option<Vec<ScriptStep>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -284,6 +294,8 @@ impl TryFrom<NemesisFile> for Nemesis {
             retries: file.retries,
             closed_loop: file.closed_loop,
             at_least: file.at_least,
+            no_slow_disk: file.no_slow_disk,
+            learned: file.learned,
         };
         match (file.kinds, file.script, file.recorded) {
             (Some(kinds), None, None) => Ok(Nemesis::Random(Random { kinds, ..options })),
@@ -310,6 +322,8 @@ impl From<Nemesis> for NemesisFile {
                 retries: random.retries,
                 closed_loop: random.closed_loop,
                 at_least: random.at_least,
+                no_slow_disk: random.no_slow_disk,
+                learned: random.learned,
                 ..NemesisFile::default()
             },
             Nemesis::Script(Script { steps }) => {

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles};
+use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles, Seed};
 
 use super::{Capabilities, DEFAULT_KINDS, programs};
 use crate::{System, registry};
@@ -32,7 +32,7 @@ pub(crate) fn is_applicable(kind: FaultKind, system: &System, nodes: u16) -> boo
         && (kind != FaultKind::Membership || system.membership)
 }
 
-/// The kinds of fault in a list such as `all,wipe`.
+/// The kinds of fault in a list such as `all,wipe,-clock`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KindList {
     /// Every kind, in order.
@@ -40,6 +40,10 @@ pub struct KindList {
     /// The kinds that come only from `all` or `default`. A plan leaves these out if they are not possible.
     /// For any other kind, that is an error.
     pub implied: Vec<FaultKind>,
+    /// The kinds that must not be injected, not even to prepare another fault.
+    pub excluded: Vec<FaultKind>,
+    /// Whether the list contains `all`.
+    pub has_all: bool,
 }
 
 /// Why a list of faults cannot be parsed.
@@ -51,9 +55,34 @@ pub enum KindListError {
     /// The list contains `none` and a fault.
     #[error("`none` cannot be combined with other faults")]
     NoneWithOthers,
+    /// The list removes every fault that it adds.
+    #[error("no fault is left; remove faults from a longer list, as in `all,-clock`, or use `none`")]
+    Empty,
 }
 
 impl KindList {
+    /// Makes this list the pool of a search. There, `all` also has the operational faults that a search uses
+    /// by default.
+    pub(super) fn make_pool(&mut self) {
+        for kind in FaultKind::builtin() {
+            if self.kinds.contains(&kind) || self.excluded.contains(&kind) {
+                continue;
+            }
+            if self.has_all && kind.spec().group.is_some() {
+                self.kinds.push(kind);
+                self.implied.push(kind);
+            } else {
+                self.excluded.push(kind);
+            }
+        }
+    }
+
+    /// Keeps the kinds that a seed draws from this pool.
+    pub(super) fn draw(&mut self, seed: Seed, system: &System, nodes: u16, world: &Capabilities) {
+        self.restrict(system, nodes, world);
+        self.kinds = crate::sweep::draw_kinds(seed, std::mem::take(&mut self.kinds));
+    }
+
     /// Removes the implied kinds that this cluster or its world does not support.
     pub(super) fn restrict(&mut self, system: &System, nodes: u16, world: &Capabilities) {
         self.kinds.retain(|kind| {
@@ -66,11 +95,22 @@ impl KindList {
 
 /// Parses a list like `partition,kill` for a system with these `custom` faults. `none` means no faults,
 /// `default` the default ones, `packet` the faults of single messages, and `all` every kind that is not
-/// operational.
+/// operational. A name after `-` is removed, wherever it stands.
 pub fn parse_kinds(text: &str, custom: &[FaultKind]) -> Result<KindList, KindListError> {
+    let (removed, added): (Vec<&str>, Vec<&str>) =
+        text.split(',').map(str::trim).partition(|name| name.starts_with('-'));
+    let removed: Vec<&str> = removed.iter().map(|name| &name[1..]).collect();
+    let mut list =
+        KindList { excluded: parse_names(&removed, custom)?.kinds, ..parse_names(&added, custom)? };
+    list.kinds.retain(|kind| !list.excluded.contains(kind));
+    list.implied.retain(|kind| !list.excluded.contains(kind));
+    if list.kinds.is_empty() && !removed.is_empty() { Err(KindListError::Empty) } else { Ok(list) }
+}
+
+fn parse_names(names: &[&str], custom: &[FaultKind]) -> Result<KindList, KindListError> {
     let mut implied = Vec::new();
     let mut kinds = Vec::new();
-    for name in text.split(',').map(str::trim) {
+    for &name in names {
         match name {
             "none" => {}
             name if let Some(kind) = custom.iter().find(|kind| kind.name() == name) => kinds.push(*kind),
@@ -93,10 +133,10 @@ pub fn parse_kinds(text: &str, custom: &[FaultKind]) -> Result<KindList, KindLis
     }
     implied.retain(|kind| !kinds.contains(kind));
     kinds.extend(&implied);
-    if text.split(',').any(|name| name.trim() == "none") && !kinds.is_empty() {
+    if names.contains(&"none") && !kinds.is_empty() {
         return Err(KindListError::NoneWithOthers);
     }
     kinds.sort_unstable();
     kinds.dedup();
-    Ok(KindList { kinds, implied })
+    Ok(KindList { kinds, implied, excluded: Vec::new(), has_all: names.contains(&"all") })
 }

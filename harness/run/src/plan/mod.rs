@@ -79,7 +79,12 @@ impl Faults {
                     Some(Nemesis::Random(random)) => random,
                     Some(Nemesis::Script(_) | Nemesis::Recorded(_)) | None => Random::default(),
                 };
-                Some(Nemesis::Random(Random { kinds: list.kinds, interval: None, ..random }))
+                Some(Nemesis::Random(Random {
+                    kinds: list.kinds,
+                    interval: None,
+                    no_slow_disk: list.excluded.contains(&FaultKind::SlowDisk),
+                    ..random
+                }))
             }
             None => base,
         };
@@ -113,7 +118,8 @@ impl Faults {
         if random.at_least.is_some() && !random.closed_loop {
             return Err("`at-least` is for a `closed-loop`");
         }
-        let has_options = random != Random { kinds: random.kinds.clone(), ..Random::default() };
+        let has_options = random
+            != Random { kinds: random.kinds.clone(), no_slow_disk: random.no_slow_disk, ..Random::default() };
         if system.kind.is_black_box() && !has_options {
             random.closed_loop = true;
         }
@@ -379,6 +385,9 @@ impl Plan {
         if bugs.len() < asked.bugs.len() {
             return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
         }
+        let is_search =
+            base.as_ref().is_some_and(|base| base.nemesis.as_ref().and_then(Nemesis::closed_loop).is_some());
+        faults.kinds.iter_mut().filter(|_| is_search).for_each(KindList::make_pool);
         let choice = machine::Choice::new(&asked, &system, &faults, base.is_some());
         if let Some(base) = base {
             asked = onto_drawn(base, asked, &system, &faults);
@@ -405,6 +414,12 @@ impl Plan {
             return Err(wrong("\"concurrency\"", reason));
         }
         let world = Capabilities::of(faults.environment, choice.fabric, system.kind.is_program());
+        let seed = Seed(asked.seed.unwrap_or(fresh_seed));
+        faults
+            .kinds
+            .iter_mut()
+            .filter(|_| is_search)
+            .for_each(|pool| pool.draw(seed, &system, nodes, &world));
         let nemesis = faults
             .on_top_of(asked.nemesis.take(), nodes, &system, &asked.options, asked.time_limit, &world)
             .map_err(|reason| PlanError::of_flags(reason.to_owned()))?;
@@ -425,7 +440,7 @@ impl Plan {
             both_sides: asked.both_sides.unwrap_or(nemesis.closed_loop().is_some()),
             keys,
             measure: asked.measure,
-            seed: Seed(asked.seed.unwrap_or(fresh_seed)),
+            seed,
             fabric: choice.fabric,
             impossible_faults: choice.impossible(&system, nodes, &world),
             bugs: asked.bugs.clone(),
@@ -462,7 +477,8 @@ impl Plan {
     pub fn kinds(&self) -> BTreeSet<FaultKind> {
         match &self.nemesis {
             Nemesis::Random(random) => {
-                let slow = random.kinds.contains(&FaultKind::PowerOff).then_some(FaultKind::SlowDisk);
+                let slow = (random.kinds.contains(&FaultKind::PowerOff) && !random.no_slow_disk)
+                    .then_some(FaultKind::SlowDisk);
                 random.kinds.iter().copied().chain(slow).collect()
             }
             Nemesis::Recorded(faults) => faults.iter().map(|recorded| recorded.disruption.kind()).collect(),

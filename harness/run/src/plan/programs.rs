@@ -53,15 +53,14 @@ pub(super) fn complete(
                 interval = humantime_serde::deserialize(time).map_err(|error| wrong(error.to_string()))?;
                 continue;
             }
-            ("nemesis", Value::String(kinds)) => {
-                let list = parse_kinds(kinds, &custom).map_err(|error| wrong(error.to_string()))?;
-                let nemesis = json!({ "kinds": list.kinds });
+            ("nemesis", kinds @ (Value::String(_) | Value::Array(_))) => {
+                let list =
+                    parse_kinds(&list_text(kinds), &custom).map_err(|error| wrong(error.to_string()))?;
                 if asked.nemesis.is_none() {
                     faults.kinds.get_or_insert(list);
                 }
-                nemesis
+                continue;
             }
-            ("nemesis", kinds @ Value::Array(_)) => json!({ "kinds": kinds }),
             (_, value) => value.clone(),
         };
         let field = serde_json::from_str(&json!({ "version": 1, &default.name: value }).to_string());
@@ -85,6 +84,16 @@ pub(super) fn complete(
         return refuse("is a program; only reference systems can be simulated");
     }
     Ok(asked)
+}
+
+/// A string or an array of faults, in the form that `--nemesis` takes.
+fn list_text(kinds: &Value) -> String {
+    match kinds {
+        Value::String(text) => text.clone(),
+        Value::Array(names) if names.is_empty() => "none".to_owned(),
+        Value::Array(names) => names.iter().map(list_text).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
+    }
 }
 
 /// A fault of `hosts` may have the name of a built-in one.

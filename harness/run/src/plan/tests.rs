@@ -198,7 +198,10 @@ fn kinds_are_a_list_of_names() {
         parse_kinds("partitoin").unwrap_err().to_string(),
         "unknown fault `partitoin`; did you mean `partition`?"
     );
-    assert!(parse_kinds("none,kill").is_err());
+    assert_eq!(parse_kinds("-kill,default,-power-off"), parse_kinds("partition,pause"));
+    for wrong in ["none,kill", "-clock", "kill,-kill", "all,-clok", "all,-"] {
+        assert!(parse_kinds(wrong).is_err(), "{wrong}");
+    }
 }
 
 #[test]

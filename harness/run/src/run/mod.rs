@@ -25,6 +25,7 @@ use thiserror::Error;
 use crate::check::{self, HistoryFile, Limits};
 use crate::custom::CustomTest;
 use crate::interpreter::{Files, Interpreter, InterpreterError, Record, StateRecorder, event_view};
+use crate::nemesis::Learned;
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
 use crate::schedule::Schedule;
@@ -84,6 +85,8 @@ pub struct FinishedRun {
     pub history: History,
     /// The error that stopped the harness before the end of the run, if any.
     pub failure: Option<InterpreterError>,
+    /// The observations of a closed loop, for the next runs of a search.
+    pub learned: Learned,
     /// The nodes, if they still run.
     pub held: Option<Box<dyn RunWorld>>,
 }
@@ -271,6 +274,7 @@ fn execute(
         interrupted,
     );
     let (mut record, failure) = source.with_clients(interpreter).with_monitor(monitor).run();
+    let learned = std::mem::take(&mut record.learned);
     let state = std::mem::take(&mut sink.state).finish();
     drop(sink);
     if !state.is_empty() {
@@ -336,7 +340,7 @@ fn execute(
         folder.write_report()?;
     }
     index::write(&settings.out)?;
-    Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, held })
+    Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned, held })
 }
 
 /// Runs the checkers. Returns their verdicts, the history, and whether that is only an excerpt of a long

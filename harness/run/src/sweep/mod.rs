@@ -8,6 +8,7 @@ mod draw;
 mod extremes;
 mod observed;
 mod profile;
+mod search;
 #[cfg(test)]
 mod regressions;
 
@@ -26,7 +27,9 @@ use crate::run::{in_memory, info};
 use crate::side_by_side;
 pub use draw::{describe, draw};
 pub(crate) use extremes::with_extremes;
+pub(crate) use observed::draw_kinds;
 pub(crate) use profile::{Feature, Profile};
+pub use search::Experience;
 
 /// A seed whose run is not valid, although its faults took effect.
 #[derive(Clone, Debug)]

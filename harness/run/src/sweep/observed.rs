@@ -7,9 +7,9 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use rand::RngExt;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{FaultKind, SearchGroup};
+use rashomon_core::{FaultKind, SearchGroup, Seed};
 
 use super::{Feature, Profile, draw};
 use crate::plan::{Capabilities, Environment, Nemesis, Plan, PlanFile, Random, is_possible};
@@ -27,32 +27,10 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let own =
         system.kind.program().map_or_else(|| system.extra_faults.clone(), registry::Program::custom_faults);
     let is_late = profile.has(Feature::DelayedMessages);
-    let (mut kinds, mut spare) = (Vec::new(), Vec::new());
-    let mut builtin: Vec<FaultKind> =
-        FaultKind::builtin().filter(|kind| kind.spec().group.is_some()).collect();
-    builtin.sort_by_key(|kind| kind.spec().group);
-    for group in builtin.chunk_by(|one, other| one.spec().group == other.spec().group).chain(own.chunks(1)) {
-        let possible: Vec<FaultKind> =
-            group.iter().copied().filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();
-        let Some(kind) = possible.choose(rng).copied() else { continue };
-        let is_required = match kind.spec().group {
-            Some(SearchGroup::Messages) => is_late,
-            Some(SearchGroup::Clock) => profile.has(Feature::UnevenClocks),
-            Some(SearchGroup::Partition | SearchGroup::Kill) => profile.has(Feature::Failover),
-            _ => false,
-        };
-        // After a wrong clock, a failed recovery needs a second run to find its cause.
-        if is_required || rng.random_ratio(if kind == FaultKind::Clock { 1 } else { 2 }, 3) {
-            kinds.push(kind);
-        } else {
-            spare.push(kind);
-        }
-    }
-    kinds = if kinds.is_empty() { spare } else { kinds };
-    kinds.sort_unstable();
-    kinds.dedup();
+    let pool = FaultKind::builtin().filter(|kind| kind.spec().group.is_some()).chain(own);
+    let pool = pool.filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();
     let random = Random {
-        kinds,
+        kinds: draw_kinds(asked.seed, pool),
         clients: world.supports(FaultKind::Delay, true).is_ok() && rng.random_bool(0.5),
         late: Some(Duration::from_millis(if is_late { 2000 } else { 200 })),
         closed_loop: true,
@@ -86,6 +64,37 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
         nemesis: Some(Nemesis::Random(random)),
         ..PlanFile::default()
     }
+}
+
+/// Draws the faults of a seed from a pool: at most one kind of each group, from at least half of the groups.
+pub(crate) fn draw_kinds(seed: Seed, mut pool: Vec<FaultKind>) -> Vec<FaultKind> {
+    let (rng, profile) = (&mut seed.split("kinds").rng(), Profile::of(seed.0));
+    pool.sort_by_key(|kind| (kind.spec().group, *kind));
+    pool.dedup();
+    let (mut kinds, mut spare) = (Vec::new(), Vec::new());
+    for group in
+        pool.chunk_by(|one, other| one.spec().group.is_some() && one.spec().group == other.spec().group)
+    {
+        let Some(kind) = group.choose(rng).copied() else { continue };
+        let is_required = match kind.spec().group {
+            Some(SearchGroup::Messages) => profile.has(Feature::DelayedMessages),
+            Some(SearchGroup::Clock) => profile.has(Feature::UnevenClocks),
+            Some(SearchGroup::Partition | SearchGroup::Kill) => profile.has(Feature::Failover),
+            _ => false,
+        };
+        // After a wrong clock, a failed recovery needs a second run to find its cause.
+        if is_required || rng.random_ratio(if kind == FaultKind::Clock { 1 } else { 2 }, 3) {
+            kinds.push(kind);
+        } else {
+            spare.push(kind);
+        }
+    }
+    spare.shuffle(rng);
+    while kinds.len() < spare.len() {
+        kinds.extend(spare.pop());
+    }
+    kinds.sort_unstable();
+    kinds
 }
 
 #[cfg(test)]
@@ -148,6 +157,34 @@ mod tests {
     }
 
     #[test]
+    fn a_single_node_waits_for_no_failover_and_counts_each_restart() {
+        let verdict =
+            check(&plan(r#""nodes": 1, "time-limit": "30s", "nemesis": {"kinds": ["isolate", "kill"]}"#));
+        let totals = verdict.totals;
+        assert!(totals.served.0 * 10 > totals.tested.0 * 7, "{totals:?}");
+        let kills = verdict.coverage.iter().find(|fault| fault.kind == FaultKind::Kill).unwrap().injected;
+        assert_eq!((totals.failovers, totals.restarts), (Some(0), Some(kills)));
+    }
+
+    #[test]
+    fn a_list_is_the_pool_of_a_search() {
+        let drawn = |list, seed| {
+            let faults = Faults { kinds: crate::plan::parse_kinds(list, &[]).ok(), ..Faults::default() };
+            let plan =
+                |base| Plan::assemble(file(r#""nodes": 3"#), None, base, faults.clone(), seed).unwrap();
+            plan(Some(draw_observed(&plan(None), Environment::Simulation)))
+        };
+        let sets: std::collections::BTreeSet<_> =
+            (0..30).map(|seed| drawn("kill,power-off", seed).kinds()).collect();
+        let (kill, power_off) = (FaultKind::Kill, FaultKind::PowerOff);
+        assert_eq!(sets, [[kill].into(), [power_off].into(), [kill, power_off].into()].into());
+        assert!((0..30).all(|seed| !drawn("all,-clock", seed).kinds().contains(&FaultKind::Clock)));
+        let injected: Vec<_> =
+            check(&drawn("power-off", 1)).coverage.iter().map(|fault| fault.kind).collect();
+        assert_eq!(injected, [power_off]);
+    }
+
+    #[test]
     fn every_kind_has_its_turn_before_the_time_limit() {
         let verdict = check(&plan(r#""nodes": 2, "time-limit": "12s""#));
         assert_eq!(
@@ -166,10 +203,7 @@ mod tests {
                 "nemesis": {{"script": [{{"at": "2s", "do": {{"fault": "partition", "shape": "leader"}}}}]}}"#
             ));
             (0..10)
-                .filter(|seed| {
-                    check(&Plan { seed: rashomon_core::Seed(*seed), ..plan.clone() }).valid
-                        == Validity::Invalid
-                })
+                .filter(|seed| check(&Plan { seed: Seed(*seed), ..plan.clone() }).valid == Validity::Invalid)
                 .count()
         };
         let (with, without) = (finds(true), finds(false));

@@ -146,7 +146,13 @@ fn suite(
         };
         let (verb, seeds) = match (sim.seed, found) {
             (Some(seed), _) => ("sim", format!("--seed {seed}")),
-            (None, Some(seed)) if arguments.black_box => ("explore", format!("--seed {seed} --seeds 1")),
+            (None, Some(seed)) if arguments.black_box => {
+                // The first seed of a search draws no workload by itself.
+                let entry = rashomon_run::registry::system(system).ok();
+                let workload =
+                    entry.and_then(|entry| rashomon_run::sweep::draw(seed, &entry.into(), None).workload);
+                ("explore", format!("--workload {} --seed {seed} --seeds 1", workload.unwrap_or_default()))
+            }
             (None, Some(seed)) => ("test", format!("--seed {seed}")),
             (None, None) => (
                 "sim",

@@ -1,0 +1,105 @@
+//! What a search learns about a system in one run, and uses in the next.
+//!
+//! A run gets the sum of all earlier runs as part of its plan, so its `plan.json` still repeats it. It returns
+//! only its own observations, so runs can overlap.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rashomon_core::FaultKind;
+use serde::{Deserialize, Serialize};
+
+/// The observations of one or more runs with a closed loop.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Learned {
+    /// The reaction to each kind of fault.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub reactions: BTreeMap<FaultKind, Reaction>,
+}
+
+/// The result of waiting for a reaction. Of two results, the greater one is kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reaction {
+    /// No write stalled, so the fault needed no reaction.
+    NotNeeded,
+    /// Writes were still stalled after this time.
+    NotWithin(#[serde(with = "humantime_serde")] Duration),
+    /// Stalled writes succeeded again after this time.
+    After(#[serde(with = "humantime_serde")] Duration),
+}
+
+impl Learned {
+    /// Adds the observations of another run.
+    pub fn add(&mut self, other: &Learned) {
+        for (kind, reaction) in &other.reactions {
+            self.record(*kind, *reaction);
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Learned::default()
+    }
+
+    pub(super) fn record(&mut self, kind: FaultKind, reaction: Reaction) {
+        let known = self.reactions.entry(kind).or_insert(reaction);
+        *known = reaction.max(*known);
+    }
+
+    /// The longest time that the system needed to react.
+    pub fn reaction_time(&self) -> Option<Duration> {
+        if let Reaction::After(time) = self.reactions.values().max()? { Some(*time) } else { None }
+    }
+
+    /// The kinds to which the system never reacted, each with the longest wait.
+    pub(crate) fn missed(&self) -> impl Iterator<Item = (FaultKind, Duration)> {
+        self.reactions.iter().filter_map(|(kind, reaction)| match reaction {
+            Reaction::NotWithin(time) => Some((*kind, *time)),
+            Reaction::NotNeeded | Reaction::After(_) => None,
+        })
+    }
+
+    /// The usual timeout for a reaction to `kind`. It is zero if the system is known not to fail over.
+    pub(super) fn usual_wait(&self, kind: FaultKind, recovery: Duration, pace: Duration) -> Duration {
+        let is_missed = self.missed().any(|(other, _)| other == kind);
+        match self.reaction_time() {
+            Some(time) => time.max(pace).saturating_mul(2).min(recovery),
+            None if is_missed && self.longer_wait(kind, recovery).is_none() => Duration::ZERO,
+            None => recovery / 6,
+        }
+    }
+
+    /// The next timeout to try for `kind`. `None` if its reaction is known, or the longest timeout has expired.
+    pub(super) fn longer_wait(&self, kind: FaultKind, recovery: Duration) -> Option<Duration> {
+        // Detecting a silent node takes longer than detecting a crash, but assume at most 8 times as long.
+        let most = self
+            .reaction_time()
+            .map_or(recovery, |time| time.saturating_mul(8).clamp(recovery / 3, recovery));
+        let longest = self.missed().map(|(_, time)| time).max().unwrap_or_default();
+        let has_reacted = matches!(self.reactions.get(&kind), Some(Reaction::After(_)));
+        (!has_reacted && longest < most).then(|| (longest.saturating_mul(5) / 2).clamp(recovery / 6, most))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_waits_only_once_for_a_failover_that_never_comes() {
+        let [recovery, pace] = [30, 1].map(Duration::from_secs);
+        let (mut search, mut waits) = (Learned::default(), Vec::new());
+        while let Some(wait) = search.longer_wait(FaultKind::Kill, recovery) {
+            let mut run = Learned::default();
+            run.record(FaultKind::Kill, Reaction::NotWithin(wait));
+            search.add(&run);
+            waits.push(wait.as_millis());
+        }
+        assert_eq!(waits, [5000, 12_500, 30_000]);
+        assert_eq!(search.usual_wait(FaultKind::Kill, recovery, pace).as_secs(), 0);
+        assert_eq!(search.usual_wait(FaultKind::Pause, recovery, pace).as_secs(), 5);
+        search.record(FaultKind::Pause, Reaction::After(Duration::from_secs(3)));
+        assert_eq!(search.usual_wait(FaultKind::Kill, recovery, pace).as_secs(), 6);
+    }
+}

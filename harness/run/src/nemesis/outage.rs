@@ -1,0 +1,33 @@
+//! Which nodes a fault makes unavailable, and whether the others can continue without them.
+
+use std::collections::BTreeSet;
+
+use rashomon_core::{Cluster, Disruption, NodeId, Serves};
+
+/// The nodes that a disruption stops or isolates. For a partition, the nodes that cannot reach a majority.
+pub(super) fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
+    let links = match disruption {
+        _ if !disruption.kind().is_outage() => return Vec::new(),
+        Disruption::Links { links, .. } => links,
+        _ => return disruption.nodes().to_vec(),
+    };
+    let is_cut =
+        |one, other| links.iter().any(|link| [(one, other), (other, one)].contains(&(link.from, link.to)));
+    let side = |node| cluster.nodes.iter().copied().filter(move |other| !is_cut(node, *other));
+    let mut hit = cluster.roles.fault_targets();
+    if hit.iter().any(|node| is_cut(*node, NodeId::CLIENTS)) {
+        hit.retain(|node| is_cut(*node, NodeId::CLIENTS));
+        return hit;
+    }
+    hit.retain(|node| side(*node).count() * 2 <= cluster.nodes.len());
+    if hit.len() == cluster.nodes.len() { side(cluster.leader.unwrap_or(hit[0])).collect() } else { hit }
+}
+
+/// Whether other nodes could take over from the `hit` nodes.
+pub(super) fn can_fail_over(hit: &BTreeSet<NodeId>, has_hit_leader: bool, cluster: &Cluster<'_>) -> bool {
+    let is_gone = |nodes: &[NodeId]| nodes.iter().all(|node| hit.contains(node));
+    let has_server =
+        cluster.roles.iter().any(|(role, nodes)| role.serves != Serves::Nothing && !is_gone(nodes));
+    let is_role_gone = cluster.roles.iter().any(|(_, nodes)| !nodes.is_empty() && is_gone(nodes));
+    has_server && hit.len() * 2 <= cluster.nodes.len() && !(is_role_gone && has_hit_leader)
+}
