@@ -91,11 +91,10 @@ Examples:
 pub(crate) struct ExploreArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// For how long to search. The last run is shortened to fit; starting its nodes and checking its history
-    /// take extra time.
+    /// For how long to search. The last run is shortened to fit, or left out if it would be too short.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
     pub(crate) budget: Duration,
-    /// Run at most this many seeds in all shards together, from --seed on, or else from 0.
+    /// Run at most this many seeds in all shards together, from --seed on, or else from a new seed.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
     /// Go on with other seeds after a violation.
