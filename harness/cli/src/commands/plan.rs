@@ -10,6 +10,7 @@ use rashomon_run::{Plan, Schedule, System, registry, schedule};
 use crate::args::PlanArguments;
 
 /// The flags and the plan file, before validation.
+#[derive(Clone)]
 pub(super) struct PlanRequest {
     flags: PlanFile,
     file: Option<(PlanFile, String, String)>,
@@ -35,7 +36,15 @@ impl PlanRequest {
         let read = path.map(plan::read).transpose()?;
         let replayed = replay.map(rashomon_run::replay).transpose()?.map(|file| (file, String::new()));
         let origin = path.or(replay).map(|path| path.display().to_string()).unwrap_or_default();
-        let file = read.or(replayed).map(|(file, text)| (file, origin, text));
+        let mut file = read.or(replayed).map(|(file, text)| (file, origin, text));
+        if let Some((file, ..)) = &mut file
+            && let Some(path) = path.map(Path::to_owned).or(replay.map(|run| run.join("plan.json")))
+            && arguments.fields.system.as_deref().is_none_or(|system| !registry::is_program(system))
+        {
+            for note in rashomon_run::portable::locate(file, &resolved(&path))? {
+                errln!("note: {note}");
+            }
+        }
         let mut flags = arguments.fields.clone();
         let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
         let is_program = system.is_some_and(registry::is_program);
@@ -90,6 +99,12 @@ impl PlanRequest {
             self.time_limit(),
         );
         self.plan(Some(drawn), seed)
+    }
+
+    /// Like [`PlanRequest::drawn`], but draws no workload.
+    pub(super) fn drawn_with_default_workload(&self, seed: u64) -> Result<Plan, PlanError> {
+        let flags = PlanFile { workload: Some(self.plan(None, seed)?.workload), ..self.flags.clone() };
+        PlanRequest { flags, ..self.clone() }.drawn(seed)
     }
 
     /// The seed that the flags or the file give.
