@@ -66,3 +66,4 @@ runs:
           ${{ steps.names.outputs.results }}
           !${{ steps.names.outputs.results }}/latest
           !${{ steps.names.outputs.results }}/*/nodes/*/data
+          !${{ steps.names.outputs.results }}/*/nodes/*/crashes/*/data

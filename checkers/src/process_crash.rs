@@ -16,8 +16,10 @@ use crate::linearizable::models::{Register, RegisterAction};
 use crate::linearizable::{DataType, Effect, Linearizable};
 use crate::{Budget, Checker, ValueId};
 
-/// The events of the nemesis at which a node loses what it has not synced.
-const POWER_FAILURES: [&str; 2] = ["start-power-off", "stop-fsync-error"];
+/// Whether a node loses what it has not synced at this event.
+pub fn is_power_failure(op: &Op) -> bool {
+    op.process == Process::Nemesis && matches!(op.f.as_str(), "start-power-off" | "stop-fsync-error")
+}
 
 /// Checks that registers are linearizable, apart from rollbacks in power failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,8 +39,8 @@ impl Checker for ProcessCrash {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
-        let is_failure = |op: &&Op| op.process == Process::Nemesis && POWER_FAILURES.contains(&op.f.as_str());
-        let failures: Vec<u64> = history.ops().iter().filter(is_failure).map(|op| op.index).collect();
+        let failures: Vec<u64> =
+            history.ops().iter().filter(|op| is_power_failure(op)).map(|op| op.index).collect();
         let mut keys = BTreeMap::<_, Vec<Pair<'_>>>::new();
         for pair in history.pairs().filter(|pair| pair.outcome() != Kind::Fail) {
             keys.entry(&pair.invoke.key).or_default().push(pair);

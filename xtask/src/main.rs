@@ -6,6 +6,7 @@
 mod bugs;
 mod check;
 mod clean;
+mod disks;
 mod dist;
 mod findings;
 mod follow;
@@ -47,6 +48,8 @@ enum Command {
     Check(check::Arguments),
     /// Measure operations a second and the memory of the harness over a long run.
     Memory(memory::Arguments),
+    /// Measure crashes a minute, and the speed of programs on Rashomon's file system and on the real disk.
+    Disks(disks::Arguments),
     /// Kill a running harness at many moments, and look for what is left of it.
     Kills(kills::Arguments),
     /// Measure TCP on the `tun` fabric, and on a pair of virtual Ethernet devices; as root, with `ip` of
@@ -73,6 +76,7 @@ fn main() -> Result<()> {
         Command::Shrink(arguments) => shrink::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Memory(arguments) => memory::run(&arguments),
+        Command::Disks(arguments) => disks::run(&arguments),
         Command::Kills(arguments) => kills::run(&arguments),
         Command::Network(arguments) => network::run(&arguments),
         Command::Peer(arguments) => network::peer(&arguments),

@@ -47,6 +47,20 @@ pub fn redact(text: &str) -> String {
     secrets.iter().fold(text.to_owned(), |text, (secret, placeholder)| text.replace(secret, placeholder))
 }
 
+/// Overwrites each secret in a binary file with `*`, which keeps all offsets. Returns whether it found any.
+pub fn mask(bytes: &mut [u8]) -> bool {
+    let mut has_secret = false;
+    for (secret, _) in SECRETS.read().unwrap_or_else(PoisonError::into_inner).iter() {
+        let mut start = 0;
+        while let Some(offset) = memchr::memmem::find(&bytes[start..], secret.as_bytes()) {
+            bytes[start + offset..][..secret.len()].fill(b'*');
+            start += offset + secret.len();
+            has_secret = true;
+        }
+    }
+    has_secret
+}
+
 /// Redacts every string in a value.
 pub fn redact_json(value: &mut Value) {
     match value {

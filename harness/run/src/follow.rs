@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::isolation::Level;
+use rashomon_checkers::process_crash::is_power_failure;
 use rashomon_checkers::registry::find;
 use rashomon_core::{History, Op, Process, Validity};
 
@@ -125,13 +126,17 @@ fn key(op: &Op) -> Key {
 impl Window {
     fn extend(&mut self, events: impl Iterator<Item = Op>) {
         let is_known = |key: Key| !self.forgotten.contains(&key) && Some(key) > self.horizon;
-        self.ops.extend(events.filter(|op| op.process != Process::Nemesis && is_known(key(op))));
+        self.ops.extend(
+            events.filter(|op| (op.process != Process::Nemesis || is_power_failure(op)) && is_known(key(op))),
+        );
     }
 
     /// Forgets the keys without an event in the newer half, which have usually retired. Forgets all keys if
     /// that is not enough.
     fn forget_keys(&mut self) {
         let mut ops = std::mem::take(&mut self.ops);
+        // From now on only checkers of single keys run, and they ignore faults.
+        ops.retain(|op| op.process != Process::Nemesis);
         let recent: BTreeSet<Key> = ops[ops.len() / 2..].iter().map(key).collect();
         self.forgotten.extend(ops.extract_if(.., |op| !recent.contains(&key(op))).map(|op| key(&op)));
         if ops.len() > MAX_EVENTS * 3 / 4 {
@@ -182,6 +187,22 @@ mod tests {
         while !follower.has_violation() {
             follower.event(&Event::Tick(Time::ZERO));
             thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn checkers_see_power_failures() {
+        for (fault, is_violation) in [("kill", true), ("power-off", false)] {
+            let text = format!(
+                "0 invoke write 1\n0 ok write 1\nnemesis info start-{fault}\n0 invoke read\n0 ok read"
+            );
+            let (sender, received) = channel();
+            rashomon_checkers::notation::history(&text)
+                .ops()
+                .iter()
+                .for_each(|op| sender.send(op.clone()).unwrap());
+            drop(sender);
+            assert_eq!(first_violation(&received, &["process-crash-register"], None).is_some(), is_violation);
         }
     }
 

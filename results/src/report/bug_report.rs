@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rashomon_core::{Anomaly, History};
 
 use super::parts::Loaded;
-use super::{Parts, logs};
+use super::{Parts, crashes, logs};
 use crate::faults::{self, FaultSpan};
 use crate::markdown::text;
 use crate::plan::PlanView;
@@ -57,6 +57,7 @@ impl BugReport<'_> {
             ("Steps to reproduce", self.steps(PlanView::new(parts.plan?), verdict, &spans)),
             ("Expected", self.expected.to_owned()),
             ("Observed", block("text", &terminal::anomaly(anomaly, history))),
+            ("File operations before the crash", block("text", &crashes::text(&parts, anomaly))),
             ("Log lines", log_lines(run, &parts, anomaly, &spans)),
             (
                 "Rate",

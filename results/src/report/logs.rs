@@ -31,7 +31,7 @@ pub(super) fn drawn<'a>(parts: &Parts<'a>) -> Vec<&'a Anomaly> {
 }
 
 /// When an anomaly showed, if that is known.
-fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
+pub(super) fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
     anomaly.details.get("time").and_then(Value::as_u64).map(Time).or_else(|| {
         let mut core = describe::core(history, anomaly);
         let impossible = describe::impossible(anomaly, &core);

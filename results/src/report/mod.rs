@@ -21,6 +21,7 @@ mod anomaly;
 
 mod availability;
 mod charts;
+mod crashes;
 mod levels;
 mod logs;
 mod network;

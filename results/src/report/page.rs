@@ -8,7 +8,7 @@ use rashomon_core::{History, Time, Validity};
 
 use super::data::{self, Data, Operations};
 use super::parts::Loaded;
-use super::{Parts, anomaly, availability, charts, levels, logs, network, spacetime, state};
+use super::{Parts, anomaly, availability, charts, crashes, levels, logs, network, spacetime, state};
 use crate::measurement::Metric;
 use crate::plan::PlanView;
 use crate::store::{RunFolder, StoreError, document};
@@ -99,6 +99,7 @@ pub fn render_parts(parts: &Parts<'_>) -> String {
                 main {
                     (verdict(parts, &operations))
                     (anomaly::section(parts, &spans))
+                    (crashes::section(parts))
                     (levels::section(parts))
                     (spacetime::section(parts, &spans))
                     (charts::timeline(parts, &operations, &data.shown))
@@ -124,6 +125,7 @@ pub fn render_parts(parts: &Parts<'_>) -> String {
 
 fn contents(parts: &Parts<'_>) -> Markup {
     let levels = levels::is_available(parts).then_some(("levels", "Levels"));
+    let crashes = (!parts.crashes.is_empty()).then_some(("crashes", "Crashes"));
     let story = spacetime::is_available(parts).then_some(("story", "What happened"));
     let first = [("verdict", "Verdict"), ("anomaly", "Anomaly")];
     let measured = [("latency", "Latency"), ("rate", "Rate"), ("availability", "Availability")].into_iter();
@@ -132,7 +134,7 @@ fn contents(parts: &Parts<'_>) -> Markup {
     let state = state::is_available(parts).then_some(("state", "State"));
     let logs = logs::is_available(parts).then_some(("logs", "Logs"));
     let rest = [("timeline", "Timeline")].into_iter().chain(logs).chain(state).chain(measured).chain(rest);
-    html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
+    html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(crashes).chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
 }
 
 /// The search field, which a script shows.

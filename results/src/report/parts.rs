@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::anomalies::{Group, groups};
 use crate::logs::NodeLog;
-use crate::store::{Network, RunFolder, Schedule, Shrunk, StoreError};
+use crate::store::{Crash, Network, RunFolder, Schedule, Shrunk, StoreError};
 use crate::{RunVerdict, describe};
 
 /// The input of a page. Only the history is required, and it may be empty.
@@ -36,6 +36,8 @@ pub struct Parts<'a> {
     pub verdict: Option<&'a RunVerdict>,
     /// The log of each node.
     pub logs: &'a [NodeLog],
+    /// What kills and power failures did to the disks of programs, in order of time.
+    pub crashes: &'a [Crash],
     /// The names of files beside the page, for links.
     pub files: &'a [String],
     /// Messages about missing or unreadable files.
@@ -98,6 +100,7 @@ impl<'a> Parts<'a> {
             shrunk: None,
             verdict: None,
             logs: &[],
+            crashes: &[],
             files: &[],
             missing: &[],
         }
@@ -116,6 +119,7 @@ pub(crate) struct Loaded {
     pub(crate) trace: Option<Trace>,
     pub(crate) shrunk: Option<Shrunk>,
     pub(crate) verdict: Option<RunVerdict>,
+    pub(crate) crashes: Vec<Crash>,
     pub(crate) files: Vec<String>,
     pub(crate) missing: Vec<String>,
 }
@@ -135,6 +139,8 @@ impl Loaded {
         let trace = optional(&mut missing, run.trace(), "trace.json", "the events of the run are unknown");
         let shrunk =
             optional(&mut missing, run.shrunk(), "shrunk.json", "the result of shrinking is unknown");
+        let crashes =
+            optional(&mut missing, run.crashes().map(Some), "crash.json", "no file operations are shown");
         let files = [
             "history.jsonl",
             "schedule.jsonl",
@@ -162,6 +168,7 @@ impl Loaded {
             trace,
             shrunk,
             verdict,
+            crashes: crashes.unwrap_or_default(),
             files,
             missing,
         }
@@ -180,6 +187,7 @@ impl Loaded {
             shrunk: self.shrunk.as_ref(),
             verdict: self.verdict.as_ref(),
             logs: &[],
+            crashes: &self.crashes,
             files: &self.files,
             missing: &self.missing,
         }

@@ -12,11 +12,12 @@
 //! | `trace.json` | messages, timers and writes of a simulated run around the violation |
 //! | `shrunk.json` | the schedule that is left after shrinking |
 //! | `original/` | the run that was shrunk, with all its files |
-//! | `nodes/<id>/` | the output and the log of each node |
+//! | `nodes/<id>/` | the output, the log and the crashes of each node |
 //!
 //! The journals grow by whole lines, so a run that is killed leaves a readable prefix. The other files are
 //! written as a whole. A reader rejects an unknown version, and names file, line and reason.
 
+mod crashes;
 pub(crate) mod document;
 mod error;
 mod folder;
@@ -28,6 +29,7 @@ mod shrunk;
 mod state;
 mod system;
 
+pub use crashes::Crash;
 pub use error::StoreError;
 pub use folder::RunFolder;
 pub use history::HistoryWriter;

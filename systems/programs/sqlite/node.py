@@ -1,10 +1,13 @@
 """Registers in SQLite: node.py FILE JOURNAL_MODE SYNCHRONOUS."""
 
-import json, sqlite3, sys
+import json, os, sqlite3, sys
 
 db = sqlite3.connect(sys.argv[1], isolation_level=None)
 db.executescript(f"pragma synchronous = {sys.argv[3]}; pragma journal_mode = {sys.argv[2]}; pragma wal_autocheckpoint = 50")
 db.execute("create table if not exists registers (key primary key, value)")
+# A killed process may have left a commit that is visible but not yet durable: in the log, or as a deleted journal.
+db.executescript("pragma wal_checkpoint")
+os.fsync(os.open(os.path.dirname(sys.argv[1]), os.O_RDONLY))
 print("ready", flush=True)
 for request in map(json.loads, sys.stdin):
     reply = {"type": request["type"] + "_ok", "in_reply_to": request["msg_id"]}

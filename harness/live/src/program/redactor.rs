@@ -23,6 +23,8 @@ use crate::node::{NodeError, doing};
 
 /// The system name that selects the redactor: `PROGRAM node program-redactor --config -`.
 pub const REDACTOR: &str = "program-redactor";
+/// The folder beside a node's data in which a copy of that data stays until its secrets are masked.
+pub(crate) const UNMASKED_COPY: &str = "data.copy";
 /// How long a supervisor may take to end after the harness.
 const TIMEOUT: Timespec = Timespec { tv_sec: 5, tv_nsec: 0 };
 
@@ -95,6 +97,8 @@ impl NodeFiles {
     }
 
     fn redact(&self) {
+        // The folder exists only if the harness was killed during a copy.
+        let _ = fs::remove_dir_all(self.dir.with_file_name(UNMASKED_COPY));
         // A file may never have been written.
         self.paths
             .iter()

@@ -82,12 +82,10 @@ pub(super) fn run(
     });
     let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
     if outcome.verdict.valid == Validity::Valid && settings.afterwards == Afterwards::CleanUp {
-        for node in NodeId::first(plan.nodes) {
-            for data in ["data", "wal"] {
-                let path = outcome.folder.path().join(format!("nodes/{node}/{data}"));
-                if path.exists() {
-                    std::fs::remove_dir_all(&path).or_log(path.display());
-                }
+        let nodes = NodeId::first(plan.nodes).into_iter().map(|node| outcome.folder.node(node));
+        for folder in nodes.chain(outcome.folder.crash_folders()) {
+            for path in ["data", "wal"].map(|name| folder.join(name)).iter().filter(|path| path.exists()) {
+                std::fs::remove_dir_all(path).or_log(path.display());
             }
         }
     }

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use rashomon_checkers::formats::{EventCounts, Format, Recording};
 use rashomon_checkers::isolation::Level;
+use rashomon_checkers::process_crash::ProcessCrash;
 use rashomon_checkers::{
-    Budget, Question, StreamedVerdict, assumptions, excerpt, isolation, suggest_initial,
+    Budget, Checker, Question, StreamedVerdict, assumptions, excerpt, isolation, suggest_initial,
 };
 use rashomon_core::{Cause, History, Validity, Verdict};
 use rashomon_live::program::Task;
@@ -113,14 +114,21 @@ pub(crate) fn run(arguments: &CheckArguments) -> Exit {
     exit.max(write_files(&suite, &arguments.results))
 }
 
+/// The verdict of the run that recorded a history.
+fn recorded_verdict(source: &Source) -> Option<RunVerdict> {
+    let Source::File(path) = source else { return None };
+    RunFolder::open(path.parent()?).ok()?.verdict().ok()?
+}
+
+/// The checker of a run in which power failures may lose writes. The operations alone suggest a stricter one.
+fn process_crash_checker(source: &Source) -> Option<String> {
+    let mut names = recorded_verdict(source)?.checkers.into_iter().map(|verdict| verdict.checker);
+    names.find(|name| [ProcessCrash::Single, ProcessCrash::Replicated].iter().any(|one| one.name() == name))
+}
+
 /// The metadata of a history. For a run folder, it includes the run's system, workload and seed.
 fn info(source: &Source, arguments: &CheckArguments) -> RunInfo {
-    let run = match source {
-        Source::File(path) => path.parent().and_then(|folder| RunFolder::open(folder).ok()),
-        Source::StandardInput | Source::CobraLogs(_) => None,
-    };
-    let known =
-        run.and_then(|run| run.verdict().ok().flatten()).map(|verdict| verdict.info).unwrap_or_default();
+    let known = recorded_verdict(source).map(|verdict| verdict.info).unwrap_or_default();
     let mut command = format!("{} check {}", program(), quoted(&source.to_string()));
     let flags = [
         ("--model", arguments.model.clone()),
@@ -167,7 +175,7 @@ fn with_test_options(mut question: Question, source: &Source) -> (Question, Opti
     let levels = levels.filter(|_| question.isolation.is_none()).unwrap_or_default();
     let strongest = levels.iter().copied().find(|level| levels.iter().all(|other| level.implies(*other)));
     let weaker = strongest.filter(|level| *level != Level::STRICT_SERIALIZABLE);
-    question.checker = question.checker.or(options.checker);
+    question.checker = question.checker.or(options.checker).or_else(|| process_crash_checker(source));
     question.isolation = question.isolation.or(weaker);
     (question, weaker.map(|level| format!("jepsen.log names the isolation level {level}")))
 }

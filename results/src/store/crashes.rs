@@ -1,0 +1,58 @@
+//! `nodes/<id>/crashes/<number>/crash.json`: what a crash did to the disk of a program.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rashomon_core::{NodeId, Time};
+use serde::Deserialize;
+
+use super::{RunFolder, StoreError, document};
+
+/// A kill or a power failure of one node.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Crash {
+    pub(crate) node: NodeId,
+    pub(crate) time: Time,
+    pub(crate) power_failed: bool,
+    /// The last operations, oldest first.
+    pub(crate) operations: Vec<FileOperation>,
+    /// The number of operations since the previous crash that are not listed.
+    pub(crate) omitted: u64,
+    pub(crate) lost_bytes: u64,
+    /// The copy of the node's files after the crash, relative to the run's folder.
+    #[serde(skip)]
+    pub(crate) files: Option<PathBuf>,
+}
+
+/// A system call that changes or syncs files.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct FileOperation {
+    pub(crate) call: String,
+    pub(crate) path: String,
+    pub(crate) detail: String,
+    /// `synced`, `kept`, `torn`, `lost` or `interrupted`.
+    pub(crate) fate: String,
+}
+
+impl RunFolder {
+    /// The folders of all recorded crashes.
+    pub fn crash_folders(&self) -> Vec<PathBuf> {
+        let entries =
+            |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+        entries(self.path().join("nodes")).flat_map(|node| entries(node.join("crashes"))).collect()
+    }
+
+    /// The recorded crashes, in order of time.
+    pub(crate) fn crashes(&self) -> Result<Vec<Crash>, StoreError> {
+        let mut crashes = Vec::new();
+        for folder in self.crash_folders() {
+            let data = folder.join("data");
+            let files = data.strip_prefix(self.path()).ok().filter(|_| data.is_dir()).map(Path::to_owned);
+            crashes.extend(
+                document::read(&folder.join("crash.json"), "crash")?.map(|crash| Crash { files, ..crash }),
+            );
+        }
+        crashes.sort_by_key(|crash| crash.time);
+        Ok(crashes)
+    }
+}
