@@ -1,0 +1,159 @@
+//! The harness's side of a server.
+
+use std::io::{self, BufRead, BufReader};
+use std::net::Shutdown;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{Builder, JoinHandle};
+
+use serde::de::DeserializeOwned;
+
+use crate::protocol::{Message, Reply, Request, send, send_device};
+use crate::{Class, Crash, Pattern, Phase, Rules};
+
+/// The process that serves a disk. Dropping it ends the process and discards the files.
+#[derive(Debug)]
+pub struct Server {
+    control: Control,
+    parent: Option<JoinHandle<()>>,
+}
+
+impl Server {
+    /// Spawns `command`, which must call [`serve`](crate::serve). The calling thread must not be in a mount
+    /// namespace that will have the disk. `on_hold` runs when a request is held, and must not block.
+    pub fn start(mut command: Command, rules: Rules, on_hold: impl Fn(Class) + Send + 'static) -> io::Result<Server> {
+        let ((socket, stdin), (devices, stdout)) = (UnixStream::pair()?, UnixStream::pair()?);
+        // Ctrl-C at the terminal must reach only the harness.
+        command.process_group(0).stdin(OwnedFd::from(stdin)).stdout(OwnedFd::from(stdout));
+        send(&socket, &rules)?;
+        let ((sender, replies), messages) = (channel(), socket.try_clone()?);
+        // The kernel kills the server when the thread that spawned it ends.
+        let parent = Builder::new().name("disk".to_owned()).spawn(move || {
+            if let Err(error) = run(command, messages, &sender, on_hold) {
+                let _ = sender.send(Err(error.to_string()));
+            }
+        })?;
+        let control = Control(Arc::new(Connection { socket, devices, replies: Mutex::new(replies) }));
+        let server = Server { control, parent: Some(parent) };
+        server.control.check().map(|()| server)
+    }
+
+    /// Sends requests to the server.
+    pub fn control(&self) -> &Control {
+        &self.control
+    }
+}
+
+fn run(mut command: Command, messages: UnixStream, replies: &Sender<Reply>, on_hold: impl Fn(Class)) -> io::Result<()> {
+    let mut process = command.spawn()?;
+    // The command has copies of the server's sockets, which would hide its end.
+    drop(command);
+    for message in BufReader::new(messages).lines().map_while(|line| serde_json::from_str(&line.ok()?).ok()) {
+        match message {
+            Message::Reply(reply) => drop(replies.send(reply)),
+            Message::Held(class) => on_hold(class),
+        }
+    }
+    process.kill()?;
+    process.wait().map(drop)
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // Both calls fail only if the server has already ended.
+        let _ = self.control.0.socket.shutdown(Shutdown::Both);
+        let _ = self.parent.take().map(JoinHandle::join);
+    }
+}
+
+/// Sends requests to a server, from any thread and also while the disk holds a request.
+#[derive(Clone, Debug)]
+pub struct Control(Arc<Connection>);
+
+#[derive(Debug)]
+struct Connection {
+    socket: UnixStream,
+    devices: UnixStream,
+    replies: Mutex<Receiver<Reply>>,
+}
+
+impl Control {
+    /// Mounts the disk in the namespace of the calling thread.
+    pub fn mount(&self, folder: &Path) -> io::Result<()> {
+        send_device(&self.0.devices, crate::mount(folder)?)?;
+        self.ask(&Request::Mount)
+    }
+
+    /// Sets the phase that begins with the next [`announce_start`](crate::announce_start).
+    pub fn expect_start(&self, phase: Phase) -> io::Result<()> {
+        self.ask(&Request::ExpectStart(phase))
+    }
+
+    /// Begins [`Phase::Serving`].
+    pub fn mark_ready(&self) -> io::Result<()> {
+        self.ask(&Request::MarkReady)
+    }
+
+    /// No operation is a crash point until the next start. Returns whether a request is held already.
+    pub fn mark_down(&self) -> io::Result<bool> {
+        self.ask(&Request::MarkDown)
+    }
+
+    /// The number of operations of each class so far.
+    pub fn classes(&self) -> io::Result<Vec<(Class, u64)>> {
+        self.ask(&Request::Classes)
+    }
+
+    /// Lets `skip` matching operations pass, and holds the next one before it takes effect. All later requests
+    /// wait behind it.
+    pub fn arm(&self, patterns: Vec<Pattern>, skip: u64) -> io::Result<()> {
+        self.ask(&Request::Arm(patterns, skip))
+    }
+
+    /// Undoes [`Control::arm`], and lets a held request continue.
+    pub fn disarm(&self) -> io::Result<()> {
+        self.ask(&Request::Disarm)
+    }
+
+    /// Fails the held request, and all changes until [`Control::mark_down`]. A killed process cannot end before
+    /// its request has a reply. Send SIGKILL first, so that the program never sees the error.
+    pub fn interrupt(&self) -> io::Result<()> {
+        self.ask(&Request::Interrupt)
+    }
+
+    /// Describes the operations before a kill.
+    pub fn killed(&self) -> io::Result<Crash> {
+        self.ask(&Request::Crash(None))
+    }
+
+    /// Loses a part of what was not synced. Existing mounts stop working, since the kernel caches their old
+    /// contents.
+    pub fn power_off(&self, seed: u64) -> io::Result<Crash> {
+        self.ask(&Request::Crash(Some(seed)))
+    }
+
+    /// Sets whether the disk is full. Returns whether an operation has lacked space since the last call.
+    pub fn set_full(&self, is_full: bool) -> io::Result<bool> {
+        self.ask(&Request::SetFull(is_full))
+    }
+
+    /// Returns an error if the disk has ever failed a request that a real disk would have served.
+    pub fn check(&self) -> io::Result<()> {
+        self.ask(&Request::Check)
+    }
+
+    fn ask<T: DeserializeOwned>(&self, request: &Request) -> io::Result<T> {
+        let replies = self.0.replies.lock().unwrap_or_else(PoisonError::into_inner);
+        if send(&self.0.socket, request).is_err() {
+            // The other thread then ends, and may report a better reason.
+            let _ = self.0.socket.shutdown(Shutdown::Both);
+        }
+        let reply = replies.recv().map_err(|_| io::Error::other("the process of the file system has ended"))?;
+        Ok(serde_json::from_value(reply.map_err(io::Error::other)?)?)
+    }
+}

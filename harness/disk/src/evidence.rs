@@ -1,0 +1,94 @@
+//! What a crash did to the last file operations.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::{Outcome, Tick};
+
+/// The number of operations that are remembered.
+const MAX_REMEMBERED: usize = 4096;
+/// The number of last operations that are listed, and the maximum number of earlier ones.
+const LISTED: usize = 40;
+
+/// The effect of a kill or a power failure on a disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Crash {
+    /// The last operations, oldest first. Some earlier operations that were torn or lost precede them.
+    pub operations: Vec<Operation>,
+    /// The number of operations since the previous crash that are not listed.
+    pub omitted: u64,
+    /// The size of the lost writes. Every other lost operation counts as one block.
+    pub lost_bytes: u64,
+}
+
+/// An operation that changes or syncs files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Operation {
+    /// The name of the system call, such as `write` or `rename`.
+    pub call: String,
+    /// The path below the root of the disk, which is `.`.
+    pub path: String,
+    /// The other arguments, such as `512 bytes at 4096` or `to snapshot`. May be empty.
+    pub detail: String,
+    /// What the crash did to the operation.
+    pub fate: Fate,
+}
+
+/// What a crash did to an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Fate {
+    /// A sync had made it durable, or it is a sync.
+    Synced,
+    /// It was not synced, and survived.
+    Kept,
+    /// It was not synced, and a part of it survived.
+    Torn,
+    /// It was not synced, and nothing of it survived.
+    Lost,
+    /// It was held at a crash point, and never took effect.
+    Interrupted,
+}
+
+/// The latest operations, each with its changes in the model.
+#[derive(Default)]
+pub(crate) struct Trace {
+    operations: VecDeque<(Operation, Range<Tick>)>,
+    count: u64,
+}
+
+impl Trace {
+    pub(crate) fn record(&mut self, operation: Operation, changes: Range<Tick>) {
+        if self.operations.len() == MAX_REMEMBERED {
+            self.operations.pop_front();
+        }
+        self.operations.push_back((operation, changes));
+        self.count += 1;
+    }
+
+    /// Describes a crash. It is unknown whether the changes before `written_back` were synced.
+    pub(crate) fn crash(&mut self, outcome: &Outcome, written_back: Tick, power_fails: bool) -> Crash {
+        self.operations.retain(|(_, changes)| changes.start >= written_back);
+        for (operation, changes) in &mut self.operations {
+            let has = |is_kept| outcome.is_kept.range(changes.clone()).any(|(_, kept)| *kept == is_kept);
+            operation.fate = match (has(true), has(false)) {
+                _ if operation.fate == Fate::Interrupted => Fate::Interrupted,
+                (false, false) => Fate::Synced,
+                (true, false) => Fate::Kept,
+                (true, true) => Fate::Torn,
+                (false, true) => Fate::Lost,
+            };
+        }
+        let all = || self.operations.iter().map(|(operation, _)| operation);
+        let earlier = self.operations.len().saturating_sub(LISTED);
+        let damaged = all().take(earlier).filter(|operation| matches!(operation.fate, Fate::Torn | Fate::Lost));
+        let operations: Vec<Operation> = damaged.take(LISTED).chain(all().skip(earlier)).cloned().collect();
+        let omitted = self.count - operations.len() as u64;
+        // A later power failure can still lose what a kill has kept.
+        self.operations.retain(|(operation, _)| !power_fails && operation.fate == Fate::Kept);
+        self.count = self.operations.len() as u64;
+        Crash { operations, omitted, lost_bytes: outcome.lost_bytes }
+    }
+}

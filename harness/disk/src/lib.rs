@@ -1,0 +1,31 @@
+//! A file system whose power can fail. It then loses, tears and reorders what was not synced.
+//!
+//! The `model` decides what a power failure may keep, and knows nothing of FUSE. The `server` presents the
+//! model to the kernel, and can hold a request at a crash point. The harness drives it through a [`Control`].
+//! `docs/reference/disks.md` states the rules for users.
+//!
+//! # Invariants
+//!
+//! - Nothing that was synced is lost.
+//! - Names exist only in memory, and all data is in one unnamed file. So no path of a program reaches the
+//!   host's file system.
+//! - The server is a process of its own that never uses its mount. A process that is killed while it waits for
+//!   its own file system would hang forever.
+
+mod model;
+
+mod evidence;
+mod points;
+
+mod protocol;
+mod server;
+
+mod control;
+mod mount;
+
+pub use control::{Control, Server};
+pub use evidence::{Crash, Fate, Operation};
+pub use model::Rules;
+pub use mount::{announce_start, mount, open_device, report_unsupported_fallocate, sync};
+pub use points::{Class, Pattern, Phase};
+pub use server::serve;

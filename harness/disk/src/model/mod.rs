@@ -1,0 +1,247 @@
+//! The persistence model: files and folders, and what a power failure may do to them.
+//!
+//! Every operation takes effect at once, and is also recorded as a list of atomic changes. A sync applies some
+//! of these changes to a second, durable state. A power failure applies a random selection of the others, and
+//! continues from the durable state. Time, randomness and the storage for pages are arguments.
+//!
+//! An error with an error number is a result for the program. Any other error is a failure of the disk.
+
+mod pages;
+
+mod contents;
+mod names;
+mod tree;
+
+mod loss;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::time::SystemTime;
+
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+
+use contents::Contents;
+pub(crate) use loss::Outcome;
+pub(crate) use names::Name;
+use names::{Entries, Names};
+use pages::Pages;
+pub(crate) use pages::{CAPACITY, PAGE};
+pub(crate) use tree::{MAX_INODES, MAX_NAME};
+
+pub(crate) type InodeId = u64;
+pub(crate) const ROOT: InodeId = 1;
+
+/// The position of a change among all changes of the disk.
+pub(crate) type Tick = u64;
+
+/// The number of latest changes that can always be lost. Older changes become durable, as they do when the
+/// kernel writes them back. That bounds memory and space.
+const WINDOW: Tick = 1 << 15;
+
+/// What a power failure may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Rules {
+    /// What ext4, XFS or btrfs may do.
+    Default,
+    /// What POSIX allows.
+    Strict,
+}
+
+impl Rules {
+    /// The size of an atomic write in bytes.
+    fn block(self) -> u64 {
+        match self {
+            Rules::Default => PAGE,
+            Rules::Strict => 512,
+        }
+    }
+}
+
+struct Clock(Tick);
+
+impl Clock {
+    fn advance(&mut self) -> Tick {
+        self.0 += 1;
+        self.0 - 1
+    }
+}
+
+/// The properties of an inode that no power failure changes.
+#[derive(Default)]
+pub(crate) struct Attributes {
+    /// The kind and the permissions, as in `stat`.
+    pub(crate) mode: u32,
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+    /// The target of a symbolic link.
+    pub(crate) target: OsString,
+    pub(crate) extended: BTreeMap<OsString, Vec<u8>>,
+}
+
+pub(crate) struct Inode {
+    pub(crate) attributes: Attributes,
+    pub(crate) accessed: SystemTime,
+    pub(crate) modified: SystemTime,
+    pub(crate) changed: SystemTime,
+    pub(crate) contents: Contents,
+    /// The kernel's references, which keep a deleted file while it is open.
+    pub(crate) references: u64,
+    names: Vec<Name>,
+    subfolders: u32,
+}
+
+impl Inode {
+    fn new(attributes: Attributes, now: SystemTime) -> Inode {
+        Inode { attributes, accessed: now, modified: now, changed: now, contents: Contents::default(), references: 0, names: Vec::new(), subfolders: 0 }
+    }
+
+    pub(crate) fn is_folder(&self) -> bool {
+        self.attributes.mode & libc::S_IFMT == libc::S_IFDIR
+    }
+
+    pub(crate) fn links(&self) -> u32 {
+        if self.is_folder() { 2 + self.subfolders } else { self.names.len() as u32 }
+    }
+
+    fn touch(&mut self, now: SystemTime) {
+        (self.modified, self.changed) = (now, now);
+    }
+}
+
+pub(crate) fn unsupported(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, format!("{what} is not supported"))
+}
+
+pub(crate) struct Model {
+    /// The time of the current operation.
+    pub(crate) now: SystemTime,
+    rules: Rules,
+    inodes: BTreeMap<InodeId, Inode>,
+    last_inode: InodeId,
+    entries: Entries,
+    names: Names,
+    pages: Pages,
+    clock: Clock,
+    /// All earlier changes are durable, with or without a sync.
+    written_back: Tick,
+    is_full: bool,
+    has_refused: bool,
+}
+
+impl Model {
+    pub(crate) fn new(rules: Rules, store: Box<dyn FileExt + Send>, root: Attributes, now: SystemTime) -> Model {
+        Model {
+            now,
+            rules,
+            inodes: BTreeMap::from([(ROOT, Inode::new(root, now))]),
+            last_inode: ROOT,
+            entries: Entries::new(),
+            names: Names::default(),
+            pages: Pages::new(store),
+            clock: Clock(0),
+            written_back: 0,
+            is_full: false,
+            has_refused: false,
+        }
+    }
+
+    pub(crate) fn inode(&self, id: InodeId) -> io::Result<&Inode> {
+        Ok(self.inodes.get(&id).ok_or(Errno::STALE)?)
+    }
+
+    pub(crate) fn inode_mut(&mut self, id: InodeId) -> io::Result<&mut Inode> {
+        Ok(self.inodes.get_mut(&id).ok_or(Errno::STALE)?)
+    }
+
+    /// The changes that are durable only if they were synced. The next change gets the end of the range.
+    pub(crate) fn window(&self) -> Range<Tick> {
+        self.written_back..self.clock.0
+    }
+
+    pub(crate) fn read(&self, id: InodeId, range: Range<u64>) -> io::Result<Vec<u8>> {
+        self.inode(id)?.contents.read(range, &self.pages)
+    }
+
+    /// Writes even if the disk is full; see [`Model::room`].
+    pub(crate) fn write(&mut self, id: InodeId, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let block = self.rules.block();
+        self.change(id, |contents, pages, clock| contents.write(offset, bytes, block, pages, clock))
+    }
+
+    pub(crate) fn zero(&mut self, id: InodeId, range: Range<u64>) -> io::Result<()> {
+        let block = self.rules.block();
+        self.change(id, |contents, pages, clock| contents.zero(range, block, pages, clock))
+    }
+
+    pub(crate) fn resize(&mut self, id: InodeId, size: u64) -> io::Result<()> {
+        self.change(id, |contents, pages, clock| contents.resize(size, pages, clock))
+    }
+
+    fn change(&mut self, id: InodeId, change: impl FnOnce(&mut Contents, &mut Pages, &mut Clock) -> io::Result<()>) -> io::Result<()> {
+        let inode = self.inodes.get_mut(&id).ok_or(Errno::STALE)?;
+        inode.touch(self.now);
+        change(&mut inode.contents, &mut self.pages, &mut self.clock)?;
+        self.write_back()
+    }
+
+    /// Syncs a file or a folder.
+    pub(crate) fn sync(&mut self, id: InodeId) -> io::Result<()> {
+        self.inodes.get_mut(&id).ok_or(Errno::STALE)?.contents.persist(Tick::MAX, &mut self.pages)?;
+        self.sync_names(id)
+    }
+
+    pub(crate) fn sync_all(&mut self) -> io::Result<()> {
+        self.persist(Tick::MAX)
+    }
+
+    fn write_back(&mut self) -> io::Result<()> {
+        if self.clock.0 - self.written_back < 2 * WINDOW {
+            return Ok(());
+        }
+        self.written_back = self.clock.0 - WINDOW;
+        self.persist(self.written_back)
+    }
+
+    fn persist(&mut self, end: Tick) -> io::Result<()> {
+        self.persist_names(self.names.unsynced().take_while(|tick| *tick < end).collect());
+        self.inodes.values_mut().try_for_each(|inode| inode.contents.persist(end, &mut self.pages))
+    }
+
+    /// Sets whether the disk is full. Returns whether an operation has lacked space since the last call.
+    pub(crate) fn set_full(&mut self, is_full: bool) -> bool {
+        self.is_full = is_full;
+        std::mem::take(&mut self.has_refused)
+    }
+
+    /// The number of free pages and of free inodes.
+    pub(crate) fn free(&self) -> (u64, u64) {
+        let pages = if self.is_full { 0 } else { CAPACITY - self.pages.used() };
+        (pages, (MAX_INODES - self.inodes.len()) as u64)
+    }
+
+    /// The number of bytes at the start of a range for which there is space; an error if there are none.
+    pub(crate) fn room(&mut self, id: InodeId, range: Range<u64>) -> io::Result<u64> {
+        let length = range.end - range.start;
+        let room = if self.is_full { self.inode(id)?.contents.allocated_prefix(range) } else { length };
+        self.has_refused |= room < length;
+        if room == 0 && length > 0 { Err(self.no_space()) } else { Ok(room) }
+    }
+
+    /// Makes sure that writes to this range succeed on a full disk.
+    pub(crate) fn reserve(&mut self, id: InodeId, range: Range<u64>) -> io::Result<()> {
+        if self.room(id, range.clone())? < range.end - range.start {
+            return Err(self.no_space());
+        }
+        self.inode_mut(id)?.contents.reserve(range);
+        Ok(())
+    }
+
+    fn no_space(&mut self) -> io::Error {
+        self.has_refused = true;
+        Errno::NOSPC.into()
+    }
+}

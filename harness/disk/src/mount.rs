@@ -1,0 +1,65 @@
+//! Mounts the file system, and reports to its server what the kernel does not pass on.
+
+use std::ffi::CString;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use rustix::mount::MountFlags;
+use rustix::process::{getegid, geteuid};
+
+use crate::protocol::{IOCTL_START, IOCTL_SYNC, IOCTL_UNSUPPORTED_FALLOCATE};
+
+/// Opens `/dev/fuse`.
+pub fn open_device() -> io::Result<File> {
+    let device = File::options().read(true).write(true).open("/dev/fuse");
+    device.map_err(|error| io::Error::new(error.kind(), format!("/dev/fuse: {error}")))
+}
+
+/// Mounts a FUSE file system without a server in the namespace of the calling thread. Returns its device.
+pub fn mount(folder: &Path) -> io::Result<File> {
+    let device = open_device()?;
+    let (fd, user, group) = (device.as_raw_fd(), geteuid().as_raw(), getegid().as_raw());
+    let options = format!("fd={fd},rootmode=40000,user_id={user},group_id={group},allow_other,default_permissions");
+    let flags = MountFlags::NOATIME | MountFlags::NOSUID | MountFlags::NODEV;
+    rustix::mount::mount("rashomon", folder, "fuse", flags, Some(CString::new(options)?.as_c_str()))?;
+    Ok(device)
+}
+
+/// Reports that the program starts now, so later operations are crash points.
+pub fn announce_start(root: &Path) -> io::Result<()> {
+    ioctl(root, IOCTL_START)
+}
+
+/// Reports a mode of `fallocate` that the kernel refuses for FUSE.
+pub fn report_unsupported_fallocate(root: &Path) -> io::Result<()> {
+    ioctl(root, IOCTL_UNSUPPORTED_FALLOCATE)
+}
+
+/// Makes everything durable. The system calls `sync` and `syncfs` succeed without reaching a FUSE server.
+pub fn sync(root: &Path) -> io::Result<()> {
+    let mut folders = vec![root.to_owned()];
+    while let Some(folder) = folders.pop() {
+        // The program may delete files meanwhile.
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            let kind = entry.file_type()?;
+            if kind.is_dir() {
+                folders.push(entry.path());
+            } else if kind.is_file() {
+                // Closing a file sends its dirty mapped pages to the server, and waits for the replies.
+                drop(File::options().read(true).custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK).open(entry.path()));
+            }
+        }
+    }
+    ioctl(root, IOCTL_SYNC)
+}
+
+#[expect(unsafe_code, reason = "`ioctl` has no safe wrapper")]
+fn ioctl(root: &Path, request: u32) -> io::Result<()> {
+    let root = File::open(root)?;
+    // SAFETY: These requests have no argument.
+    let result = unsafe { libc::ioctl(root.as_raw_fd(), request as usize as libc::Ioctl, 0) };
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}

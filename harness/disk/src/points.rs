@@ -1,0 +1,150 @@
+//! Crash points: classes of file operations at which the disk can hold a program.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// Maximum number of classes that are counted. Random file names could cause any number.
+const MAX_CLASSES: usize = 4096;
+/// The number of previous operations in a class.
+const CONTEXT: usize = 2;
+
+/// What a program is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    /// It starts in a new folder.
+    FirstStart,
+    /// It starts again.
+    Recovery,
+    /// It is ready.
+    Serving,
+}
+
+/// The operations that probably come from the same place in a program.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Class {
+    /// What the program is doing.
+    pub phase: Phase,
+    /// The call and the path, with `#` for each number: `fsync wal/#.log`.
+    pub operation: String,
+    /// The two previous operations since the program's start, oldest first.
+    pub after: Vec<String>,
+}
+
+/// A set of classes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pattern {
+    /// The phase; `None` for any.
+    pub phase: Option<Phase>,
+    /// See [`Class::operation`]. Any number stands for all numbers.
+    pub operation: String,
+    /// A suffix of [`Class::after`].
+    pub after: Vec<String>,
+}
+
+impl Pattern {
+    fn matches(&self, class: &Class) -> bool {
+        self.phase.is_none_or(|phase| phase == class.phase)
+            && self.operation == class.operation
+            && class.after.ends_with(&self.after)
+    }
+}
+
+/// Classifies the operations of a program.
+#[derive(Default)]
+pub(crate) struct Points {
+    /// `None` while no program runs.
+    pub(crate) phase: Option<Phase>,
+    /// The phase of the program that is about to start.
+    pub(crate) next_phase: Option<Phase>,
+    pub(crate) counts: BTreeMap<Class, u64>,
+    previous: Vec<String>,
+    armed: Vec<Pattern>,
+    skip: u64,
+}
+
+impl Points {
+    pub(crate) fn start(&mut self) {
+        self.phase = self.next_phase.take();
+        self.previous.clear();
+    }
+
+    pub(crate) fn arm(&mut self, mut patterns: Vec<Pattern>, skip: u64) {
+        for Pattern { operation, after, .. } in &mut patterns {
+            for operation in after.iter_mut().chain([operation]) {
+                *operation = fold(operation);
+            }
+        }
+        (self.armed, self.skip) = (patterns, skip);
+    }
+
+    /// Counts an operation. Returns its class if the operation must be held.
+    pub(crate) fn observe(&mut self, call: &str, path: &str) -> Option<Class> {
+        let phase = self.phase?;
+        let class = Class { phase, operation: format!("{call} {}", fold(path)), after: self.previous.clone() };
+        if self.previous.len() == CONTEXT {
+            self.previous.remove(0);
+        }
+        self.previous.push(class.operation.clone());
+        if let Some(count) = self.counts.get_mut(&class) {
+            *count += 1;
+        } else if self.counts.len() < MAX_CLASSES {
+            self.counts.insert(class.clone(), 1);
+        }
+        self.armed.iter().find(|pattern| pattern.matches(&class))?;
+        if self.skip > 0 {
+            self.skip -= 1;
+            return None;
+        }
+        self.armed.clear();
+        Some(class)
+    }
+}
+
+/// Replaces decimal and hexadecimal numbers, and the random part of common temporary names, by `#`.
+fn fold(path: &str) -> String {
+    let mut folded = Vec::new();
+    for word in path.as_bytes().chunk_by(|a, b| a.is_ascii_alphanumeric() == b.is_ascii_alphanumeric()) {
+        let is_number = word.len() >= 8 || word.len() >= 4 && word.iter().any(u8::is_ascii_digit);
+        if is_number && word.iter().all(u8::is_ascii_hexdigit) {
+            folded.push(b'#');
+        } else if word.len() >= 9 && word.starts_with(b"tmp") {
+            folded.extend(b"tmp#");
+        } else {
+            folded.extend(word.iter().map(|byte| if byte.is_ascii_digit() { b'#' } else { *byte }));
+        }
+    }
+    folded.dedup_by(|a, b| *a == b'#' && *b == b'#');
+    String::from_utf8_lossy(&folded).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_folded() {
+        for (path, folded) in [
+            ("wal/0000000000000001-00000000000003af.wal", "wal/#-#.wal"),
+            ("db12/feed.3.log", "db#/feed.#.log"),
+            (".tmpXk3aBq", ".tmp#"),
+            ("größe", "größe"),
+        ] {
+            assert_eq!([fold(path), fold(folded)], [folded; 2]);
+        }
+    }
+
+    #[test]
+    fn an_armed_pattern_matches_once_after_the_skipped_matches() {
+        let mut points = Points { next_phase: Some(Phase::Recovery), ..Points::default() };
+        let after = vec!["write log.#".to_owned()];
+        points.arm(vec![Pattern { phase: None, operation: "fsync log.7".to_owned(), after }], 1);
+        let calls = ["fsync", "write", "fsync", "fsync", "write", "fsync", "write", "fsync"];
+        assert!(calls.iter().all(|call| points.observe(call, "log.1").is_none()), "no program runs");
+        points.start();
+        let held = calls.map(|call| points.observe(call, "log.1").is_some());
+        assert_eq!(held, [false, false, false, false, false, true, false, false]);
+        assert_eq!((points.counts.len(), points.counts.values().sum::<u64>()), (6, 8));
+    }
+}

@@ -1,0 +1,68 @@
+//! The messages between the harness and the server.
+//!
+//! The server's standard input is a socket with lines of JSON in both directions. The first line has the rules.
+//! Its standard output is a socket on which it receives the FUSE device of each mount.
+
+use std::io::{self, IoSlice, IoSliceMut, Write};
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{Class, Pattern, Phase};
+
+/// `ioctl` requests without an argument, for processes that have the mount but no `Control`.
+pub(crate) const IOCTL_START: u32 = 0xd7_01;
+pub(crate) const IOCTL_SYNC: u32 = 0xd7_02;
+pub(crate) const IOCTL_UNSUPPORTED_FALLOCATE: u32 = 0xd7_03;
+
+/// The methods of `Control` describe the requests.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Request {
+    Mount,
+    ExpectStart(Phase),
+    MarkReady,
+    MarkDown,
+    Classes,
+    Arm(Vec<Pattern>, u64),
+    Disarm,
+    Interrupt,
+    Crash(Option<u64>),
+    SetFull(bool),
+    Check,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Message {
+    Reply(Reply),
+    Held(Class),
+}
+
+pub(crate) type Reply = Result<serde_json::Value, String>;
+
+pub(crate) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
+    socket.write_all((serde_json::to_string(message)? + "\n").as_bytes())
+}
+
+pub(crate) fn send_device(socket: impl AsFd, device: impl AsFd) -> io::Result<()> {
+    let (mut space, devices) = ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [device.as_fd()]);
+    let mut buffer = SendAncillaryBuffer::new(&mut space);
+    buffer.push(SendAncillaryMessage::ScmRights(&devices));
+    sendmsg(socket, &[IoSlice::new(&[0])], &mut buffer, SendFlags::NOSIGNAL)?;
+    Ok(())
+}
+
+pub(crate) fn receive_device(socket: impl AsFd) -> io::Result<OwnedFd> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut buffer = RecvAncillaryBuffer::new(&mut space);
+    recvmsg(socket, &mut [IoSliceMut::new(&mut [0])], &mut buffer, RecvFlags::CMSG_CLOEXEC)?;
+    let device = match buffer.drain().next() {
+        Some(RecvAncillaryMessage::ScmRights(mut devices)) => devices.next(),
+        _ => None,
+    };
+    device.ok_or_else(|| io::Error::other("the FUSE device did not arrive"))
+}

@@ -1,0 +1,229 @@
+//! Translates the requests of FUSE.
+//!
+//! The kernel itself implements what is missing here: locks, `lseek`, `copy_file_range`, sockets and pipes. It
+//! sends each `write` at once, and follows it by `fsync` if the file has `O_SYNC` or `O_DSYNC`.
+
+use std::ffi::OsStr;
+use std::io;
+use std::path::Path;
+use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use fuser::{
+    BsdFileFlags, Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
+};
+
+use super::calls::{attributes, list, refer, stat};
+use super::session::{Session, Subject};
+use crate::model::{Attributes, CAPACITY, MAX_INODES, MAX_NAME, PAGE};
+
+/// The kernel may cache everything, since all changes pass through it.
+const TTL: Duration = Duration::from_hours(24);
+const CACHED: FopenFlags = FopenFlags::FOPEN_KEEP_CACHE;
+
+/// Replies with the error of a result, or with the given call.
+macro_rules! answer {
+    ($reply:ident, $result:expr) => {
+        answer!($reply, $result, |()| $reply.ok())
+    };
+    ($reply:ident, $result:expr, |$value:pat_param| $success:expr) => {
+        match $result {
+            Ok($value) => $success,
+            Err(error) => $reply.error(error),
+        }
+    };
+}
+
+fn entry(reply: ReplyEntry, result: Result<FileAttr, Errno>) {
+    answer!(reply, result, |file| reply.entry(&TTL, &file, Generation(0)));
+}
+
+fn created(reply: ReplyCreate, result: Result<FileAttr, Errno>) {
+    answer!(reply, result, |file| reply.created(&TTL, &file, Generation(0), FileHandle(0), CACHED));
+}
+
+fn sized(reply: ReplyXattr, size: u32, result: Result<Vec<u8>, Errno>) {
+    match result {
+        Ok(bytes) if size == 0 => reply.size(bytes.len() as u32),
+        Ok(bytes) if bytes.len() > size as usize => reply.error(Errno::ERANGE),
+        Ok(bytes) => reply.data(&bytes),
+        Err(error) => reply.error(error),
+    }
+}
+
+impl Filesystem for Session {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // Where the kernel has this capability, it saves a request before each write. The mount ignores setuid.
+        let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        Ok(())
+    }
+
+    fn lookup(&self, _: &Request, folder: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        entry(reply, self.with(|model| refer(model, model.lookup(&(folder.0, name.into()))?)));
+    }
+
+    fn forget(&self, _: &Request, id: INodeNo, references: u64) {
+        if let Ok(mut state) = self.state() {
+            state.model.release(id.0, references);
+        }
+    }
+
+    fn getattr(&self, _: &Request, id: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        answer!(reply, self.with(|model| stat(model, id.0)), |file| reply.attr(&TTL, &file));
+    }
+
+    fn setattr(&self, _: &Request, id: INodeNo, mode: Option<u32>, uid: Option<u32>, gid: Option<u32>, size: Option<u64>, accessed: Option<TimeOrNow>, modified: Option<TimeOrNow>, _: Option<SystemTime>, _: Option<FileHandle>, _: Option<SystemTime>, _: Option<SystemTime>, _: Option<SystemTime>, _: Option<BsdFileFlags>, _: bool, reply: ReplyAttr) {
+        if let Some(Err(error)) = size.map(|size| self.truncate(id.0, size)) {
+            return reply.error(error);
+        }
+        let result = self.with(|model| {
+            let (now, inode) = (model.now, model.inode_mut(id.0)?);
+            let time = |time| if let TimeOrNow::SpecificTime(time) = time { time } else { now };
+            let old = &mut inode.attributes;
+            old.mode = old.mode & libc::S_IFMT | mode.unwrap_or(old.mode) & !libc::S_IFMT;
+            (old.uid, old.gid) = (uid.unwrap_or(old.uid), gid.unwrap_or(old.gid));
+            inode.accessed = accessed.map_or(inode.accessed, time);
+            inode.modified = modified.map_or(inode.modified, time);
+            inode.changed = now;
+            stat(model, id.0)
+        });
+        answer!(reply, result, |file| reply.attr(&TTL, &file));
+    }
+
+    fn readlink(&self, _: &Request, id: INodeNo, reply: ReplyData) {
+        let target = self.with(|model| Ok(model.inode(id.0)?.attributes.target.clone()));
+        answer!(reply, target, |target| reply.data(target.as_encoded_bytes()));
+    }
+
+    fn create(&self, _: &Request, folder: INodeNo, name: &OsStr, mode: u32, _: u32, _: i32, _: bool, owner: Owner, reply: ReplyCreate) {
+        created(reply, self.make("create", &(folder.0, name.into()), attributes(mode, owner)));
+    }
+
+    fn tmpfile(&self, _: &Request, _: INodeNo, mode: u32, _: u32, _: i32, _: bool, owner: Owner, reply: ReplyCreate) {
+        let file = self.with(|model| model.create(None, attributes(mode, owner)).and_then(|id| refer(model, id)));
+        // The kernel subtracts the link.
+        created(reply, file.map(|file| FileAttr { nlink: 1, ..file }));
+    }
+
+    fn mknod(&self, _: &Request, folder: INodeNo, name: &OsStr, mode: u32, _: u32, _: u32, owner: Owner, reply: ReplyEntry) {
+        entry(reply, self.make("create", &(folder.0, name.into()), attributes(mode, owner)));
+    }
+
+    fn mkdir(&self, _: &Request, folder: INodeNo, name: &OsStr, mode: u32, _: u32, owner: Owner, reply: ReplyEntry) {
+        entry(reply, self.make("mkdir", &(folder.0, name.into()), attributes(mode | libc::S_IFDIR, owner)));
+    }
+
+    fn symlink(&self, _: &Request, folder: INodeNo, name: &OsStr, to: &Path, owner: Owner, reply: ReplyEntry) {
+        let link = Attributes { target: to.into(), ..attributes(libc::S_IFLNK | 0o777, owner) };
+        entry(reply, self.make("symlink", &(folder.0, name.into()), link));
+    }
+
+    fn link(&self, _: &Request, id: INodeNo, folder: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let name = (folder.0, name.into());
+        let result = self.change("link", Subject::Name(&name), String::new(), |model| {
+            model.link(id.0, name.clone())?;
+            refer(model, id.0)
+        });
+        entry(reply, result);
+    }
+
+    fn unlink(&self, _: &Request, folder: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        answer!(reply, self.remove("unlink", &(folder.0, name.into())));
+    }
+
+    fn rmdir(&self, _: &Request, folder: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        answer!(reply, self.remove("rmdir", &(folder.0, name.into())));
+    }
+
+    fn rename(&self, _: &Request, from: INodeNo, old: &OsStr, to: INodeNo, new: &OsStr, flags: RenameFlags, _: Option<Owner>, reply: ReplyEmpty) {
+        answer!(reply, self.move_name(&(from.0, old.into()), (to.0, new.into()), flags.bits()));
+    }
+
+    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+        reply.opened(FileHandle(0), CACHED);
+    }
+
+    fn read(&self, _: &Request, id: INodeNo, _: FileHandle, offset: u64, size: u32, _: OpenFlags, _: Option<LockOwner>, reply: ReplyData) {
+        let bytes = self.with(|model| model.read(id.0, offset..offset + u64::from(size)));
+        answer!(reply, bytes, |bytes| reply.data(&bytes));
+    }
+
+    fn write(&self, _: &Request, id: INodeNo, _: FileHandle, offset: u64, bytes: &[u8], flags: WriteFlags, _: OpenFlags, _: Option<LockOwner>, reply: ReplyWrite) {
+        let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        answer!(reply, self.write_at(id.0, offset, bytes, is_mapped), |length| reply.written(length));
+    }
+
+    fn fallocate(&self, _: &Request, id: INodeNo, _: FileHandle, offset: u64, length: u64, mode: i32, reply: ReplyEmpty) {
+        answer!(reply, self.allocate(id.0, offset..offset + length, mode));
+    }
+
+    fn fsync(&self, _: &Request, id: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        answer!(reply, self.sync(id.0));
+    }
+
+    fn fsyncdir(&self, _: &Request, id: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        answer!(reply, self.sync(id.0));
+    }
+
+    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        reply.opened(FileHandle(self.next_handle.fetch_add(1, Ordering::Relaxed)), FopenFlags::empty());
+    }
+
+    fn readdir(&self, _: &Request, id: INodeNo, handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {
+        let mut listings = self.listings.lock().unwrap_or_else(PoisonError::into_inner);
+        let listing = listings.entry(handle.0).or_default();
+        if offset == 0 || listing.is_empty() {
+            match self.with(|model| list(model, id.0)) {
+                Ok(entries) => *listing = entries,
+                Err(error) => return reply.error(error),
+            }
+        }
+        for (index, (name, id, kind)) in listing.iter().enumerate().skip(offset as usize) {
+            if reply.add(INodeNo(*id), index as u64 + 1, *kind, name) {
+                break;
+            }
+        }
+        reply.ok();
+    }
+
+    fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
+        self.listings.lock().unwrap_or_else(PoisonError::into_inner).remove(&handle.0);
+        reply.ok();
+    }
+
+    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
+        let (page, files) = (PAGE as u32, MAX_INODES as u64);
+        answer!(reply, self.with(|model| Ok(model.free())), |(pages, inodes)| {
+            reply.statfs(CAPACITY, pages, pages, files, inodes, page, MAX_NAME as u32, page);
+        });
+    }
+
+    fn setxattr(&self, _: &Request, id: INodeNo, name: &OsStr, value: &[u8], flags: i32, _: u32, reply: ReplyEmpty) {
+        answer!(reply, self.set_extended(id.0, name, value, flags));
+    }
+
+    fn getxattr(&self, _: &Request, id: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        let value = self.with(|model| Ok(model.inode(id.0)?.attributes.extended.get(name).cloned()));
+        sized(reply, size, value.and_then(|value| value.ok_or(Errno::ENODATA)));
+    }
+
+    fn listxattr(&self, _: &Request, id: INodeNo, size: u32, reply: ReplyXattr) {
+        let names = self.with(|model| {
+            let names = model.inode(id.0)?.attributes.extended.keys();
+            Ok(names.flat_map(|name| [name.as_encoded_bytes(), b"\0"].concat()).collect())
+        });
+        sized(reply, size, names);
+    }
+
+    fn removexattr(&self, _: &Request, id: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let value = self.with(|model| Ok(model.inode_mut(id.0)?.attributes.extended.remove(name)));
+        answer!(reply, value.and_then(|value| value.map(drop).ok_or(Errno::ENODATA)));
+    }
+
+    fn ioctl(&self, _: &Request, _: INodeNo, _: FileHandle, _: IoctlFlags, request: u32, _: &[u8], size: u32, reply: ReplyIoctl) {
+        // The number of this request announces a `long`, but the caller may have room only for an `int`.
+        let size = if request == libc::FS_IOC_GETVERSION as u32 { 4 } else { size as usize };
+        answer!(reply, self.control(request), |()| reply.ioctl(0, &vec![0; size]));
+    }
+}

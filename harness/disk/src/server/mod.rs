@@ -1,0 +1,143 @@
+//! The process that serves a disk. One thread answers the harness, and one answers the kernel.
+
+mod session;
+
+mod calls;
+mod fuse;
+
+use std::fs::{self, File};
+use std::io::{self, BufRead};
+use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::time::SystemTime;
+
+use rustix::process::{Signal, getegid, geteuid, set_parent_process_death_signal};
+use serde_json::{Value, json};
+
+use crate::Phase;
+use crate::evidence::Trace;
+use crate::model::{Attributes, Model};
+use crate::points::Points;
+use crate::protocol::{Message, Request, receive_device, send};
+use session::Session;
+
+struct Shared {
+    state: Mutex<State>,
+    /// Signals each change of [`State::gate`].
+    gate_changed: Condvar,
+}
+
+struct State {
+    model: Model,
+    points: Points,
+    trace: Trace,
+    gate: Gate,
+    power_failures: u64,
+    /// The first failure of the disk itself.
+    failure: Option<String>,
+    harness: UnixStream,
+}
+
+/// What happens to operations that change or sync files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Gate {
+    Open,
+    /// An operation waits at a crash point.
+    Holding,
+    /// The program was killed at a crash point, so its operations fail.
+    Closed,
+}
+
+/// Serves a disk until the harness ends. The data is kept in an unnamed file in `folder`.
+pub fn serve(folder: &Path) -> io::Result<()> {
+    // A killed harness keeps its sockets open while one of its threads waits for this disk.
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    let mut lines = io::stdin().lock().lines().map_while(Result::ok);
+    let rules = serde_json::from_str(&lines.next().unwrap_or_default())?;
+    // Some file systems lack `O_TMPFILE`.
+    let path = folder.join("pages");
+    let store = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
+    fs::remove_file(path)?;
+    let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
+    let root = Attributes { mode: libc::S_IFDIR | 0o755, uid, gid, ..Attributes::default() };
+    let state = State {
+        model: Model::new(rules, Box::new(store), root, SystemTime::now()),
+        points: Points::default(),
+        trace: Trace::default(),
+        gate: Gate::Open,
+        power_failures: 0,
+        failure: None,
+        harness: io::stdin().as_fd().try_clone_to_owned()?.into(),
+    };
+    let shared = Arc::new(Shared { state: Mutex::new(state), gate_changed: Condvar::new() });
+    for line in lines {
+        let mut state = shared.lock();
+        let reply = shared.answer(&mut state, serde_json::from_str(&line)?).map_err(|error| error.to_string());
+        shared.gate_changed.notify_all();
+        if send(&state.harness, &Message::Reply(reply)).is_err() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no thread of the disk has panicked")
+    }
+
+    fn answer(self: &Arc<Self>, state: &mut State, request: Request) -> io::Result<Value> {
+        match request {
+            Request::Mount => self.start_session(state.power_failures)?,
+            Request::ExpectStart(phase) => state.points.next_phase = Some(phase),
+            Request::MarkReady => state.points.phase = state.points.phase.and(Some(Phase::Serving)),
+            Request::MarkDown => {
+                (state.points.phase, state.points.next_phase) = (None, None);
+                state.move_gate(Gate::Closed, Gate::Open);
+                return Ok(json!(state.gate == Gate::Holding));
+            }
+            Request::Classes => return Ok(json!(state.points.counts.iter().collect::<Vec<_>>())),
+            Request::Arm(patterns, skip) => state.points.arm(patterns, skip),
+            Request::Disarm => {
+                state.points.arm(Vec::new(), 0);
+                state.move_gate(Gate::Holding, Gate::Open);
+            }
+            Request::Interrupt => state.move_gate(Gate::Holding, Gate::Closed),
+            Request::Crash(seed) => {
+                state.power_failures += u64::from(seed.is_some());
+                let outcome = match seed {
+                    Some(seed) => state.model.power_off(seed).inspect_err(|error| state.fail(error))?,
+                    None => state.model.kill(),
+                };
+                return Ok(json!(state.trace.crash(&outcome, state.model.window().start, seed.is_some())));
+            }
+            Request::SetFull(is_full) => return Ok(json!(state.model.set_full(is_full))),
+            Request::Check => state.failure.clone().map_or(Ok(()), |failure| Err(io::Error::other(failure)))?,
+        }
+        Ok(Value::Null)
+    }
+
+    /// Serves a new mount until it is unmounted.
+    fn start_session(self: &Arc<Self>, power_failures: u64) -> io::Result<()> {
+        let (session, device) = (Session::new(Arc::clone(self), power_failures), receive_device(io::stdout())?);
+        let session = fuser::Session::from_fd(session, device, fuser::SessionACL::All, fuser::Config::default())?;
+        let shared = Arc::clone(self);
+        let run = move || session.run().unwrap_or_else(|error| shared.lock().fail(&error));
+        std::thread::Builder::new().spawn(run).map(drop)
+    }
+}
+
+impl State {
+    fn move_gate(&mut self, from: Gate, to: Gate) {
+        if self.gate == from {
+            self.gate = to;
+        }
+    }
+
+    fn fail(&mut self, error: &io::Error) {
+        self.failure.get_or_insert_with(|| error.to_string());
+    }
+}
