@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use rashomon_core::{FaultId, Kind, Time};
 use rashomon_results::counted;
 use rashomon_run::progress::{Event, Observer, Phase};
-use rashomon_run::{FabricKind, Plan};
+use rashomon_run::{DiskKind, FabricKind, Plan};
 
 use crate::terminal::is_terminal;
 
@@ -16,13 +16,14 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
     let status = Status { limit: plan.time_limit, ..Status::default() };
     let bugs =
         if plan.bugs.is_empty() { String::new() } else { format!(", with bug {}", plan.bugs.join(", ")) };
+    let disk = if plan.disk == DiskKind::Default { String::new() } else { format!(", disk {}", plan.disk) };
     let fabric = match plan.fabric {
         FabricKind::Tun => ", fabric tun",
         FabricKind::Loopback if plan.system.kind.is_program() => ", fabric loopback (without network faults)",
         FabricKind::Loopback => "",
     };
     errln!(
-        "{} on {}, workload {}, {}, seed {}{bugs}{fabric}",
+        "{} on {}, workload {}, {}, seed {}{bugs}{fabric}{disk}",
         plan.system.name,
         counted(plan.nodes.into(), "node", "nodes"),
         plan.workload,

@@ -26,7 +26,11 @@ pub struct Server {
 impl Server {
     /// Spawns `command`, which must call [`serve`](crate::serve). The calling thread must not be in a mount
     /// namespace that will have the disk. `on_hold` runs when a request is held, and must not block.
-    pub fn start(mut command: Command, rules: Rules, on_hold: impl Fn(Class) + Send + 'static) -> io::Result<Server> {
+    pub fn start(
+        mut command: Command,
+        rules: Rules,
+        on_hold: impl Fn(Class) + Send + 'static,
+    ) -> io::Result<Server> {
         let ((socket, stdin), (devices, stdout)) = (UnixStream::pair()?, UnixStream::pair()?);
         // Ctrl-C at the terminal must reach only the harness.
         command.process_group(0).stdin(OwnedFd::from(stdin)).stdout(OwnedFd::from(stdout));
@@ -49,7 +53,12 @@ impl Server {
     }
 }
 
-fn run(mut command: Command, messages: UnixStream, replies: &Sender<Reply>, on_hold: impl Fn(Class)) -> io::Result<()> {
+fn run(
+    mut command: Command,
+    messages: UnixStream,
+    replies: &Sender<Reply>,
+    on_hold: impl Fn(Class),
+) -> io::Result<()> {
     let mut process = command.spawn()?;
     // The command has copies of the server's sockets, which would hide its end.
     drop(command);
@@ -153,7 +162,8 @@ impl Control {
             // The other thread then ends, and may report a better reason.
             let _ = self.0.socket.shutdown(Shutdown::Both);
         }
-        let reply = replies.recv().map_err(|_| io::Error::other("the process of the file system has ended"))?;
+        let reply =
+            replies.recv().map_err(|_| io::Error::other("the process of the file system has ended"))?;
         Ok(serde_json::from_value(reply.map_err(io::Error::other)?)?)
     }
 }

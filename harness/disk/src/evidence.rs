@@ -83,7 +83,8 @@ impl Trace {
         }
         let all = || self.operations.iter().map(|(operation, _)| operation);
         let earlier = self.operations.len().saturating_sub(LISTED);
-        let damaged = all().take(earlier).filter(|operation| matches!(operation.fate, Fate::Torn | Fate::Lost));
+        let damaged =
+            all().take(earlier).filter(|operation| matches!(operation.fate, Fate::Torn | Fate::Lost));
         let operations: Vec<Operation> = damaged.take(LISTED).chain(all().skip(earlier)).cloned().collect();
         let omitted = self.count - operations.len() as u64;
         // A later power failure can still lose what a kill has kept.

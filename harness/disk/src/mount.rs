@@ -22,7 +22,8 @@ pub fn open_device() -> io::Result<File> {
 pub fn mount(folder: &Path) -> io::Result<File> {
     let device = open_device()?;
     let (fd, user, group) = (device.as_raw_fd(), geteuid().as_raw(), getegid().as_raw());
-    let options = format!("fd={fd},rootmode=40000,user_id={user},group_id={group},allow_other,default_permissions");
+    let options =
+        format!("fd={fd},rootmode=40000,user_id={user},group_id={group},allow_other,default_permissions");
     let flags = MountFlags::NOATIME | MountFlags::NOSUID | MountFlags::NODEV;
     rustix::mount::mount("rashomon", folder, "fuse", flags, Some(CString::new(options)?.as_c_str()))?;
     Ok(device)
@@ -49,7 +50,12 @@ pub fn sync(root: &Path) -> io::Result<()> {
                 folders.push(entry.path());
             } else if kind.is_file() {
                 // Closing a file sends its dirty mapped pages to the server, and waits for the replies.
-                drop(File::options().read(true).custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK).open(entry.path()));
+                drop(
+                    File::options()
+                        .read(true)
+                        .custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK)
+                        .open(entry.path()),
+                );
             }
         }
     }

@@ -82,7 +82,8 @@ impl Points {
     /// Counts an operation. Returns its class if the operation must be held.
     pub(crate) fn observe(&mut self, call: &str, path: &str) -> Option<Class> {
         let phase = self.phase?;
-        let class = Class { phase, operation: format!("{call} {}", fold(path)), after: self.previous.clone() };
+        let class =
+            Class { phase, operation: format!("{call} {}", fold(path)), after: self.previous.clone() };
         if self.previous.len() == CONTEXT {
             self.previous.remove(0);
         }

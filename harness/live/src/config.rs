@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::program::Program;
+use crate::program::{DiskKind, Program};
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
 use rashomon_core::{AnyProbe, Map, Protocol, RunId, Seed, System, Value};
@@ -20,9 +20,8 @@ pub struct Config {
     pub parse_probe: ProbeParser,
     /// The program that the nodes run, if it is an external one.
     pub program: Option<Arc<Program>>,
-    /// Whether each program gets a disk of its own, which can be full and whose power can fail. Requires
-    /// root.
-    pub own_disks: bool,
+    /// The kind of disk that each program gets; `None` for a plain folder, whose power cannot fail.
+    pub disk: Option<DiskKind>,
     /// How many nodes; at most 100.
     pub nodes: u16,
     /// The seed for all random choices of the world.
@@ -69,7 +68,7 @@ impl Config {
             system: system.into(),
             parse_probe,
             program: None,
-            own_disks: false,
+            disk: None,
             nodes,
             seed,
             run,

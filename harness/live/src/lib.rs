@@ -52,6 +52,7 @@ pub use control::NodeCounters;
 pub use error::Unsupported;
 pub use fabric::{FabricKind, JournalSummary};
 pub use log_watch::{LogFindings, LogMatches};
+pub use program::DiskKind;
 pub use sdk::{FalseAssertion, SdkFindings};
 pub use tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
 pub use world::{LiveWorld, Network, cpu_time_below};

@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rashomon_core::NodeId;
+use rashomon_disk::Control;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, pidfd_send_signal};
 
@@ -45,6 +46,8 @@ pub(crate) struct StartRequest<'a> {
     pub(crate) dir: &'a Path,
     /// The external program that the process supervises, if any.
     pub(crate) program: Option<&'a SupervisedProgram>,
+    /// The node's disk, if it can hold a request.
+    pub(crate) disk: Option<&'a Control>,
     /// Watches the node's output.
     pub(crate) watch: &'a LogWatch,
     /// The clock of the run.
@@ -79,6 +82,7 @@ pub(crate) struct NodeProcess {
     pid: Pid,
     /// Whether faults target the process's descendants instead of the process itself.
     is_supervisor: bool,
+    disk: Option<Control>,
     pub(crate) pidfd: Arc<OwnedFd>,
     stdin: ChildStdin,
     stdout: PipeReader,
@@ -95,7 +99,7 @@ impl NodeProcess {
         launch: &StartRequest<'_>,
         notices: Notices,
     ) -> io::Result<NodeProcess> {
-        let StartRequest { executable, system, node, incarnation, dir, program, watch, clock } = *launch;
+        let StartRequest { executable, system, node, incarnation, dir, program, watch, clock, .. } = *launch;
         let sdk = program.map(|program| launch.follow_sdk(program, notices.clone())).transpose()?;
         let (watch, events) = (watch.clone(), notices.clone());
         // The supervisor prints the command, which may contain the very pattern that is watched for.
@@ -125,6 +129,7 @@ impl NodeProcess {
         }
         Ok(NodeProcess {
             is_supervisor: program.is_some(),
+            disk: launch.disk.cloned(),
             pid: Pid::from_child(&child),
             pidfd: Arc::new(pidfd),
             sdk,
@@ -194,6 +199,7 @@ impl NodeProcess {
             // Stop the supervisor first. If killed, it would orphan the program; if left running, it might
             // start the next command.
             self.signal(Signal::STOP).or_log("stopping a supervisor");
+            self.interrupt_held_request().or_log("interrupting a request to a disk");
             tree::kill(self.pid())?;
         }
         match self.signal(Signal::KILL) {
@@ -204,6 +210,17 @@ impl NodeProcess {
         let status = self.child.wait()?;
         let is_killed = self.is_supervisor || status.signal() == Some(Signal::KILL.as_raw());
         Ok((!is_killed).then_some(status))
+    }
+
+    /// Fails a request that the disk holds, since its process could not end otherwise.
+    fn interrupt_held_request(&self) -> io::Result<()> {
+        let Some(disk) = &self.disk else { return Ok(()) };
+        if !disk.mark_down()? {
+            return Ok(());
+        }
+        // No process may see the error. The first round misses those whose parent has just ended.
+        let killed = (0..2).try_for_each(|_| tree::signal(self.pid(), Signal::KILL));
+        disk.interrupt().and(killed)
     }
 
     /// The threads that read its output and wait for its end. They end soon after the process.

@@ -31,7 +31,7 @@ mod world;
 pub mod zoo;
 
 pub use plan::{Nemesis, Plan, PlanError};
-pub use rashomon_live::{Access, FabricKind, acquire_tun, check_tun, try_tun};
+pub use rashomon_live::{Access, DiskKind, FabricKind, acquire_tun, check_tun, try_tun};
 pub use replay::replay;
 pub use run::{
     Afterwards, FinishedRun, MaelstromTest, RunError, Settings, in_memory, info, live, maelstrom, scheduled,

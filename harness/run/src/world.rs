@@ -37,6 +37,11 @@ pub trait RunWorld: World {
         BTreeMap::new()
     }
 
+    /// Returns an error if the world itself may have caused a failure of the system.
+    fn check(&self) -> Result<(), WorldError> {
+        Ok(())
+    }
+
     /// Stops the nodes.
     fn finish(&mut self) -> Result<Finished, WorldError>;
 }
@@ -72,6 +77,10 @@ impl RunWorld for SimWorld {
 }
 
 impl RunWorld for LiveWorld {
+    fn check(&self) -> Result<(), WorldError> {
+        self.check_disks()
+    }
+
     fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
         LiveWorld::logs(self)
     }

@@ -54,7 +54,7 @@ pub(crate) struct Arguments {
 fn is_unusable(command: &str, flag: &clap::Arg) -> bool {
     matches!(
         (command, flag.get_long()),
-        ("sim", Some("fabric")) | ("bisect", Some("bug" | "control" | "black-box"))
+        ("sim", Some("fabric" | "disk")) | ("bisect", Some("bug" | "control" | "black-box"))
     )
 }
 

@@ -54,7 +54,12 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
         open_files(),
         cores(),
         disk(),
-        fault_of_programs("disks of programs", "power-off and full-disk", program::check_own_disks()),
+        fault_of_programs(
+            "disks of programs",
+            "power-off, full-disk and crash points",
+            program::check_fuse(),
+        ),
+        fault_of_programs("--disk ext4", "power-off and full-disk", program::DiskKind::Ext4.check()),
         fault_of_programs("syncs of programs", "slow-disk", program::check_slow_disks()),
         fault_of_programs("clocks of programs", "clock", program::check_clocks()),
         // This check may enter a user namespace, so it comes last.

@@ -30,7 +30,7 @@ pub(super) struct Driver {
 impl Driver {
     /// Prepares this process for runs like `plans`, one at a time.
     ///
-    /// Call it once, before any thread starts: the `tun` fabric may need to enter a user namespace.
+    /// Call it once, before any thread starts: the `tun` fabric and disks may need a user namespace.
     pub(super) fn start<'a>(
         environment: Environment,
         plans: impl IntoIterator<Item = &'a Plan>,
@@ -41,6 +41,11 @@ impl Driver {
             rashomon_run::acquire_tun().map_err(|error| {
                 CommandError::harness(&format!("--fabric tun does not work here: {error}"))
             })?;
+        }
+        for plan in &plans {
+            if plan.system.kind.program().is_some_and(|program| !program.capabilities().exclusive) {
+                plan.disk.acquire().map_err(|error| CommandError::harness(&error))?;
+            }
         }
         let interrupted = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&interrupted);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{Family, FaultKind, Map, Need, NodeId, Recovery, RunId, Seed, SystemInfo};
-use rashomon_live::FabricKind;
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
+use rashomon_live::{DiskKind, FabricKind};
 use rashomon_run::plan::{self, Environment, Random, Simulation};
 use rashomon_run::registry::{self, unknown};
 use rashomon_run::{MaelstromTest, Nemesis, Plan, System, SystemKind};
@@ -97,6 +97,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         }),
         nodes: nodes.len() as u16,
         fabric: FabricKind::default(),
+        disk: DiskKind::default(),
         impossible_faults: Vec::new(),
         workload: known.name.to_owned(),
         time_limit: arguments.time_limit,

@@ -64,7 +64,7 @@ impl Cell {
         });
         self.faults().try_for_each(|kind| match kind {
             FaultKind::PowerOff | FaultKind::FullDisk => {
-                program::check_own_disks().map_err(|error| error.to_string())
+                program::DiskKind::best().check().map_err(|error| error.to_string())
             }
             FaultKind::SlowDisk | FaultKind::FsyncError => {
                 program::check_slow_disks().map_err(|error| error.to_string())

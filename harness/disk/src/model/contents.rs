@@ -66,7 +66,13 @@ impl Version {
     }
 
     /// Takes the block that contains `offset` from `page`.
-    fn set_block(&mut self, offset: u64, block: u64, page: Option<Page>, pages: &mut Pages) -> io::Result<()> {
+    fn set_block(
+        &mut self,
+        offset: u64,
+        block: u64,
+        page: Option<Page>,
+        pages: &mut Pages,
+    ) -> io::Result<()> {
         let (index, start) = (offset / PAGE, offset % PAGE / block * block);
         if block == PAGE {
             self.set(index, page);
@@ -94,7 +100,8 @@ impl Contents {
     pub(super) fn allocated_prefix(&self, range: Range<u64>) -> u64 {
         let has_space = |part: &Range<u64>| {
             let index = part.start / PAGE;
-            self.current.pages.contains_key(&index) || self.reserved.iter().any(|range| range.contains(&index))
+            self.current.pages.contains_key(&index)
+                || self.reserved.iter().any(|range| range.contains(&index))
         };
         split(range, PAGE).take_while(has_space).map(|part| part.end - part.start).sum()
     }
@@ -102,7 +109,8 @@ impl Contents {
     pub(super) fn reserve(&mut self, range: Range<u64>) {
         let (start, end) = (range.start / PAGE, range.end.div_ceil(PAGE));
         let adjacent = self.reserved.extract_if(.., |other| other.start <= end && start <= other.end);
-        let merged = adjacent.fold(start..end, |all, other| all.start.min(other.start)..all.end.max(other.end));
+        let merged =
+            adjacent.fold(start..end, |all, other| all.start.min(other.start)..all.end.max(other.end));
         self.reserved.push(merged);
     }
 
@@ -116,7 +124,14 @@ impl Contents {
         Ok(bytes)
     }
 
-    pub(super) fn write(&mut self, offset: u64, bytes: &[u8], block: u64, pages: &mut Pages, clock: &mut Clock) -> io::Result<()> {
+    pub(super) fn write(
+        &mut self,
+        offset: u64,
+        bytes: &[u8],
+        block: u64,
+        pages: &mut Pages,
+        clock: &mut Clock,
+    ) -> io::Result<()> {
         for part in split(offset..offset + bytes.len() as u64, PAGE) {
             let bytes = &bytes[(part.start - offset) as usize..(part.end - offset) as usize];
             let page = pages.patch(self.current.pages.get(&(part.start / PAGE)), part.start % PAGE, bytes)?;
@@ -126,7 +141,13 @@ impl Contents {
     }
 
     /// Fills a range with zeros, without changing the size.
-    pub(super) fn zero(&mut self, range: Range<u64>, block: u64, pages: &mut Pages, clock: &mut Clock) -> io::Result<()> {
+    pub(super) fn zero(
+        &mut self,
+        range: Range<u64>,
+        block: u64,
+        pages: &mut Pages,
+        clock: &mut Clock,
+    ) -> io::Result<()> {
         let present = self.current.pages.range(range.start / PAGE..range.end.div_ceil(PAGE));
         for index in present.map(|(index, _)| *index).collect::<Vec<_>>() {
             let part = range.start.max(index * PAGE)..range.end.min((index + 1) * PAGE).min(self.size());
@@ -189,7 +210,13 @@ impl Contents {
     }
 
     /// Keeps the selected changes, and loses the others.
-    pub(super) fn crash(&mut self, selection: &Selection, block: u64, pages: &mut Pages, outcome: &mut Outcome) -> io::Result<()> {
+    pub(super) fn crash(
+        &mut self,
+        selection: &Selection,
+        block: u64,
+        pages: &mut Pages,
+        outcome: &mut Outcome,
+    ) -> io::Result<()> {
         let end = self.truncations().find(|tick| *tick >= selection.truncations_before).unwrap_or(Tick::MAX);
         let is_selected = |change: &Change| change.tick < end && selection.writes.contains(&change.tick);
         let changes = std::mem::take(&mut self.unsynced);

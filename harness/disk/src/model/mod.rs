@@ -96,7 +96,16 @@ pub(crate) struct Inode {
 
 impl Inode {
     fn new(attributes: Attributes, now: SystemTime) -> Inode {
-        Inode { attributes, accessed: now, modified: now, changed: now, contents: Contents::default(), references: 0, names: Vec::new(), subfolders: 0 }
+        Inode {
+            attributes,
+            accessed: now,
+            modified: now,
+            changed: now,
+            contents: Contents::default(),
+            references: 0,
+            names: Vec::new(),
+            subfolders: 0,
+        }
     }
 
     pub(crate) fn is_folder(&self) -> bool {
@@ -133,7 +142,12 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    pub(crate) fn new(rules: Rules, store: Box<dyn FileExt + Send>, root: Attributes, now: SystemTime) -> Model {
+    pub(crate) fn new(
+        rules: Rules,
+        store: Box<dyn FileExt + Send>,
+        root: Attributes,
+        now: SystemTime,
+    ) -> Model {
         Model {
             now,
             rules,
@@ -181,7 +195,11 @@ impl Model {
         self.change(id, |contents, pages, clock| contents.resize(size, pages, clock))
     }
 
-    fn change(&mut self, id: InodeId, change: impl FnOnce(&mut Contents, &mut Pages, &mut Clock) -> io::Result<()>) -> io::Result<()> {
+    fn change(
+        &mut self,
+        id: InodeId,
+        change: impl FnOnce(&mut Contents, &mut Pages, &mut Clock) -> io::Result<()>,
+    ) -> io::Result<()> {
         let inode = self.inodes.get_mut(&id).ok_or(Errno::STALE)?;
         inode.touch(self.now);
         change(&mut inode.contents, &mut self.pages, &mut self.clock)?;

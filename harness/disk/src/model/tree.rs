@@ -86,7 +86,8 @@ impl Model {
             return Err(Errno::NOTEMPTY.into());
         }
         // A folder is empty before it is removed, so the files that were moved out of it stay.
-        let mut change = Change { needs: removed.map(Topic::EntriesOf).into_iter().collect(), ..Change::default() };
+        let mut change =
+            Change { needs: removed.map(Topic::EntriesOf).into_iter().collect(), ..Change::default() };
         let (is_default, now) = (self.rules == Rules::Default, self.now);
         let changes_folder = edits.iter().any(|(name, _)| name.0 != edits[0].0.0);
         for (name, target) in &edits {

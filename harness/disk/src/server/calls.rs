@@ -32,9 +32,21 @@ pub(super) fn stat(model: &Model, id: InodeId) -> io::Result<FileAttr> {
         _ => (FileType::RegularFile, inode.contents.size()),
     };
     Ok(FileAttr {
-        ino: INodeNo(id), size, blocks: inode.contents.allocated() * (PAGE / 512),
-        atime: inode.accessed, mtime: inode.modified, ctime: inode.changed, crtime: inode.changed,
-        kind, perm: (mode & 0o7777) as u16, nlink: inode.links(), uid, gid, rdev: 0, blksize: PAGE as u32, flags: 0,
+        ino: INodeNo(id),
+        size,
+        blocks: inode.contents.allocated() * (PAGE / 512),
+        atime: inode.accessed,
+        mtime: inode.modified,
+        ctime: inode.changed,
+        crtime: inode.changed,
+        kind,
+        perm: (mode & 0o7777) as u16,
+        nlink: inode.links(),
+        uid,
+        gid,
+        rdev: 0,
+        blksize: PAGE as u32,
+        flags: 0,
     })
 }
 
@@ -90,7 +102,13 @@ impl Session {
         })
     }
 
-    pub(super) fn write_at(&self, id: InodeId, offset: u64, bytes: &[u8], is_mapped: bool) -> Result<u32, Errno> {
+    pub(super) fn write_at(
+        &self,
+        id: InodeId,
+        offset: u64,
+        bytes: &[u8],
+        is_mapped: bool,
+    ) -> Result<u32, Errno> {
         let length = bytes.len() as u64;
         // The program has already changed a mapped page, so it is too late to report a full disk.
         let (subject, length) = if is_mapped {
@@ -104,7 +122,9 @@ impl Session {
     }
 
     pub(super) fn truncate(&self, id: InodeId, size: u64) -> Result<(), Errno> {
-        self.change("truncate", Subject::Inode(id), format!("to {size} bytes"), |model| model.resize(id, size))
+        self.change("truncate", Subject::Inode(id), format!("to {size} bytes"), |model| {
+            model.resize(id, size)
+        })
     }
 
     pub(super) fn sync(&self, id: InodeId) -> Result<(), Errno> {
@@ -129,16 +149,25 @@ impl Session {
         })
     }
 
-    pub(super) fn set_extended(&self, id: InodeId, name: &OsStr, value: &[u8], flags: i32) -> Result<(), Errno> {
+    pub(super) fn set_extended(
+        &self,
+        id: InodeId,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+    ) -> Result<(), Errno> {
         let mut state = self.state()?;
         let all = &mut state.model.inode_mut(id)?.attributes.extended;
-        let size = |(other, value): (&OsString, &Vec<u8>)| if other == name { 0 } else { other.len() + value.len() };
+        let size =
+            |(other, value): (&OsString, &Vec<u8>)| if other == name { 0 } else { other.len() + value.len() };
         match (flags, all.contains_key(name)) {
             // As on a mount with `noacl`. Tools such as `cp` then use `chmod`.
             _ if name.as_encoded_bytes().starts_with(b"system.") => Err(Errno::EOPNOTSUPP),
             (libc::XATTR_CREATE, true) => Err(Errno::EEXIST),
             (libc::XATTR_REPLACE, false) => Err(Errno::ENODATA),
-            _ if all.iter().map(size).sum::<usize>() + name.len() + value.len() > MAX_EXTENDED => Err(Errno::ENOSPC),
+            _ if all.iter().map(size).sum::<usize>() + name.len() + value.len() > MAX_EXTENDED => {
+                Err(Errno::ENOSPC)
+            }
             _ => {
                 all.insert(name.to_owned(), value.to_owned());
                 Ok(())
@@ -151,7 +180,10 @@ impl Session {
         let refuse = |what| self.with(|_| Err(unsupported(what)));
         match request & 0xffff {
             IOCTL_START => self.state().map(|mut state| state.points.start()),
-            IOCTL_SYNC => self.change("sync", Subject::Inode(ROOT), String::new(), Model::sync_all),
+            // The caller outlives a program that is killed here, and `check` reports any other error.
+            IOCTL_SYNC => {
+                self.change("sync", Subject::Inode(ROOT), String::new(), Model::sync_all).or(Ok(()))
+            }
             IOCTL_UNSUPPORTED_FALLOCATE => {
                 self.state()?.fail(&unsupported("`fallocate` that collapses or inserts a range"));
                 Ok(())

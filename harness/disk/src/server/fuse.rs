@@ -11,7 +11,10 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
+    BsdFileFlags, Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
+    IoctlFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr,
+    Request, TimeOrNow, WriteFlags,
 };
 
 use super::calls::{attributes, list, refer, stat};
@@ -73,7 +76,25 @@ impl Filesystem for Session {
         answer!(reply, self.with(|model| stat(model, id.0)), |file| reply.attr(&TTL, &file));
     }
 
-    fn setattr(&self, _: &Request, id: INodeNo, mode: Option<u32>, uid: Option<u32>, gid: Option<u32>, size: Option<u64>, accessed: Option<TimeOrNow>, modified: Option<TimeOrNow>, _: Option<SystemTime>, _: Option<FileHandle>, _: Option<SystemTime>, _: Option<SystemTime>, _: Option<SystemTime>, _: Option<BsdFileFlags>, _: bool, reply: ReplyAttr) {
+    fn setattr(
+        &self,
+        _: &Request,
+        id: INodeNo,
+        mode: Option<u32>,
+        uid: Option<u32>,
+        gid: Option<u32>,
+        size: Option<u64>,
+        accessed: Option<TimeOrNow>,
+        modified: Option<TimeOrNow>,
+        _: Option<SystemTime>,
+        _: Option<FileHandle>,
+        _: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<BsdFileFlags>,
+        _: bool,
+        reply: ReplyAttr,
+    ) {
         if let Some(Err(error)) = size.map(|size| self.truncate(id.0, size)) {
             return reply.error(error);
         }
@@ -96,25 +117,74 @@ impl Filesystem for Session {
         answer!(reply, target, |target| reply.data(target.as_encoded_bytes()));
     }
 
-    fn create(&self, _: &Request, folder: INodeNo, name: &OsStr, mode: u32, _: u32, _: i32, _: bool, owner: Owner, reply: ReplyCreate) {
+    fn create(
+        &self,
+        _: &Request,
+        folder: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        _: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
         created(reply, self.make("create", &(folder.0, name.into()), attributes(mode, owner)));
     }
 
-    fn tmpfile(&self, _: &Request, _: INodeNo, mode: u32, _: u32, _: i32, _: bool, owner: Owner, reply: ReplyCreate) {
-        let file = self.with(|model| model.create(None, attributes(mode, owner)).and_then(|id| refer(model, id)));
+    fn tmpfile(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        mode: u32,
+        _: u32,
+        _: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        let file =
+            self.with(|model| model.create(None, attributes(mode, owner)).and_then(|id| refer(model, id)));
         // The kernel subtracts the link.
         created(reply, file.map(|file| FileAttr { nlink: 1, ..file }));
     }
 
-    fn mknod(&self, _: &Request, folder: INodeNo, name: &OsStr, mode: u32, _: u32, _: u32, owner: Owner, reply: ReplyEntry) {
+    fn mknod(
+        &self,
+        _: &Request,
+        folder: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        _: u32,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
         entry(reply, self.make("create", &(folder.0, name.into()), attributes(mode, owner)));
     }
 
-    fn mkdir(&self, _: &Request, folder: INodeNo, name: &OsStr, mode: u32, _: u32, owner: Owner, reply: ReplyEntry) {
+    fn mkdir(
+        &self,
+        _: &Request,
+        folder: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
         entry(reply, self.make("mkdir", &(folder.0, name.into()), attributes(mode | libc::S_IFDIR, owner)));
     }
 
-    fn symlink(&self, _: &Request, folder: INodeNo, name: &OsStr, to: &Path, owner: Owner, reply: ReplyEntry) {
+    fn symlink(
+        &self,
+        _: &Request,
+        folder: INodeNo,
+        name: &OsStr,
+        to: &Path,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
         let link = Attributes { target: to.into(), ..attributes(libc::S_IFLNK | 0o777, owner) };
         entry(reply, self.make("symlink", &(folder.0, name.into()), link));
     }
@@ -136,7 +206,17 @@ impl Filesystem for Session {
         answer!(reply, self.remove("rmdir", &(folder.0, name.into())));
     }
 
-    fn rename(&self, _: &Request, from: INodeNo, old: &OsStr, to: INodeNo, new: &OsStr, flags: RenameFlags, _: Option<Owner>, reply: ReplyEmpty) {
+    fn rename(
+        &self,
+        _: &Request,
+        from: INodeNo,
+        old: &OsStr,
+        to: INodeNo,
+        new: &OsStr,
+        flags: RenameFlags,
+        _: Option<Owner>,
+        reply: ReplyEmpty,
+    ) {
         answer!(reply, self.move_name(&(from.0, old.into()), (to.0, new.into()), flags.bits()));
     }
 
@@ -144,17 +224,47 @@ impl Filesystem for Session {
         reply.opened(FileHandle(0), CACHED);
     }
 
-    fn read(&self, _: &Request, id: INodeNo, _: FileHandle, offset: u64, size: u32, _: OpenFlags, _: Option<LockOwner>, reply: ReplyData) {
+    fn read(
+        &self,
+        _: &Request,
+        id: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        size: u32,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyData,
+    ) {
         let bytes = self.with(|model| model.read(id.0, offset..offset + u64::from(size)));
         answer!(reply, bytes, |bytes| reply.data(&bytes));
     }
 
-    fn write(&self, _: &Request, id: INodeNo, _: FileHandle, offset: u64, bytes: &[u8], flags: WriteFlags, _: OpenFlags, _: Option<LockOwner>, reply: ReplyWrite) {
+    fn write(
+        &self,
+        _: &Request,
+        id: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        bytes: &[u8],
+        flags: WriteFlags,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyWrite,
+    ) {
         let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         answer!(reply, self.write_at(id.0, offset, bytes, is_mapped), |length| reply.written(length));
     }
 
-    fn fallocate(&self, _: &Request, id: INodeNo, _: FileHandle, offset: u64, length: u64, mode: i32, reply: ReplyEmpty) {
+    fn fallocate(
+        &self,
+        _: &Request,
+        id: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        length: u64,
+        mode: i32,
+        reply: ReplyEmpty,
+    ) {
         answer!(reply, self.allocate(id.0, offset..offset + length, mode));
     }
 
@@ -199,7 +309,16 @@ impl Filesystem for Session {
         });
     }
 
-    fn setxattr(&self, _: &Request, id: INodeNo, name: &OsStr, value: &[u8], flags: i32, _: u32, reply: ReplyEmpty) {
+    fn setxattr(
+        &self,
+        _: &Request,
+        id: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _: u32,
+        reply: ReplyEmpty,
+    ) {
         answer!(reply, self.set_extended(id.0, name, value, flags));
     }
 
@@ -221,7 +340,17 @@ impl Filesystem for Session {
         answer!(reply, value.and_then(|value| value.map(drop).ok_or(Errno::ENODATA)));
     }
 
-    fn ioctl(&self, _: &Request, _: INodeNo, _: FileHandle, _: IoctlFlags, request: u32, _: &[u8], size: u32, reply: ReplyIoctl) {
+    fn ioctl(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        _: FileHandle,
+        _: IoctlFlags,
+        request: u32,
+        _: &[u8],
+        size: u32,
+        reply: ReplyIoctl,
+    ) {
         // The number of this request announces a `long`, but the caller may have room only for an `int`.
         let size = if request == libc::FS_IOC_GETVERSION as u32 { 4 } else { size as usize };
         answer!(reply, self.control(request), |()| reply.ioctl(0, &vec![0; size]));

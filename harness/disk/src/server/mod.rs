@@ -75,7 +75,8 @@ pub fn serve(folder: &Path) -> io::Result<()> {
     let shared = Arc::new(Shared { state: Mutex::new(state), gate_changed: Condvar::new() });
     for line in lines {
         let mut state = shared.lock();
-        let reply = shared.answer(&mut state, serde_json::from_str(&line)?).map_err(|error| error.to_string());
+        let reply =
+            shared.answer(&mut state, serde_json::from_str(&line)?).map_err(|error| error.to_string());
         shared.gate_changed.notify_all();
         if send(&state.harness, &Message::Reply(reply)).is_err() {
             break;
@@ -115,15 +116,19 @@ impl Shared {
                 return Ok(json!(state.trace.crash(&outcome, state.model.window().start, seed.is_some())));
             }
             Request::SetFull(is_full) => return Ok(json!(state.model.set_full(is_full))),
-            Request::Check => state.failure.clone().map_or(Ok(()), |failure| Err(io::Error::other(failure)))?,
+            Request::Check => {
+                state.failure.clone().map_or(Ok(()), |failure| Err(io::Error::other(failure)))?
+            }
         }
         Ok(Value::Null)
     }
 
     /// Serves a new mount until it is unmounted.
     fn start_session(self: &Arc<Self>, power_failures: u64) -> io::Result<()> {
-        let (session, device) = (Session::new(Arc::clone(self), power_failures), receive_device(io::stdout())?);
-        let session = fuser::Session::from_fd(session, device, fuser::SessionACL::All, fuser::Config::default())?;
+        let (session, device) =
+            (Session::new(Arc::clone(self), power_failures), receive_device(io::stdout())?);
+        let session =
+            fuser::Session::from_fd(session, device, fuser::SessionACL::All, fuser::Config::default())?;
         let shared = Arc::clone(self);
         let run = move || session.run().unwrap_or_else(|error| shared.lock().fail(&error));
         std::thread::Builder::new().spawn(run).map(drop)

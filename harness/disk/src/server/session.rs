@@ -53,7 +53,13 @@ impl Session {
     }
 
     /// Serves a request that changes or syncs files.
-    pub(super) fn change<T>(&self, call: &str, subject: Subject<'_>, detail: String, act: impl FnOnce(&mut Model) -> io::Result<T>) -> Result<T, Errno> {
+    pub(super) fn change<T>(
+        &self,
+        call: &str,
+        subject: Subject<'_>,
+        detail: String,
+        act: impl FnOnce(&mut Model) -> io::Result<T>,
+    ) -> Result<T, Errno> {
         let mut state = self.state()?;
         let path = match subject {
             Subject::Name(name) => state.model.path_of(name),

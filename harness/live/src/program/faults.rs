@@ -1,12 +1,12 @@
 //! Faults of the disk and the clock of a program's machine, as the harness orders them.
 
 use std::io;
+use std::path::PathBuf;
 use std::process::{Child, Command};
 
 use rashomon_core::{TRUE_RATE, WallClock};
 
 use super::clock::ProgramClock;
-use super::disk::Disk;
 use super::sync_delay::{Event, Syncs};
 use super::tree;
 use crate::clock::Clock;
@@ -19,12 +19,6 @@ pub fn check_slow_disks() -> Result<(), Unsupported> {
     Syncs::check()
         .map_err(|error| format!("system calls of programs cannot be filtered (seccomp): {error}"))
         .map_err(Unsupported::Seccomp)
-}
-
-/// Checks that a program can have a disk of its own on this machine, which can be full and whose power can
-/// fail. The error says why not.
-pub fn check_own_disks() -> Result<(), Unsupported> {
-    Disk::check().map_err(Unsupported::Disks)
 }
 
 /// Checks that the clocks of programs can be wrong on this machine, and that their use is observed. The error
@@ -46,14 +40,15 @@ pub(super) struct MachineFaults {
 
 impl MachineFaults {
     /// Starts a program on a machine with the disk and the clock of `config`. `report` sends a report to the
-    /// harness.
+    /// harness. `fuse` is the data folder, if it is a FUSE file system.
     pub(super) fn start(
         command: &mut Command,
         config: &NodeConfig,
+        fuse: Option<PathBuf>,
         root: i32,
         report: fn(&Report),
     ) -> io::Result<(Child, MachineFaults)> {
-        let (syncs, clock) = (Syncs::default(), ProgramClock::new(root, config.clock)?);
+        let (syncs, clock) = (Syncs::new(fuse), ProgramClock::new(root, config.clock)?);
         syncs.set_delay(config.disk_delay);
         syncs.set_failing(config.syncs_fail);
         let seed = config.seed.split("disk").split(&config.me.to_string());

@@ -53,7 +53,8 @@ mod seccomp;
 mod vdso;
 
 pub use definition::{PlanDefault, Program, WorkloadRequests};
-pub use faults::{check_clocks, check_own_disks, check_slow_disks};
+pub use disk::{DISK_SERVER, DiskKind, check_fuse, serve_disk};
+pub use faults::{check_clocks, check_slow_disks};
 pub use file::commands::CommandTemplate;
 pub use file::launch::BackendCapabilities;
 pub use file::workload::{CustomOperation, CustomWorkload, Domain};

@@ -52,6 +52,7 @@ pub(super) struct PendingCall {
     pub(super) thread: u32,
     /// The number of the system call.
     pub(super) call: libc::c_long,
+    pub(super) first_argument: u64,
 }
 
 /// What [`Observer::next`] found.
@@ -131,7 +132,12 @@ impl Observer {
                 _ => Err(error),
             };
         }
-        Ok(Observation::Call(PendingCall { id: call.id, thread: call.pid, call: call.data.nr.into() }))
+        Ok(Observation::Call(PendingCall {
+            id: call.id,
+            thread: call.pid,
+            call: call.data.nr.into(),
+            first_argument: call.data.args[0],
+        }))
     }
 
     /// Lets a system call continue. Does nothing if a signal has interrupted it.

@@ -48,6 +48,8 @@ pub(crate) struct SupervisedProgram {
     pub(crate) dir: PathBuf,
     /// Whether the prepared folder is synced, since the disk's power can fail.
     pub(crate) syncs: bool,
+    /// Whether the data folder is a FUSE file system.
+    pub(crate) is_fuse: bool,
     /// The readiness condition; `None` if the harness checks readiness.
     pub(crate) ready: Option<Ready>,
 }
@@ -149,8 +151,16 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     if program.command.env.iter().all(|(name, _)| name != sdk::VARIABLE) {
         command.env(sdk::VARIABLE, output.with_file_name(sdk::file_name(config.incarnation)));
     }
-    let (child, mut machine) =
-        started(MachineFaults::start(&mut command, &config, own_pid(), report), &command);
+    let (child, mut machine) = started(
+        MachineFaults::start(
+            &mut command,
+            &config,
+            program.is_fuse.then_some(program.dir),
+            own_pid(),
+            report,
+        ),
+        &command,
+    );
     let child = Pid::from_child(&child);
     if let Some(ready) = program.ready {
         thread("ready", move || {
@@ -199,7 +209,10 @@ impl SupervisedProgram {
         }
         self.files.iter().try_for_each(write)?;
         if self.syncs {
-            std::fs::File::open(&self.dir).and_then(|dir| Ok(rustix::fs::syncfs(dir)?)).map_err(of_dir)?;
+            super::disk::sync(&self.dir, self.is_fuse).map_err(of_dir)?;
+        }
+        if self.is_fuse {
+            rashomon_disk::announce_start(&self.dir).map_err(of_dir)?;
         }
         Ok(())
     }
@@ -325,6 +338,7 @@ impl NodeContext<'_> {
             command: self.command(command),
             dir: self.dir(),
             syncs: false,
+            is_fuse: false,
             ready: self.ready(),
         })
     }

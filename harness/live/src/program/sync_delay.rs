@@ -5,10 +5,13 @@
 //! Writes to files that were opened with `O_SYNC` or `O_DSYNC`, and syncs through `io_uring`, are not
 //! delayed.
 //!
-//! The same seccomp filter reports when the program calls `exec` or reads a wrong clock.
+//! The same seccomp filter reports when the program calls `exec` or reads a wrong clock. It also passes to a FUSE
+//! disk the calls that the kernel does not send there.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::sync_channel;
@@ -23,15 +26,18 @@ use super::vdso::MARK;
 
 /// With these flags, `sync_file_range` waits for the disk.
 const WAITS: u32 = 1 | 4;
+/// The modes of `fallocate` that ext4 has and FUSE lacks.
+const MOVES_DATA: u32 = (libc::FALLOC_FL_COLLAPSE_RANGE | libc::FALLOC_FL_INSERT_RANGE) as u32;
 
 /// The system calls that are observed.
-const RULES: [Rule; 9] = [
+const RULES: [Rule; 10] = [
     Rule { call: libc::SYS_fsync, argument: None },
     Rule { call: libc::SYS_fdatasync, argument: None },
     Rule { call: libc::SYS_sync, argument: None },
     Rule { call: libc::SYS_syncfs, argument: None },
     Rule { call: libc::SYS_msync, argument: Some((2, Condition::AnyBit(libc::MS_SYNC as u32))) },
     Rule { call: libc::SYS_sync_file_range, argument: Some((3, Condition::AnyBit(WAITS))) },
+    Rule { call: libc::SYS_fallocate, argument: Some((1, Condition::AnyBit(MOVES_DATA))) },
     Rule { call: libc::SYS_execve, argument: None },
     Rule { call: libc::SYS_execveat, argument: None },
     Rule { call: libc::SYS_clock_gettime, argument: Some((2, Condition::Equals(MARK))) },
@@ -60,6 +66,8 @@ pub(super) struct Syncs(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
+    /// The data folder, if it is a FUSE file system.
+    fuse: Option<PathBuf>,
     delay: Mutex<Option<DurationRange>>,
     syncs: AtomicU64,
     slow_syncs: AtomicU64,
@@ -67,7 +75,30 @@ struct Shared {
     failed_syncs: AtomicU64,
 }
 
+impl Shared {
+    /// Lets a call continue, after reporting it to a FUSE disk that would otherwise miss it.
+    fn proceed(&self, observer: &Observer, call: PendingCall) -> io::Result<()> {
+        let Some(root) = &self.fuse else { return observer.proceed(call) };
+        let device = |path: &Path| path.metadata().ok().map(|file| file.dev());
+        let is_on_disk = || {
+            let file = format!("/proc/{}/fd/{}", call.thread, call.first_argument as i32);
+            device(file.as_ref()).is_none_or(|own| Some(own) == device(root))
+        };
+        match call.call {
+            libc::SYS_sync => rashomon_disk::sync(root)?,
+            libc::SYS_syncfs if is_on_disk() => rashomon_disk::sync(root)?,
+            libc::SYS_fallocate if is_on_disk() => rashomon_disk::report_unsupported_fallocate(root)?,
+            _ => {}
+        }
+        observer.proceed(call)
+    }
+}
+
 impl Syncs {
+    pub(super) fn new(fuse: Option<PathBuf>) -> Syncs {
+        Syncs(Arc::new(Shared { fuse, ..Shared::default() }))
+    }
+
     /// Returns an error if this machine cannot observe system calls.
     pub(super) fn check() -> io::Result<()> {
         // The filter ends with the thread.
@@ -159,6 +190,7 @@ impl<N: FnMut(Event)> Delays<N> {
             Observation::Call(call) => match call.call {
                 libc::SYS_clock_gettime => self.pass(call, Event::ClockRead)?,
                 libc::SYS_execve | libc::SYS_execveat => self.pass(call, Event::Execute)?,
+                libc::SYS_fallocate => self.shared.proceed(&self.observer, call)?,
                 _ => self.sync(call)?,
             },
             Observation::Timeout => {}
@@ -167,7 +199,7 @@ impl<N: FnMut(Event)> Delays<N> {
         let now = Instant::now();
         let due = |(at, _): &(Instant, PendingCall)| *at <= now;
         for (_, (_, call)) in self.waiting.extract_if(.., |_, waiting| due(waiting)) {
-            self.observer.proceed(call)?;
+            self.shared.proceed(&self.observer, call)?;
         }
         Ok(true)
     }
@@ -194,7 +226,7 @@ impl<N: FnMut(Event)> Delays<N> {
             return self.observer.fail(call, libc::EIO);
         }
         let delay = *self.shared.delay.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(delay) = delay else { return self.observer.proceed(call) };
+        let Some(delay) = delay else { return self.shared.proceed(&self.observer, call) };
         self.shared.slow_syncs.fetch_add(1, Ordering::Relaxed);
         let delay: Duration = delay.draw(self.seed.split_number(number));
         self.waiting.insert(call.thread, (Instant::now() + delay, call));

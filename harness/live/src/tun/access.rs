@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, UdpSocket};
+use std::panic::UnwindSafe;
 use std::process::Command;
 use std::sync::OnceLock;
 
@@ -56,7 +57,12 @@ pub fn try_out() -> io::Result<Access> {
 pub fn check(changes_user: bool) -> Result<(), Unsupported> {
     static RESULT: OnceLock<Result<Access, String>> = OnceLock::new();
     let result = RESULT.get_or_init(|| {
-        if namespace::is_privileged() { try_out() } else { try_in_child() }.map_err(|error| error.to_string())
+        if namespace::is_privileged() {
+            try_out()
+        } else {
+            try_in_child(|| try_out().map(drop)).map(|()| Access::UserNamespace)
+        }
+        .map_err(|error| error.to_string())
     });
     if result.clone().map_err(Unsupported::Tun)? == Access::UserNamespace
         && changes_user
@@ -71,27 +77,27 @@ pub fn check(changes_user: bool) -> Result<(), Unsupported> {
 
 /// A process cannot leave a user namespace that turns out to be useless, so a child makes the attempt.
 #[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
-fn try_in_child() -> io::Result<Access> {
+pub(crate) fn try_in_child(attempt: impl FnOnce() -> io::Result<()> + UnwindSafe) -> io::Result<()> {
     namespace::await_single_thread()?;
     let (reader, mut writer) = io::pipe()?;
     // SAFETY: This process has one thread, so the child inherits no lock that another thread holds.
     let child = match unsafe { libc::fork() } {
         -1 => return Err(io::Error::last_os_error()),
         0 => {
-            let result = std::panic::catch_unwind(|| try_out().map_err(|error| error.to_string()));
+            let result = std::panic::catch_unwind(|| attempt().map_err(|error| error.to_string()));
             if let Ok(Err(reason)) = &result {
                 // The exit status reports the failure in any case.
                 let _ = writer.write_all(reason.as_bytes());
             }
             // SAFETY: It ends the child without running the parent's destructors.
-            unsafe { libc::_exit(i32::from(!matches!(result, Ok(Ok(_))))) }
+            unsafe { libc::_exit(i32::from(!matches!(result, Ok(Ok(()))))) }
         }
         child => Pid::from_raw(child),
     };
     drop(writer);
     let reason = io::read_to_string(reader);
     match waitpid(child, WaitOptions::empty())? {
-        Some((_, status)) if status.exit_status() == Some(0) => Ok(Access::UserNamespace),
+        Some((_, status)) if status.exit_status() == Some(0) => Ok(()),
         _ => Err(io::Error::other(reason?)),
     }
 }

@@ -24,6 +24,7 @@ use crate::fabric::{Ports, Received};
 use crate::logging::OrLog;
 use crate::machine::{Machine, Pending};
 use crate::poller::{Interest, Poller};
+pub(crate) use access::try_in_child;
 pub use access::{Access, acquire, check, try_out};
 
 pub(crate) use counters::KernelCounters;

@@ -32,6 +32,12 @@ pub(super) fn enter_machine() -> io::Result<()> {
     keep_mounts_private()
 }
 
+/// Gives the calling thread a private mount namespace.
+pub(crate) fn own_mounts() -> io::Result<()> {
+    unshare(UnshareFlags::NEWNS)?;
+    keep_mounts_private()
+}
+
 /// Hides later mounts of this namespace from all others.
 fn keep_mounts_private() -> io::Result<()> {
     Ok(mount_change(c"/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?)

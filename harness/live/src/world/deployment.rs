@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rashomon_core::{AnyProbe, Event, NodeId, WorldError};
+use rashomon_disk::Phase;
 
 use super::job::{Job, JobResult};
 use super::node::NodeState;
@@ -78,9 +79,12 @@ impl LiveWorld {
         let supervised = supervised.map_err(|error| WorldError::Node { node, reason: error.to_string() })?;
         let (syncs, mut watch) =
             (state.storage.has_disk() && !state.storage.is_prepared(), state.watch.clone());
+        let phase = if state.storage.is_prepared() { Phase::Recovery } else { Phase::FirstStart };
+        state.storage.notify(|disk| disk.expect_start(phase));
+        let is_fuse = state.storage.control().is_some();
         watch.follow(context);
         self.state_mut(node).watch = watch;
-        Ok(Some(SupervisedProgram { syncs, ..supervised }))
+        Ok(Some(SupervisedProgram { syncs, is_fuse, ..supervised }))
     }
 
     fn check(&self, context: NodeContext<'_>, condition: &NodeCondition) -> Option<Check> {

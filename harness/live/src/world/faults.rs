@@ -12,7 +12,6 @@ use super::node::ProcessState;
 use super::{LiveWorld, doing};
 use crate::control::Order;
 use crate::program::damage;
-use crate::program::disk::Disk;
 use crate::wal;
 
 /// How long the nodes may take to acknowledge a new setting of their disk or clock.
@@ -42,8 +41,9 @@ impl FaultActions for LiveWorld {
             let to = ends().map(|from| Link { from, to: node });
             let links: Vec<Link> = ends().map(|to| Link { from: node, to }).chain(to).collect();
             self.fabric.install(without_power(node), &links, LinkRule { cut: true, ..LinkRule::default() });
+            self.shut_down_ext4(node)?;
         }
-        if state.is_alive() {
+        if self.states[&node].is_alive() {
             self.presence[&node].set_absent(true);
             killed.process = self.kill(node)?;
             // The process's last output may have reported readiness, which marked the node as available.
@@ -55,11 +55,9 @@ impl FaultActions for LiveWorld {
             self.presence[&node].set_absent(true);
             killed.process = true;
         }
-        if power_fails && self.config.program.is_some() {
-            killed.lost_bytes = self
-                .state_mut(node)
-                .with_disk(Disk::lose_unsynced)
-                .map_err(doing(format!("making the power of {node} fail")))?;
+        if self.config.program.is_some() {
+            let crash = self.crash_disk(node, power_fails)?;
+            killed.lost_bytes = crash.map_or(0, |crash| crash.lost_bytes);
         } else if power_fails {
             killed.lost_bytes = wal::lose_unsynced(&log, &mut self.power_failures)
                 .map_err(doing(format!("making the power of {node} fail")))?;
@@ -113,15 +111,7 @@ impl FaultActions for LiveWorld {
     }
 
     fn fill_disk(&mut self, node: NodeId, full: bool) -> Result<bool, WorldError> {
-        let used_up = self.state_mut(node).with_disk(move |disk| {
-            let used_up = disk.is_used_up()?;
-            if full {
-                disk.fill()?;
-            } else {
-                disk.empty();
-            }
-            Ok(used_up)
-        });
+        let used_up = self.state_mut(node).with_disk(move |disk| disk.set_full(full));
         used_up.map_err(doing(format!("filling the disk of {node}")))
     }
 
@@ -131,6 +121,8 @@ impl FaultActions for LiveWorld {
         state.storage.mark_wiped();
         let wiped = if log.exists() {
             std::fs::remove_dir_all(log)
+        } else if state.storage.has_disk() {
+            state.with_disk(move |disk| damage::wipe(&data).and_then(|()| disk.sync()))
         } else {
             state.machine.run(move || damage::wipe(&data))
         };

@@ -1,6 +1,7 @@
 //! The cluster of real processes, on the side of the harness.
 
 mod backend;
+mod disks;
 mod faults;
 mod node;
 mod processes;
@@ -43,7 +44,6 @@ use crate::notice::{Notice, Notices};
 use crate::output::excerpt;
 use crate::presence::Presence;
 use crate::program::context::NodeContext;
-use crate::program::disk::{Disk, own_mounts};
 use crate::program::redactor::Redactor;
 use crate::tun::MachineCounters;
 use node::{NodeState, ProcessState};
@@ -146,15 +146,15 @@ impl LiveWorld {
             return Err(doing("starting the cluster")(io::Error::other(limit)));
         }
         let mut world = LiveWorld::prepare(config)?;
-        if world.config.own_disks {
-            world.create_disks()?;
+        if let Some(kind) = world.config.disk {
+            world.create_disks(kind)?;
         }
         if let Some(program) = &world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
-        world.await_ready(interrupted)?;
-        world.set_up(interrupted)?;
+        let started = world.await_ready(interrupted).and_then(|()| world.set_up(interrupted));
+        world.check_disks().and(started)?;
         Ok(world)
     }
 
@@ -263,20 +263,6 @@ impl LiveWorld {
             fabric,
             states,
         })
-    }
-
-    /// Gives each node a disk of its own, which the clients see as well.
-    fn create_disks(&mut self) -> Result<(), WorldError> {
-        self.clients_machine.run(own_mounts).map_err(doing("preparing the mounts of the clients"))?;
-        for (node, state) in &mut self.states {
-            let (data, clients) = (state.dir.join("data"), Arc::clone(&self.clients_machine));
-            let disk = state.machine.run(move || {
-                let mut disk = Disk::create(&data)?;
-                disk.share_with(clients).map(|()| disk)
-            });
-            state.storage.attach(disk.map_err(doing(format!("preparing the disk of {node}")))?);
-        }
-        Ok(())
     }
 
     /// The process id of each node that has a process.

@@ -247,7 +247,7 @@ impl LiveWorld {
         impact.counts.add(Counter::LostBytes, self.kill_process(node, has_disk)?.lost_bytes);
         if !has_disk {
             impact.details.push(format!(
-                "{node} kept what it had not synced, since only root can give it a disk of its own"
+                "{node} kept what it had not synced, since it cannot have a disk of its own here"
             ));
         }
         Ok(())

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rashomon_core::{
     AnyProbe, Event, Link, NodeId, Outcome, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
 };
+use rashomon_disk::Control;
 
 use super::node::{NodeState, ProcessState};
 use super::{LiveWorld, doing};
@@ -80,6 +81,7 @@ impl LiveWorld {
             incarnation: state.startup.incarnation(),
             dir: &state.dir,
             program,
+            disk: state.storage.control(),
             watch: &state.watch,
             clock: self.clock,
         };
@@ -219,6 +221,8 @@ impl LiveWorld {
             let reason = "the harness lost control of its clock or disk, and ended it; see its log";
             return self.remove_process(node, ProcessState::Crashed(reason.to_owned()));
         }
+        // Restoring a damaged file is not a crash point.
+        state.storage.notify(Control::mark_down);
         let mut exit = ProcessExit {
             node,
             started: state.startup.started_at(),
@@ -297,6 +301,7 @@ impl LiveWorld {
         self.clients.process_ended(node);
         self.set_leads(node, false);
         let state = self.state_mut(node);
+        state.storage.notify(Control::mark_down);
         state.startup.end();
         (state.stopping, state.checks) = (None, None);
         // A pause ends with the process.
@@ -344,6 +349,7 @@ impl LiveWorld {
                     self.set_leads(node, leads);
                 }
             }
+            Notice::DiskHeld(node, class) => tracing::info!("{node} is held at `{}`", class.operation),
             Notice::Event(node, record) => self.emit(node, record),
             Notice::Assertion(node, report) => self.events.push_back(Event::Assertion { node, report }),
             Notice::Output { node, incarnation, line } => match line {
@@ -382,6 +388,7 @@ impl LiveWorld {
             }
             Report::Ready => {
                 tracing::info!("{node} is ready");
+                state.storage.notify(Control::mark_ready);
                 state.startup.mark_ready(now);
                 state.orders.acknowledge_configuration();
                 if !state.paused {
@@ -451,6 +458,8 @@ impl LiveWorld {
     pub(super) fn end_processes(&mut self) {
         // From now on, no thread waits for room in the channel.
         self.notices.close();
+        // A client or a check may be waiting for a disk.
+        self.states.values().for_each(|state| state.storage.notify(Control::disarm));
         self.clients.end_processes();
         for state in self.states.values_mut() {
             if let Some(mut checks) = state.checks.take() {

@@ -86,7 +86,11 @@ fn a_client_sees_the_disk_of_its_node_after_each_power_failure() {
     let script = CLIENT.replace("line; do", "line; do rm \"$1/started\" || exit");
     let mut cluster = TestCluster::with(1, |own| {
         let policy = config("", &own.dir).policy;
-        *own = Config { own_disks: true, policy, ..support::program(node, client, &script, &own.dir) };
+        *own = Config {
+            disk: Some(rashomon_live::DiskKind::best()),
+            policy,
+            ..support::program(node, client, &script, &own.dir)
+        };
     });
     for _ in 0..3 {
         let outcome = cluster.call(1, &json!({"type": "read"}));

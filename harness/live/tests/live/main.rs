@@ -29,8 +29,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Trial};
-use rashomon_live::FabricKind;
 use rashomon_live::program::supervisor::{self, PIPES, SUPERVISOR};
+use rashomon_live::program::{DISK_SERVER, serve_disk};
+use rashomon_live::{DiskKind, FabricKind};
 
 /// The name of a test, a function that panics if it fails, and the checks of its requirements.
 type Test = (&'static str, fn(), &'static [fn() -> Result<(), String>]);
@@ -75,6 +76,7 @@ fn run_node(system: &str, config: &Path) -> ExitCode {
                 }
             }
         }
+        DISK_SERVER => serve_disk(config).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS),
         "exits" => {
             eprintln!("the disk is missing");
             ExitCode::from(3)
@@ -125,7 +127,9 @@ fn check_clocks() -> Result<(), String> {
 }
 
 fn check_own_disks() -> Result<(), String> {
-    rashomon_live::program::check_own_disks().map_err(|error| error.to_string())
+    let kind = DiskKind::best();
+    kind.check().map_err(|error| error.to_string())?;
+    kind.acquire().map_err(|error| error.to_string())
 }
 
 fn check_loopback() -> Result<(), String> {

@@ -193,5 +193,5 @@ fn the_setup_sees_the_disk_of_a_node() {
     let script = "touch \"$1/started\"; echo serving; sleep 1000";
     let dir = tempfile::tempdir().unwrap();
     let config = support::program("sh script.sh {dir}", tables, script, dir.path());
-    LiveWorld::start(Config { own_disks: true, ..config }).unwrap();
+    LiveWorld::start(Config { disk: Some(rashomon_live::DiskKind::best()), ..config }).unwrap();
 }

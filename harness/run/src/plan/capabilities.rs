@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use rashomon_core::{Disruption, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
-use rashomon_live::{FabricKind, program};
+use rashomon_live::{DiskKind, FabricKind, program};
 
 /// Why a world cannot inject some faults, and which setup can.
 type Unsupported = Cow<'static, str>;
@@ -48,16 +48,16 @@ impl Capabilities {
         clocks: Ok(()),
     };
 
-    /// The capabilities of this environment and fabric. `program` says whether the nodes run a program that a
+    /// The capabilities of this environment and fabric. `disk` is set if the nodes run a program that a
     /// system file describes.
-    pub(crate) fn of(environment: Environment, fabric: FabricKind, program: bool) -> Capabilities {
+    pub(crate) fn of(environment: Environment, fabric: FabricKind, disk: Option<DiskKind>) -> Capabilities {
         let mut world = Capabilities::SIMULATION;
         if environment == Environment::Simulation {
             return world;
         }
-        if program {
+        if let Some(disk) = disk {
             // Programs have real disks and clocks, so their faults depend on the machine.
-            world.power = program::check_own_disks().map_err(|error| error.to_string().into());
+            world.power = disk.check().map_err(|error| error.to_string().into());
             world.space.clone_from(&world.power);
             world.disks = program::check_slow_disks().map_err(|error| error.to_string().into());
             world.clocks = program::check_clocks().map_err(|error| error.to_string().into());
@@ -66,7 +66,7 @@ impl Capabilities {
             world.client_links = Err(Cow::Borrowed(
                 "on the loopback network, requests of clients do not pass the harness; they do with `--fabric tun`, and in a simulation",
             ));
-            if program {
+            if disk.is_some() {
                 world.node_links = Err(Cow::Borrowed(
                     "on the loopback network, messages between programs do not pass the harness; they do with `--fabric tun`",
                 ));

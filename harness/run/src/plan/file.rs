@@ -7,8 +7,8 @@ use std::time::Duration;
 use humantime::parse_duration;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{Disruption, Fault, FaultKind, Map, NodeId, Value};
-use rashomon_live::FabricKind;
 use rashomon_live::program::ProgramError;
+use rashomon_live::{DiskKind, FabricKind};
 use rashomon_sim::Timing;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -97,6 +97,13 @@ pub struct PlanFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[arg(long, help_heading = "Faults")]
     pub fabric: Option<FabricKind>,
+    /// What a power failure may do to the files of a program: `default`, `strict` or `ext4`.
+    ///
+    /// `default` allows what ext4, XFS or btrfs may do, and `strict` what POSIX allows. Both need /dev/fuse.
+    /// `ext4` is the real file system, and needs root. It is the default without FUSE, and for `compare`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(long, help_heading = "Faults")]
+    pub disk: Option<DiskKind>,
     /// Enable a seeded bug; see `rashomon list bugs`.
     ///
     /// May be given more than once.

@@ -1,7 +1,7 @@
 //! Chooses the best fabric for this machine and user, and finds the faults that a plan must leave out.
 
 use rashomon_core::FaultKind;
-use rashomon_live::FabricKind;
+use rashomon_live::{DiskKind, FabricKind};
 use rashomon_results::UntestedFault;
 
 use super::{Capabilities, DEFAULT_KINDS, Environment, Faults, Plan, PlanFile, is_applicable, programs};
@@ -11,6 +11,8 @@ use crate::registry::Program;
 /// The fabric of a plan, and the faults that the plan would have without the limits of this machine.
 pub(super) struct Choice {
     pub(super) fabric: FabricKind,
+    /// The kind of disk, if the system is a program.
+    pub(super) disk: Option<DiskKind>,
     /// Why the `tun` fabric does not work, if it was the first choice.
     tun_error: Option<String>,
     wanted: Vec<FaultKind>,
@@ -38,7 +40,8 @@ impl Choice {
             }
             (None, None) => [&DEFAULT_KINDS[..], &system.extra_faults].concat(),
         };
-        Choice { fabric, tun_error, wanted }
+        let disk = system.kind.is_program().then(|| asked.disk.unwrap_or_else(DiskKind::best));
+        Choice { fabric, disk, tun_error, wanted }
     }
 
     /// The wanted faults that fit the system, but need another machine, user or fabric.

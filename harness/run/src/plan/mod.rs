@@ -22,7 +22,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{Fault, FaultKind, FoundIn, Map, NodeId, Roles, Scenario, Seed, Tolerance, Unit, Value};
 
-use rashomon_live::FabricKind;
+use rashomon_live::{DiskKind, FabricKind};
 use rashomon_results::UntestedFault;
 use rashomon_sim::Timing;
 
@@ -180,6 +180,8 @@ pub struct Plan {
     pub seed: Seed,
     /// How real processes are connected.
     pub fabric: FabricKind,
+    /// The kind of disk that a program gets, if a fault needs one.
+    pub disk: DiskKind,
     /// The faults that the plan leaves out, because this machine, user or fabric cannot inject them.
     pub impossible_faults: Vec<UntestedFault>,
     /// The seeded bugs to enable.
@@ -413,7 +415,7 @@ impl Plan {
             let reason = format!("a concurrency of {concurrency}; from 1 to {MAX_CONCURRENCY} can be run");
             return Err(wrong("\"concurrency\"", reason));
         }
-        let world = Capabilities::of(faults.environment, choice.fabric, system.kind.is_program());
+        let world = Capabilities::of(faults.environment, choice.fabric, choice.disk);
         let seed = Seed(asked.seed.unwrap_or(fresh_seed));
         faults
             .kinds
@@ -442,6 +444,7 @@ impl Plan {
             measure: asked.measure,
             seed,
             fabric: choice.fabric,
+            disk: choice.disk.unwrap_or_default(),
             impossible_faults: choice.impossible(&system, nodes, &world),
             bugs: asked.bugs.clone(),
             control: asked.control.clone(),
@@ -508,6 +511,7 @@ impl Plan {
             // For programs, always store the fabric, since the default depends on the machine.
             fabric: Some(self.fabric)
                 .filter(|fabric| self.system.kind.is_black_box() || *fabric != FabricKind::default()),
+            disk: Some(self.disk).filter(|disk| *disk != DiskKind::default()),
             bugs: self.bugs.clone(),
             control: self.control.clone(),
             options: self.options.clone(),

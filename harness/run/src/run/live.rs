@@ -7,7 +7,7 @@ use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
 use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, RunId, Validity, WorldError};
 use rashomon_live::logging::{self, OrLog};
-use rashomon_live::{Config, LiveWorld, program};
+use rashomon_live::{Config, LiveWorld};
 use rashomon_results::RunFolder;
 
 use super::{Afterwards, FinishedRun, RunError, Settings, Source, Subject, execute};
@@ -70,7 +70,7 @@ pub(super) fn run(
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
             program: program.cloned(),
-            own_disks: program.is_some() && plan.kinds().into_iter().any(needs_own_disk),
+            disk: (program.is_some() && needs_own_disk(plan)).then_some(plan.disk),
             policy,
             ready_timeout,
             fabric: plan.fabric,
@@ -102,9 +102,11 @@ pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::Defau
     })
 }
 
-fn needs_own_disk(kind: FaultKind) -> bool {
-    matches!(kind.spec().needs, Need::Power | Need::Space)
-        || kind.spec().destroys == DataLoss::Unsynced && program::check_own_disks().is_ok()
+fn needs_own_disk(plan: &Plan) -> bool {
+    plan.kinds().into_iter().map(FaultKind::spec).any(|spec| {
+        matches!(spec.needs, Need::Power | Need::Space)
+            || spec.destroys == DataLoss::Unsynced && plan.disk.check().is_ok()
+    })
 }
 
 /// The id of a new run.

@@ -105,6 +105,14 @@ pub enum RunError {
         /// The folder with the nodes' output.
         folder: PathBuf,
     },
+    /// The world may have caused a failure of the system, so the run has no verdict.
+    #[error("{source}\nthe run has no verdict; its output is in {}", folder.display())]
+    World {
+        /// The cause.
+        source: WorldError,
+        /// The folder with the nodes' output.
+        folder: PathBuf,
+    },
     /// The system started, but no request succeeded before the first fault.
     #[error("{reason}\nthe whole output is in {}", folder.display())]
     NoService {
@@ -287,6 +295,7 @@ fn execute(
     if let Some((name, text)) = clients.result_file() {
         folder.write_result(name, &text)?;
     }
+    world.check().map_err(|source| RunError::World { source, folder: folder.path().to_owned() })?;
     if let Some(InterpreterError::NoService(reason)) = failure {
         return Err(RunError::NoService { reason, folder: folder.path().to_owned() });
     }

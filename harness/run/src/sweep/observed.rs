@@ -23,7 +23,7 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let (system, profile) = (&asked.system, Profile::of(asked.seed.0));
     let drawn = draw(asked.seed.0, system, None);
     let rng = &mut asked.seed.split("observed").rng();
-    let world = Capabilities::of(environment, asked.fabric, system.kind.is_program());
+    let world = Capabilities::of(environment, asked.fabric, system.kind.is_program().then_some(asked.disk));
     let own =
         system.kind.program().map_or_else(|| system.extra_faults.clone(), registry::Program::custom_faults);
     let is_late = profile.has(Feature::DelayedMessages);

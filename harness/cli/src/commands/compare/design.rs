@@ -4,7 +4,7 @@ use rashomon_core::{NodeId, Roles};
 use rashomon_results::comparison::Condition;
 use rashomon_results::{counted, untested};
 use rashomon_run::plan::Environment;
-use rashomon_run::{FabricKind, Plan, PlanError};
+use rashomon_run::{DiskKind, FabricKind, Plan, PlanError};
 
 use super::faults::{DEFAULT_KINDS, Treatment, time, treatments};
 use super::vary::{Variant, named_once};
@@ -62,7 +62,10 @@ pub(super) fn environment(arguments: &CompareArguments) -> Environment {
 }
 
 fn read(arguments: &CompareArguments, flags: &PlanArguments) -> Result<PlanRequest, PlanError> {
-    PlanRequest::read(flags, None, environment(arguments))
+    // FUSE would falsify the measurements: its writes are slower, and its syncs are faster.
+    let mut flags = flags.clone();
+    flags.fields.disk.get_or_insert(DiskKind::Ext4);
+    PlanRequest::read(&flags, None, environment(arguments))
 }
 
 /// Gives all systems the load of the first, one fabric, and if possible one size. Returns the plans that

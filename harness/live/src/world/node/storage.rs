@@ -2,7 +2,10 @@
 
 use std::io;
 
+use rashomon_disk::Control;
+
 use super::NodeState;
+use crate::logging::OrLog;
 use crate::program::damage::Damage;
 use crate::program::disk::Disk;
 
@@ -17,6 +20,16 @@ pub(crate) struct Storage {
 impl Storage {
     pub(crate) fn attach(&mut self, disk: Disk) {
         self.disk = Some(disk);
+    }
+
+    /// The control of a FUSE disk.
+    pub(crate) fn control(&self) -> Option<&Control> {
+        self.disk.as_ref()?.control()
+    }
+
+    /// Reports the progress of the program to a FUSE disk. A failed disk is reported at the end of the run.
+    pub(crate) fn notify<T>(&self, send: impl FnOnce(&Control) -> io::Result<T>) {
+        self.control().map(send).transpose().or_log("sending a request to a disk");
     }
 
     pub(crate) fn has_disk(&self) -> bool {

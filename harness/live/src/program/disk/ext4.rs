@@ -1,11 +1,7 @@
-//! The disk of a node's machine: an ext4 file system of its own, whose power can fail and which can be full.
+//! A real ext4 file system. Its image is behind a loop device that the kernel detaches after the last use.
 //!
-//! The disk image is an unnamed file, behind a loop device that the kernel detaches after the last use. It is
-//! mounted in the namespaces of the node's machine and of the clients' machine. So nothing of it is left when
-//! the harness ends, however that happens.
-//!
-//! When the power fails, the file system stops without writing anything back, and is mounted again. It keeps
-//! the data that the program had synced, by the rules of ext4, or that the kernel had already written back.
+//! When the power fails, the file system stops without writing data back, with or without committing its journal.
+//! It keeps what the program had synced, by the rules of ext4, or what the kernel had already written back.
 
 #![expect(
     unsafe_code,
@@ -19,23 +15,24 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use rand::RngExt;
+use rashomon_core::Seed;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
-use rustix::mount::{
-    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_change, unmount,
-};
+use rustix::mount::{MountFlags, mount};
 
+use super::{TIMEOUT, own_mounts};
 use crate::logging::OrLog;
-use crate::machine::Machine;
 
 /// Disk size in bytes. The image is sparse.
 const SIZE: u64 = 4 << 30;
 /// Block size in bytes. A full disk keeps one block free; using that block shows that the program ran out of
 /// space.
 const BLOCK: u64 = 4096;
+/// Maximum number of files that the harness keeps open during a shutdown.
+const MAX_OPEN: usize = 128;
 
 const LOOP_CONTROL: &str = "/dev/loop-control";
 // Requests of `linux/loop.h` and `linux/fs.h`.
@@ -43,14 +40,11 @@ const LOOP_CTL_GET_FREE: libc::Ioctl = 0x4c82;
 const LOOP_CONFIGURE: libc::Ioctl = 0x4c0a;
 const LO_FLAGS_AUTOCLEAR: u32 = 4;
 const SHUTDOWN: libc::Ioctl = 0x8004_587d_u32 as libc::Ioctl;
-static WITHOUT_FLUSH: u32 = 2;
+const WITH_JOURNAL: u32 = 1;
+const WITHOUT_JOURNAL: u32 = 2;
 
-/// How long the last descriptor of an ended process may keep the disk busy.
-const TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A mounted disk.
 #[derive(Debug)]
-pub(crate) struct Disk {
+pub(crate) struct Ext4 {
     folder: PathBuf,
     /// Keeps the loop device while nothing is mounted.
     _device: File,
@@ -58,21 +52,21 @@ pub(crate) struct Disk {
     path: PathBuf,
     /// The file that fills the disk while it is full.
     filler: Option<File>,
-    /// The machine of the clients, if the disk is also mounted there.
-    clients: Option<Arc<Machine>>,
+    /// The contents before a shutdown, and whether the disk was full.
+    before: Option<(Contents, bool)>,
 }
 
-impl Disk {
+impl Ext4 {
     /// Checks that this machine can have such disks. The error says why not.
-    pub(crate) fn check() -> Result<(), String> {
+    pub(super) fn check() -> Result<(), String> {
         if !rustix::process::geteuid().is_root() {
             return Err(
-                "each node needs a disk of its own for it, which only root can mount; use `sudo`".to_owned()
+                "each node needs an ext4 disk for it, which only root can mount; use `sudo`".to_owned()
             );
         }
         // Only the initial user namespace has all user ids.
         if fs::read_to_string("/proc/self/uid_map").is_ok_and(|map| !map.contains(&u32::MAX.to_string())) {
-            let reason = "each node needs a disk of its own for it, which cannot be mounted in a user namespace; \
+            let reason = "each node needs an ext4 disk for it, which cannot be mounted in a user namespace; \
                           run as root on the host, or in a privileged container";
             return Err(reason.to_owned());
         }
@@ -88,9 +82,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Gives the calling thread its own mount namespace, and mounts a new disk at this empty folder.
-    pub(crate) fn create(folder: &Path) -> io::Result<Disk> {
-        own_mounts()?;
+    /// Creates an empty file system for this folder.
+    pub(super) fn create(folder: &Path) -> io::Result<Ext4> {
         let image = unnamed_file(folder)?;
         image.set_len(SIZE)?;
         let (device, path) = attach(&image)?;
@@ -100,49 +93,24 @@ impl Disk {
             let reason = String::from_utf8_lossy(&output.stderr);
             return Err(io::Error::other(format!("mkfs.ext4: {}", reason.trim_end())));
         }
-        let disk = Disk { folder: folder.to_owned(), _device: device, path, filler: None, clients: None };
-        disk.mount()?;
-        // Some programs insist on an empty folder.
-        fs::remove_dir(folder.join("lost+found"))?;
-        Ok(disk)
+        Ok(Ext4 { folder: folder.to_owned(), _device: device, path, filler: None, before: None })
     }
 
-    /// Also mounts the disk on the machine of the clients, where `setup` and client programs may use `{dir}`.
-    /// That machine must have called [`own_mounts`].
-    pub(crate) fn share_with(&mut self, clients: Arc<Machine>) -> io::Result<()> {
-        let (device, folder) = (self.path.clone(), self.folder.clone());
-        clients.run(move || {
-            // A client program may have a copy of the namespace. A shared mount propagates changes to it.
-            mount_bind(&folder, &folder)?;
-            mount_change(&folder, MountPropagationFlags::SHARED)?;
-            mount_device(&device, &folder)
-        })?;
-        self.clients = Some(clients);
-        Ok(())
-    }
-
-    fn mount(&self) -> io::Result<()> {
-        let (device, folder) = (self.path.clone(), self.folder.clone());
-        self.on_each_machine(move || mount_device(&device, &folder))
-    }
-
-    fn on_each_machine(&self, act: impl Fn() -> io::Result<()> + Send + 'static) -> io::Result<()> {
-        act()?;
-        self.clients.as_ref().map_or(Ok(()), |clients| clients.run(act))
-    }
-
-    /// Cuts the power and turns it on again. No process may use the disk any more. Returns how many bytes of
-    /// files were lost.
-    pub(crate) fn lose_unsynced(&mut self) -> io::Result<u64> {
-        let was_full = self.filler.take().is_some();
-        let before = contents(&self.folder)?;
-        let root = File::open(&self.folder)?;
+    /// Stops all writes to the image, unless they are stopped already.
+    pub(super) fn shut_down(&mut self, seed: Seed) -> io::Result<()> {
+        if self.before.is_some() {
+            return Ok(());
+        }
+        let (root, flags) =
+            (File::open(&self.folder)?, if seed.rng().random() { WITH_JOURNAL } else { WITHOUT_JOURNAL });
+        let mut open = Vec::new();
+        self.before = Some((contents(&self.folder, &mut open)?, self.filler.take().is_some()));
         // SAFETY: the kernel reads a number from the given address during the call.
-        succeeded(unsafe { libc::ioctl(root.as_raw_fd(), SHUTDOWN, &raw const WITHOUT_FLUSH) })?;
-        drop(root);
+        succeeded(unsafe { libc::ioctl(root.as_raw_fd(), SHUTDOWN, &raw const flags) }).map(drop)
+    }
+
+    pub(super) fn mount(&self) -> io::Result<()> {
         let until = Instant::now() + TIMEOUT;
-        let folder = self.folder.clone();
-        self.on_each_machine(move || unmount_when_unused(&folder, until))?;
         // The processes may have had their own mounts. Until the kernel removes those mounts, mounting again
         // would reuse the old file system.
         let name = self.path.file_name().expect("the path of a device has a name");
@@ -152,16 +120,30 @@ impl Disk {
             }
             std::thread::sleep(Duration::from_millis(1));
         }
-        self.mount()?;
-        let after = contents(&self.folder)?;
-        if was_full {
+        // The kernel writes metadata back every five seconds by default, which would preserve unsynced changes.
+        Ok(mount(&self.path, &self.folder, "ext4", MountFlags::NOATIME, Some(c"commit=600,noinit_itable"))?)
+    }
+
+    /// Completes a power failure after the new mount. Returns how many bytes of files were lost.
+    pub(super) fn recover(&mut self) -> io::Result<u64> {
+        let (before, was_full) = self.before.take().unwrap_or_default();
+        self.set_full(was_full)?;
+        Ok(lost(&before, &contents(&self.folder, &mut Vec::new())?))
+    }
+
+    /// Returns whether the program has used up the block that [`fill`](Self::fill) left.
+    pub(super) fn set_full(&mut self, is_full: bool) -> io::Result<bool> {
+        let is_used_up = self.filler.is_some() && self.free()? < BLOCK;
+        if is_full {
             self.fill()?;
+        } else {
+            self.empty();
         }
-        Ok(lost(&before, &after))
+        Ok(is_used_up)
     }
 
     /// Fills the disk up to the last block.
-    pub(crate) fn fill(&mut self) -> io::Result<()> {
+    fn fill(&mut self) -> io::Result<()> {
         let filler = self.filler.take().map_or_else(|| unnamed_file(&self.folder), Ok)?;
         let mut length = filler.metadata()?.len();
         // The file system needs some of the space to describe the file. A request for too much would take
@@ -185,14 +167,9 @@ impl Disk {
         Ok(())
     }
 
-    /// Whether the program has used up the block that [`fill`](Self::fill) left.
-    pub(crate) fn is_used_up(&self) -> io::Result<bool> {
-        Ok(self.filler.is_some() && self.free()? < BLOCK)
-    }
-
     /// Frees the filler's space, which is reusable once the change is on disk. On failure, closing the file
     /// frees the space later.
-    pub(crate) fn empty(&mut self) {
+    fn empty(&mut self) {
         if let Some(filler) = self.filler.take() {
             filler.set_len(0).and_then(|()| filler.sync_all()).or_log("freeing a full disk");
         }
@@ -202,31 +179,6 @@ impl Disk {
         let state = rustix::fs::statvfs(&self.folder)?;
         Ok(state.f_bavail * state.f_frsize)
     }
-}
-
-fn mount_device(device: &Path, folder: &Path) -> io::Result<()> {
-    // The kernel writes metadata back every five seconds by default, which would preserve unsynced changes.
-    Ok(mount(device, folder, "ext4", MountFlags::NOATIME, Some(c"commit=600,noinit_itable"))?)
-}
-
-fn unmount_when_unused(folder: &Path, until: Instant) -> io::Result<()> {
-    loop {
-        match unmount(folder, UnmountFlags::empty()) {
-            Err(Errno::BUSY) if Instant::now() > until => {
-                let reason = format!("a client or a command keeps a file open in {}", folder.display());
-                return Err(io::Error::new(io::ErrorKind::ResourceBusy, reason));
-            }
-            Err(Errno::BUSY) => std::thread::sleep(Duration::from_millis(1)),
-            result => return Ok(result?),
-        }
-    }
-}
-
-/// Gives the calling thread a private mount namespace.
-pub(crate) fn own_mounts() -> io::Result<()> {
-    // SAFETY: the call changes which mounts the thread sees, and nothing in memory.
-    succeeded(unsafe { libc::unshare(libc::CLONE_NEWNS) })?;
-    Ok(mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?)
 }
 
 fn mkfs() -> Command {
@@ -299,7 +251,8 @@ fn attach(image: &File) -> io::Result<(File, PathBuf)> {
 /// The checksum of each block of each file below a folder.
 type Contents = BTreeMap<PathBuf, Vec<u32>>;
 
-fn contents(folder: &Path) -> io::Result<Contents> {
+/// Leaves the first files in `open`. Closing a file that was truncated and rewritten makes ext4 write it back.
+fn contents(folder: &Path, open: &mut Vec<File>) -> io::Result<Contents> {
     let (mut contents, mut folders) = (Contents::new(), vec![folder.to_owned()]);
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder)? {
@@ -314,6 +267,7 @@ fn contents(folder: &Path) -> io::Result<Contents> {
                     blocks.push(crc32c::crc32c(&block));
                     block.clear();
                 }
+                open.extend((open.len() < MAX_OPEN).then_some(file));
             }
         }
     }
@@ -333,33 +287,28 @@ fn lost(before: &Contents, after: &Contents) -> u64 {
 mod tests {
     use std::io::Write;
 
+    use super::super::{Disk, FileSystem};
     use super::*;
+    use crate::machine::{Isolation, Machine};
 
     /// Runs a test in a thread, since the thread gets its own mount namespace.
     fn with_disk(test: impl FnOnce(Disk, &Path) + Send) {
-        if let Err(reason) = Disk::check() {
+        if let Err(reason) = Ext4::check() {
             assert!(std::env::var_os("RASHOMON_NO_SKIPS").is_none(), "SKIPPED disks of nodes: {reason}");
             return eprintln!("SKIPPED disks of nodes: {reason}");
         }
         let folder = tempfile::tempdir().unwrap();
-        let run = || test(Disk::create(folder.path()).unwrap(), folder.path());
+        let clients = Machine::start("clients".to_owned(), Isolation::None).unwrap();
+        clients.run(own_mounts).unwrap();
+        let ext4 = FileSystem::Ext4(Ext4::create(folder.path()).unwrap());
+        let run =
+            || test(Disk::attach(ext4, folder.path().to_owned(), clients.into()).unwrap(), folder.path());
         std::thread::scope(|scope| scope.spawn(run).join().unwrap());
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0, "nothing is left outside of the disk");
     }
 
     #[test]
     fn a_power_failure_loses_what_was_not_synced() {
-        with_disk(|mut disk, folder| {
-            let mut log = File::create(folder.join("log")).unwrap();
-            log.write_all(b"synced").unwrap();
-            log.sync_all().unwrap();
-            File::open(folder).unwrap().sync_all().unwrap();
-            assert_eq!(
-                disk.lose_unsynced().unwrap_err().kind(),
-                io::ErrorKind::ResourceBusy,
-                "the log is open"
-            );
-        });
         with_disk(|mut disk, folder| {
             let write = |name: &str, sync: bool| {
                 let mut file = File::create(folder.join(name)).unwrap();
@@ -368,12 +317,19 @@ mod tests {
                     file.sync_all().unwrap();
                 }
             };
-            write("synced", true);
-            write("unsynced", false);
-            assert_eq!(disk.lose_unsynced().unwrap(), BLOCK);
-            assert_eq!(fs::read(folder.join("synced")).unwrap(), b"synced");
-            assert!(fs::read(folder.join("unsynced")).is_err());
-            assert_eq!(disk.lose_unsynced().unwrap(), 0);
+            let keeps_name = |seed: &u64| {
+                let name = format!("unsynced-{seed}");
+                write("synced", true);
+                write(&name, false);
+                assert_eq!(disk.power_off(Seed(*seed)).unwrap().lost_bytes, BLOCK);
+                assert_eq!(fs::read(folder.join("synced")).unwrap(), b"synced");
+                folder.join(name).exists()
+            };
+            assert!(
+                (1..6).contains(&(0..6).filter(keeps_name).count()),
+                "the journal is sometimes committed"
+            );
+            assert_eq!(disk.power_off(Seed(0)).unwrap().lost_bytes, 0);
         });
     }
 
@@ -383,19 +339,17 @@ mod tests {
             // A full disk may have no room for the name of a new file.
             File::create(folder.join("log")).unwrap().sync_all().unwrap();
             File::open(folder).unwrap().sync_all().unwrap();
-            disk.fill().unwrap();
-            assert!(!disk.is_used_up().unwrap());
+            disk.set_full(true).unwrap();
+            assert!(!disk.set_full(true).unwrap());
             let append = || {
                 let mut file = File::options().append(true).open(folder.join("log")).unwrap();
                 file.write_all(&[1; BLOCK as usize])
             };
             append().unwrap();
-            assert!(disk.is_used_up().unwrap());
             assert_eq!(append().unwrap_err().kind(), io::ErrorKind::StorageFull);
-            disk.lose_unsynced().unwrap();
+            disk.power_off(Seed(0)).unwrap();
             while append().is_ok() {}
-            assert!(disk.is_used_up().unwrap(), "it is still full after a power failure");
-            disk.empty();
+            assert!(disk.set_full(false).unwrap(), "it is still full after a power failure");
             append().unwrap();
         });
     }

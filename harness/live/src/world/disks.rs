@@ -1,0 +1,81 @@
+//! The disks of programs: their creation, crashes and failures.
+
+use std::sync::Arc;
+
+use rashomon_core::{NodeId, Seed, WorldError};
+use rashomon_disk::Crash;
+use tokio::sync::mpsc::error::TrySendError;
+
+use super::{LiveWorld, doing};
+use crate::notice::Notice;
+use crate::program::disk::{Disk, DiskKind, FileSystem, own_mounts};
+
+impl LiveWorld {
+    /// Gives each node a disk of its own, which the clients see as well.
+    pub(super) fn create_disks(&mut self, kind: DiskKind) -> Result<(), WorldError> {
+        self.clients_machine.run(own_mounts).map_err(doing("preparing the mounts of the clients"))?;
+        for (&node, state) in &mut self.states {
+            let (data, clients) = (state.dir.join("data"), Arc::clone(&self.clients_machine));
+            let notices = self.notices_sender.clone();
+            let on_hold = move |class| {
+                // The world may be waiting for a reply that this thread delivers.
+                if let Err(TrySendError::Full(notice)) = notices.try_send(Notice::DiskHeld(node, class)) {
+                    let notices = notices.clone();
+                    std::thread::spawn(move || drop(notices.blocking_send(notice)));
+                }
+            };
+            let disk = FileSystem::create(kind, &data, &self.config.executable, on_hold)
+                .and_then(|file_system| state.machine.run(move || Disk::attach(file_system, data, clients)));
+            state.storage.attach(disk.map_err(doing(format!("preparing the disk of {node}")))?);
+        }
+        Ok(())
+    }
+
+    /// The seed of what the node's next power failure loses.
+    fn loss_seed(&self, node: NodeId) -> Seed {
+        let incarnation = self.states[&node].startup.incarnation();
+        self.config.seed.split("power-off").split_number(node.0.into()).split_number(incarnation.into())
+    }
+
+    /// Begins a power failure on ext4, before the node is killed. The program is stopped first, so that it cannot
+    /// react to the errors of its disk.
+    pub(super) fn shut_down_ext4(&mut self, node: NodeId) -> Result<(), WorldError> {
+        let seed = self.loss_seed(node);
+        let state = self.state_mut(node);
+        // A supervisor that still prepares the folder would see the errors.
+        if state.storage.control().is_some() || state.checks.is_none() {
+            return Ok(());
+        }
+        let Some(process) = state.process() else { return Ok(()) };
+        let result = process.stop().and_then(|()| state.with_disk(move |disk| disk.shut_down(seed)));
+        result.map_err(doing(format!("shutting down the disk of {node}")))
+    }
+
+    /// Applies a kill or a power failure to the disk of a node whose processes have ended.
+    pub(super) fn crash_disk(
+        &mut self,
+        node: NodeId,
+        power_fails: bool,
+    ) -> Result<Option<Crash>, WorldError> {
+        let seed = self.loss_seed(node);
+        let state = self.state_mut(node);
+        let crash = match state.storage.control() {
+            _ if power_fails => state.with_disk(move |disk| disk.power_off(seed)).map(Some),
+            Some(control) => control.killed().map(Some),
+            None => Ok(state.storage.has_disk().then(Crash::default)),
+        };
+        crash.map_err(doing(format!("crashing the disk of {node}")))
+    }
+
+    /// Returns an error if a disk has failed a request that a real disk would have served. Then the run says
+    /// nothing about the program.
+    pub fn check_disks(&self) -> Result<(), WorldError> {
+        self.states.values().try_for_each(|state| {
+            let result = state.storage.control().map_or(Ok(()), rashomon_disk::Control::check);
+            result.map_err(doing(format!(
+                "Rashomon's file system failed on {} (`--disk ext4` uses a real one)",
+                state.node
+            )))
+        })
+    }
+}
