@@ -94,7 +94,7 @@ need_user() {
     chown -R nobody: "$home"
 }
 
-# as_user [--sudo] [--no-tun] COMMAND...: runs a command in `$home` as an ordinary user.
+# as_user [--sudo] [--no-tun] [--no-fuse] COMMAND...: runs a command in `$home` as an ordinary user.
 as_user() { env -C "$home" PATH="$home/bin:/usr/local/bin:/usr/bin:/bin" bash .ci/as-user "$@"; }
 
 # follow_as_user PAGE: follows a page as an ordinary user. Its files stay in `$home/pages/PAGE`.
