@@ -30,6 +30,6 @@ for trial in trials:
     check("peak_memory_bytes", 30e6, 80e6)
     [shown] = re.findall(r"</b>outage ([0-9.]+) s", report.read_text())
     check("outage_ms", 1000 * float(shown) - 6, 1000 * float(shown) + 6)
-    # The table of faults is computed from the history. There, the first success of any operation ends an outage.
+    # The table of faults is computed from the history.
     shown = re.findall(r">([0-9.]+) s</td>", report.read_text())
-    assert any(abs(1000 * float(time) - outage) < 400 for time in shown), shown
+    assert any(abs(1000 * float(time) - trial["measurement"]["outage_ms"]["value"]) < 6 for time in shown), shown

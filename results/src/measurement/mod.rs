@@ -7,12 +7,15 @@ mod metric;
 mod observations;
 mod reading;
 mod service;
+mod uptime;
 
 pub use metric::Metric;
 pub(crate) use observations::Bucket;
 pub use observations::{Measurement, Observations, Request};
 pub use reading::Reading;
 pub use service::{Recovery, Service, stall};
+pub use uptime::NodeReturn;
+pub(crate) use uptime::Uptime;
 
 #[cfg(test)]
 mod tests;

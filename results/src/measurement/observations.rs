@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::{Time, Usage};
 use serde::{Deserialize, Serialize};
 
-use super::{Metric, Reading, Recovery, Service, stall};
+use super::{Metric, NodeReturn, Reading, Recovery, Service, Uptime, stall};
 
 /// Maximum number of buckets in a curve, and the granularity of their width.
 const MAX_BUCKETS: u64 = 400;
@@ -47,6 +47,8 @@ pub struct Observations {
     pub unsent: Option<Time>,
     /// When each fault began, and when it was healed.
     pub faults: Vec<(Time, Option<Time>)>,
+    /// When the nodes of these faults served again.
+    pub returns: Vec<NodeReturn>,
     /// When new leaders reported themselves, if the first fault targeted the leader.
     pub leaders: Option<Vec<Time>>,
     /// The end of the steady state, and the usage before and after it.
@@ -132,17 +134,18 @@ impl Observations {
 
     /// The availability of reads and of writes. Each counts all successes outside its own unserved periods.
     /// So reads do not hide a write outage, and rare writes do not look like an outage.
-    fn services(&self) -> [Service; 2] {
+    pub(crate) fn uptime(&self) -> Uptime {
         let mut ends: Vec<Time> = self.successes().map(|(_, end)| end).collect();
         ends.sort_unstable();
-        [false, true].map(|is_write| {
+        let services = [false, true].map(|is_write| {
             let mut periods = self.unserved(is_write).into_iter().peekable();
             let served = ends.iter().copied().filter(|end| {
                 while periods.next_if(|(_, to)| to <= end).is_some() {}
                 periods.peek().is_none_or(|(from, _)| from >= end)
             });
             Service::new(served, self.start, self.end, self.rate)
-        })
+        });
+        Uptime { services, returns: self.returns.clone() }
     }
 
     fn write_outage(&self, from: Time) -> Option<Reading> {
@@ -154,16 +157,8 @@ impl Observations {
 
     /// The recovery of both reads and writes after each fault that left no other one active.
     pub fn recoveries(&self) -> Vec<Recovery> {
-        let [reads, writes] = self.services();
-        let recovery = |healed: Time| {
-            let (reads, writes) =
-                (reads.recovery(healed, &self.faults)?, writes.recovery(healed, &self.faults)?);
-            Some(Recovery {
-                time: Reading::ranked([reads.time, writes.time]).pop()?,
-                served_after: reads.served_after.zip(writes.served_after).map(|(one, other)| one.max(other)),
-            })
-        };
-        self.faults.iter().filter_map(|(_, healed)| recovery((*healed)?)).collect()
+        let uptime = self.uptime();
+        self.faults.iter().filter_map(|(_, healed)| uptime.recovery((*healed)?, &self.faults)).collect()
     }
 
     /// When each request was due, and its latency since then. A failed write counts until writes are served
@@ -197,15 +192,14 @@ impl Observations {
 
     /// Computes every metric that these observations allow.
     pub fn measure(&self) -> Measurement {
-        let services = self.services();
-        let latencies = self.latencies(&services);
+        let uptime = self.uptime();
+        let latencies = self.latencies(&uptime.services);
         let sent = self.successes().map(|(request, end)| Reading::time(end.since(request.sent)));
         let errors = self.requests.iter().filter(|request| request.ended.is_some() && !request.is_ok).count();
         // A trial measures its fault, so a stall during the steady state does not count.
         let from = self.steady.and(self.faults.first()).map_or(self.start, |(from, _)| *from);
-        let outages = services.iter().filter_map(|service| service.outage(from, self.end));
         let readings = [
-            (Metric::Outage, Reading::ranked(outages).pop()),
+            (Metric::Outage, uptime.outage(from, self.end)),
             (Metric::WriteOutage, self.write_outage(from)),
             (Metric::Election, self.election()),
             (Metric::Recovery, Reading::ranked(self.recoveries().iter().map(|recovery| recovery.time)).pop()),

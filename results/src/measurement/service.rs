@@ -23,7 +23,7 @@ pub struct Service {
     stall: Duration,
 }
 
-/// The time from the end of a fault until operations keep succeeding.
+/// The time from the end of a fault until its nodes serve again and operations keep succeeding.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Recovery {
     /// A lower bound if the next fault or the end of the run came first.
@@ -70,17 +70,23 @@ impl Service {
     }
 
     /// The recovery from a fault that ended at `healed`. `None` if one of the `faults` was still active, or
-    /// clients had stopped.
-    pub(crate) fn recovery(&self, healed: Time, faults: &[(Time, Option<Time>)]) -> Option<Recovery> {
+    /// clients had stopped. `back` is when its nodes served again, if they did.
+    pub(crate) fn recovery(
+        &self,
+        healed: Time,
+        back: Option<Time>,
+        faults: &[(Time, Option<Time>)],
+    ) -> Option<Recovery> {
         let others = faults.iter().filter(|(_, to)| to.is_none_or(|to| to > healed));
         let until = others.map(|(from, _)| *from).fold(self.end, Time::min);
         let mut gaps = self.gaps(healed);
         let (_, mut served, mut is_open) = gaps.next().filter(|_| until > healed)?;
+        (served, is_open) = (served.max(back.unwrap_or(self.end)), is_open || back.is_none());
         for (begin, end, open) in gaps {
             if begin >= until.min(served + LASTING) {
                 break;
             }
-            if end.min(until).since(begin) > self.stall {
+            if end > served && end.min(until).since(begin) > self.stall {
                 (served, is_open) = (end, open);
             }
         }

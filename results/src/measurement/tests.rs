@@ -56,6 +56,15 @@ fn a_relapse_belongs_to_the_recovery_and_a_much_later_outage_does_not() {
 }
 
 #[test]
+fn other_nodes_do_not_hide_the_recovery_of_a_node() {
+    for (served, recovery) in [(Some(ms(3500)), "1.50 s"), (None, "≥ 8.00 s")] {
+        let returns = vec![NodeReturn { node: rashomon_core::NodeId(1), healed: ms(2000), served }];
+        let run = Observations { returns, ..run(&[], &[(1000, 2000)]) };
+        assert_eq!(shown(&run, [Metric::Outage, Metric::Recovery]), ["10 ms", recovery]);
+    }
+}
+
+#[test]
 fn recovery_begins_when_the_last_fault_ends() {
     let run = run(&[(1000, 3200)], &[(1000, 2000), (1500, 3000)]);
     assert_eq!(shown(&run, [Metric::Recovery]), ["205 ms"]);

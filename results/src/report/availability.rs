@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use rashomon_core::Time;
+use rashomon_core::rpc::ErrorCode;
+use rashomon_core::{Kind, Op, Time};
 
 use super::Parts;
 use super::data::{Operations, Outcome};
 use crate::describe;
 use crate::faults::FaultSpan;
-use crate::measurement::{Metric, Reading, Service};
+use crate::measurement::{Metric, Observations, Reading, Request, Uptime};
 use crate::plan::PlanView;
 use crate::store::ScheduleEvent;
 
@@ -51,14 +52,13 @@ struct Availability {
     /// Sorted start times of operations, each with the outcome counts of all earlier operations.
     starts: Vec<(u64, [u64; 3])>,
     total: [u64; 3],
-    service: Service,
+    uptime: Uptime,
     /// When each fault began, and when it was healed.
     faults: Vec<(Time, Option<Time>)>,
 }
 
 impl Availability {
-    /// Indexes the operations of clients that ran from `start` to `end` at `rate`.
-    fn new(operations: &Operations, spans: &[FaultSpan], start: Time, end: Time, rate: u32) -> Availability {
+    fn new(operations: &Operations, spans: &[FaultSpan], uptime: Uptime) -> Availability {
         let mut outcomes: Vec<(u64, Outcome)> =
             operations.0.iter().map(|operation| (operation.from, operation.outcome)).collect();
         outcomes.sort_unstable();
@@ -68,11 +68,9 @@ impl Availability {
             starts.push((from, total));
             total[outcome as usize] += 1;
         }
-        let ok = operations.0.iter().filter(|operation| operation.outcome == Outcome::Ok);
-        let service = Service::new(ok.filter_map(|operation| operation.to.map(Time)), start, end, rate);
         let faults =
             spans.iter().filter(|span| span.was_injected()).map(|span| (span.from, span.to)).collect();
-        Availability { starts, total, service, faults }
+        Availability { starts, total, uptime, faults }
     }
 
     /// The outcomes of the operations that started before a time.
@@ -91,7 +89,7 @@ impl Availability {
         Period {
             counts,
             length: to.0.saturating_sub(from.0),
-            outage: self.service.outage_within(from, to),
+            outage: self.uptime.outage_within(from, to),
             recovery: None,
         }
     }
@@ -99,9 +97,9 @@ impl Availability {
     /// The period of a fault, with the outages that overlap it or its recovery.
     fn of_fault(&self, from: Time, healed: Option<Time>, end: Time) -> Period {
         let to = healed.unwrap_or(end);
-        let recovery = healed.and_then(|healed| self.service.recovery(healed, &self.faults));
+        let recovery = healed.and_then(|healed| self.uptime.recovery(healed, &self.faults));
         let recovered = recovery.map_or(to, |recovery| recovery.served_after.map_or(end, |time| to + time));
-        let outage = self.service.outage(from, recovered);
+        let outage = self.uptime.outage(from, recovered);
         Period { outage, recovery: recovery.map(|recovery| recovery.time), ..self.during(from, to) }
     }
 
@@ -122,20 +120,46 @@ impl Availability {
     }
 }
 
+/// An operation of a history as a measured request. `writes` has the names of the operations that can write.
+fn request(invoke: &Op, completion: Option<&Op>, writes: &[String]) -> Request {
+    let only_reads = invoke.value.as_array().is_some_and(|steps| steps.iter().all(|step| step[0] == "r"));
+    let is_mismatch = completion.is_some_and(|op| match &op.error {
+        Some(error) => error.ends_with(&format!("({})", ErrorCode::PreconditionFailed.code())),
+        None => op.f == "cas" && op.value == false,
+    });
+    Request {
+        due: invoke.time,
+        sent: invoke.time,
+        ended: completion.map(|op| op.time.max(invoke.time)),
+        is_ok: completion.is_some_and(|op| op.kind == Kind::Ok),
+        is_mismatch,
+        is_write: writes.contains(&invoke.f) && !only_reads,
+    }
+}
+
+/// The outages and recoveries of clients that ran from `start` to `end`.
+fn uptime(parts: &Parts<'_>, start: Time, end: Time) -> Uptime {
+    let rate = parts.plan.and_then(|plan| PlanView::new(plan).requests_per_second()).unwrap_or(0);
+    let writes = parts.verdict.map(|verdict| &verdict.write_operations[..]).unwrap_or_default();
+    let pairs = parts.history.pairs().filter(|pair| (start..=end).contains(&pair.invoke.time));
+    let requests = pairs.map(|pair| request(pair.invoke, pair.completion, writes)).collect();
+    let returns = parts.verdict.map(|verdict| verdict.returns.clone()).unwrap_or_default();
+    Observations { start, end, rate, requests, returns, ..Observations::default() }.uptime()
+}
+
 pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Operations, end: Time) -> Markup {
     // While nodes start or settle, no client runs. That is not an outage.
     let totals = parts.verdict.map(|verdict| verdict.totals).filter(|totals| totals.tested > Time::ZERO);
     let (from, to) = totals
         .map_or((Time::ZERO, end), |totals| (totals.start, totals.start + totals.tested.since(Time::ZERO)));
-    let rate = parts.plan.and_then(|plan| PlanView::new(plan).requests_per_second()).unwrap_or(0);
-    let availability = Availability::new(operations, spans, from, to, rate);
+    let availability = Availability::new(operations, spans, uptime(parts, from, to));
     html! {
         section #availability {
             h2 { "Availability during each fault" }
             p.lead {
-                "Operations count by their start. An outage is a time during which no operation succeeded; each fault "
+                "Operations count by their start. An outage is a time in which reads or writes were not served; each fault "
                 "that it overlaps shows its whole length. Recovery is the time from the end of the last active fault until "
-                "operations keep succeeding. ≥ marks a time whose end was not observed."
+                "operations keep succeeding and, in a measured run, its nodes serve again. ≥ marks a time whose end was not observed."
             }
             @if let Some(measurement) = parts.verdict.and_then(|verdict| verdict.measurement.as_ref()) {
                 dl.statistics {
@@ -296,7 +320,20 @@ mod tests {
             operation(90, Some(95), Outcome::Ok),
         ]);
         let end = Time(100 * MS);
-        let availability = Availability::new(&operations, &[], Time::ZERO, end, 0);
+        let read = |operation: &Operation| Request {
+            due: Time(operation.from),
+            sent: Time(operation.from),
+            ended: operation.to.map(Time),
+            is_ok: operation.outcome == Outcome::Ok,
+            is_mismatch: false,
+            is_write: false,
+        };
+        let seen = Observations {
+            end,
+            requests: operations.0.iter().map(read).collect(),
+            ..Observations::default()
+        };
+        let availability = Availability::new(&operations, &[], seen.uptime());
         let [outage, recovery] = [70.0, 45.0].map(Reading::exact).map(Some);
         let period = availability.of_fault(Time(30 * MS), Some(Time(50 * MS)), end);
         assert_eq!(period, Period { counts: [0, 1, 1], length: 20 * MS, outage, recovery });

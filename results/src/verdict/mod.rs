@@ -10,7 +10,7 @@ use rashomon_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::measurement::Measurement;
+use crate::measurement::{Measurement, NodeReturn};
 use crate::{ErrorCount, UntestedFault, describe};
 pub use coverage::Coverage;
 pub use totals::Totals;
@@ -59,6 +59,12 @@ pub struct RunVerdict {
     /// Outage, recovery, latency and cost, if the plan asks for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measurement: Option<Box<Measurement>>,
+    /// When the nodes of each fault served again, in a measured run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub returns: Vec<NodeReturn>,
+    /// The names of the operations that were writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub write_operations: Vec<String>,
     /// Why the run ended.
     pub ended: Ended,
     /// The metadata of the run.
@@ -267,6 +273,8 @@ impl RunVerdict {
             assertions: Vec::new(),
             untested_faults: Vec::new(),
             measurement: None,
+            returns: Vec::new(),
+            write_operations: Vec::new(),
             totals,
             ended,
             info: RunInfo::default(),

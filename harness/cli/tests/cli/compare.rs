@@ -44,6 +44,15 @@ fn a_known_outage_and_latency_are_measured() {
 }
 
 #[test]
+fn a_recovery_lasts_until_the_killed_node_serves_again() {
+    for system in ["echo", "raft"] {
+        let (code, trials, stderr) = compare(&format!("{system} --nodes 3 --nemesis kill"));
+        assert_eq!(code, 0, "{stderr}");
+        assert_within(&trials[0], "recovery_ms", 700.0, 1000.0);
+    }
+}
+
+#[test]
 fn a_limit_is_kept_exceeded_or_undecided() {
     for (limits, code) in [
         ("--max-outage 1800ms --max-recovery 800ms --max-p99 1800ms", 0),

@@ -42,10 +42,28 @@ fn a_program_gets_the_tun_fabric_if_doctor_says_that_it_works() {
 }
 
 #[test]
+fn shards_without_a_seed_do_not_overlap_and_can_be_merged() {
+    let folder = tempfile::tempdir().unwrap();
+    let search = "explore raft --nodes 1 --nemesis none --rate 100 --time-limit 1s --seeds 2 --json";
+    for shard in 1..=2 {
+        let ended = run(&folder, &format!("{search} --shard {shard}/2 --out {shard}"));
+        let case = &serde_json::from_str::<Value>(&ended.stdout).unwrap()["cases"][0];
+        let seed = case["seed"].as_u64().unwrap();
+        assert_eq!(seed % 2, shard - 1);
+        assert!(shard == 2 || case["workload"] == "register", "{case}");
+        ended.logs(&format!("from seed {}", seed - seed % 2));
+    }
+    let merged = run(&folder, "merge 1 2 --out merged").stdout;
+    assert!(merged.contains("2 cases") && !merged.contains("missing"), "{merged}");
+}
+
+#[test]
 fn every_output_names_the_faults_that_were_not_possible() {
-    for command in
-        [TEST, &format!("{TEST} --nemesis all --seeds 1"), &TEST.replace("test", "explore --seed 0 --seeds 1")]
-    {
+    for command in [
+        TEST,
+        &format!("{TEST} --nemesis all --seeds 1"),
+        &TEST.replace("test", "explore --seed 0 --seeds 1"),
+    ] {
         let folder = system(NODE);
         let ended =
             run(&folder, &format!("{command} --fabric loopback --junit junit.xml --summary summary.md"));

@@ -111,9 +111,13 @@ impl Interpreter<'_> {
             self.record.operations.count(answered.is_some());
             if is_write {
                 self.record.writes.count(answered.is_some());
+                if !self.record.write_operations.contains(&op.f) {
+                    self.record.write_operations.push(op.f.clone());
+                }
             }
         }
         self.observe_op(&open, &op, answered)?;
+        self.measure_node(&open, answered);
         if let Some(meter) = &mut self.meter {
             if is_mismatch && crate::custom::of(self.plan).is_some() {
                 // A refusal may be the only correct answer for the rest of the run, so it counts as service.

@@ -156,6 +156,8 @@ impl Interpreter<'_> {
         if !self.observe("nodes", Symptom::Exit(exit.clone()), anomaly.clone()) {
             self.crashed.insert(node);
         } else if self.world.revive(node) {
+            // A fault that asks a node to stop counts the restart itself.
+            self.faults.restarts += u64::from(exit.stop_request.is_none());
             if exit.has_damage && exit.stop_request.is_none() {
                 // The recovery begins when the files are restored.
                 self.faults.disturb(exit.at);

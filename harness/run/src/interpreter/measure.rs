@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{FaultId, Kind, Op, Target, Time, Usage};
+use rashomon_core::{Cluster, FaultId, Kind, NodeId, Op, Target, Time, Usage};
 use rashomon_results::Ended;
 use rashomon_results::measurement::{Observations, Request, stall};
 
-use super::{Halt, Interpreter, Step, TICK};
-use crate::nemesis::FaultCommand;
+use super::returns::Returns;
+use super::{Halt, Interpreter, Open, Step, TICK};
+use crate::nemesis::{FaultCommand, hit};
 
 /// The longest time under load before the steady state.
 const MAX_WARM_UP: Duration = Duration::from_secs(10);
@@ -29,9 +30,10 @@ pub(super) struct Meter {
     seen: Observations,
     /// When the next request was due.
     pub(super) due: Option<Time>,
-    /// The positions of the open requests by process, and of the active faults.
+    /// The positions of the open requests by process, and of the active faults with the nodes that they hit.
     open: BTreeMap<u64, usize>,
-    active: BTreeMap<FaultId, usize>,
+    active: BTreeMap<FaultId, (usize, Vec<NodeId>)>,
+    pub(super) returns: Returns,
     leader_changes: Option<u64>,
     /// The first and the last success since the last stall.
     served: (Time, Time),
@@ -72,18 +74,19 @@ impl Meter {
     }
 
     /// Records a nemesis command. `ops` are the history events before and after the command.
-    pub(super) fn fault(&mut self, command: &FaultCommand, ops: &[Op]) {
+    pub(super) fn fault(&mut self, command: &FaultCommand, ops: &[Op], cluster: &Cluster<'_>) {
         let [before, after] = ops else { return };
         match command {
-            FaultCommand::Inject { id, fault, .. } => {
+            FaultCommand::Inject { id, fault, disruption } => {
                 if self.seen.faults.is_empty() && fault.target() == Some(Target::Leader) {
                     self.seen.leaders = self.leader_changes.map(|_| Vec::new());
                 }
-                self.active.insert(*id, self.seen.faults.len());
+                self.active.insert(*id, (self.seen.faults.len(), hit(disruption, cluster)));
                 self.seen.faults.push((before.time, None));
             }
             FaultCommand::Heal { id } => {
-                if let Some(position) = self.active.remove(id) {
+                if let Some((position, nodes)) = self.active.remove(id) {
+                    self.returns.expect(&nodes, before.time);
                     self.seen.faults[position].1 = Some(after.time);
                 }
             }
@@ -115,6 +118,19 @@ impl Meter {
 }
 
 impl Interpreter<'_> {
+    /// Records which node has executed an operation, if the run is measured.
+    pub(super) fn measure_node(&mut self, open: &Open, answered: Option<NodeId>) {
+        let (Some(meter), Some(node)) = (&mut self.meter, answered) else { return };
+        meter.returns.served(node, self.world.now());
+        let request = self.clients.inner().request(&open.invocation);
+        if meter.seen.faults.is_empty() {
+            meter.returns.learn(open.first, node);
+        }
+        if request.read_only && !self.clients.inner().is_pinned(&open.invocation) {
+            meter.returns.read = Some(request.body);
+        }
+    }
+
     /// Warms the system up, and returns its usage so far. `None` if the run is not measured: listed
     /// operations have no rate.
     pub(super) fn prepare_measurement(&mut self) -> Step<Option<Usage>> {
@@ -151,10 +167,12 @@ impl Interpreter<'_> {
         let (end, unsent) = (self.world.now(), self.clients.due());
         // The latencies of open requests count too.
         self.drain()?;
-        let seen = self.meter.take().unwrap_or_default().seen;
+        let Meter { seen, returns, .. } = self.meter.take().unwrap_or_default();
+        let returns = returns.finish();
+        self.record.returns.clone_from(&returns);
         let used = self.world.usage();
         let steady = if is_all_steady { Some((end, usage, used)) } else { seen.steady };
-        let seen = Observations { end, unsent, steady, memory: used.memory, ..seen };
+        let seen = Observations { end, unsent, returns, steady, memory: used.memory, ..seen };
         self.clients.set_mean(self.mean_interval());
         let measurement = seen.measure();
         self.check_limits(&seen, &measurement)?;
@@ -191,7 +209,10 @@ impl Interpreter<'_> {
     }
 
     fn run_until_recovered(&mut self, end: Time, must_catch_up: bool) -> Step {
-        self.run_clients_until(end.since(self.world.now()), &|run| run.world.ready() == run.world.running())?;
+        self.run_clients_until(end.since(self.world.now()), &|run| {
+            run.world.ready() == run.world.running()
+                && run.meter.as_ref().is_some_and(|meter| meter.returns.is_complete())
+        })?;
         let reconnect =
             if self.plan.kinds().iter().any(|kind| kind.is_link()) { RECONNECT } else { Duration::ZERO };
         self.await_calm(self.calm_from() + reconnect, end, must_catch_up)

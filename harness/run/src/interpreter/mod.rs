@@ -27,6 +27,7 @@ mod recovery;
 
 mod limits;
 mod measure;
+mod returns;
 mod record;
 mod state;
 
@@ -37,8 +38,8 @@ use std::time::Duration;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next, Stagger};
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    AnyProbe, Call, Cause, Event as WorldEvent, Fallback, Invariant, NodeId, Op, Outcome, ProbeKind, Problem,
-    Rng, Roles, Time, Violation, World, WorldError,
+    AnyProbe, Call, Cause, Cluster, Event as WorldEvent, Fallback, Invariant, NodeId, Op, Outcome, ProbeKind,
+    Problem, Rng, Roles, Time, Violation, World, WorldError,
 };
 use rashomon_results::{Ended, StoreError};
 use rashomon_workloads::Workload;
@@ -281,6 +282,9 @@ impl<'a> Interpreter<'a> {
                 return Ok(());
             }
             self.nemesis(now)?;
+            if let Some(meter) = &mut self.meter {
+                meter.returns.poll(self.world, &self.router, &mut self.pool);
+            }
             let mut wake = end.min(now + TICK);
             while !self.pool.free().is_empty() {
                 let now = self.world.now();
@@ -395,7 +399,9 @@ impl<'a> Interpreter<'a> {
             &mut self.record,
         )?;
         if let (Some(meter), Some(command)) = (&mut self.meter, measured) {
-            meter.fault(&command, &ops);
+            let (nodes, leader) = (&self.nodes, self.faults.leader(&self.nodes));
+            let cluster = Cluster { nodes, roles: self.router.roles(), running: nodes, leader, source: None };
+            meter.fault(&command, &ops, &cluster);
         }
         for op in ops {
             self.write(op)?;
@@ -415,6 +421,7 @@ impl<'a> Interpreter<'a> {
         match event {
             WorldEvent::Completion { process, outcome } => {
                 let now = self.world.now();
+                self.meter.iter_mut().for_each(|meter| meter.returns.completed(now, process, &outcome));
                 // An operation is no longer open if it outlasted the end of the run.
                 if !self.faults.completed(now, process, &outcome) && self.pool.is_open(process) {
                     return self.complete(process, outcome).map(Some);
@@ -435,10 +442,7 @@ impl<'a> Interpreter<'a> {
             WorldEvent::NotReady { node, report } => self.report_late_start(node, &report),
             WorldEvent::LostControl { node } => self.report_lost_control(node),
             WorldEvent::InvalidOutput { node, line } => self.report_output(node, &line),
-            WorldEvent::Exit { exit, report } => {
-                self.faults.restarts += u64::from(exit.restarts);
-                self.report_exit(&exit, &report);
-            }
+            WorldEvent::Exit { exit, report } => self.report_exit(&exit, &report),
             WorldEvent::NotStopped { timeout, report } => {
                 self.report("stops", Failure::liveness("stop-timeout", timeout, &report));
             }

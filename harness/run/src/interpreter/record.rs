@@ -6,7 +6,7 @@ use rashomon_core::{
     Anomaly, AnyProbe, Assertion, Class, FaultKind, Kind, NodeId, Op, Problem, Process, Time, Validity,
     Value, Verdict, Violation,
 };
-use rashomon_results::measurement::Measurement;
+use rashomon_results::measurement::{Measurement, NodeReturn};
 use rashomon_results::{
     Coverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, ScheduleEntry, ScheduleWriter, SeenControl,
     StoreError, Totals,
@@ -118,6 +118,10 @@ pub struct Record {
     pub totals: Totals,
     /// The measurement, if the plan requests one.
     pub measurement: Option<Box<Measurement>>,
+    /// When the nodes of each fault served again, in a measured run.
+    pub(crate) returns: Vec<NodeReturn>,
+    /// The names of the operations that were writes.
+    pub(crate) write_operations: Vec<String>,
     /// What each requested kind of fault did.
     pub coverage: BTreeMap<FaultKind, Coverage>,
     /// The violated invariants, each with the time of the probe that violated it.
@@ -150,6 +154,8 @@ impl Record {
             totals: Totals::default(),
             learned: Learned::default(),
             measurement: None,
+            returns: Vec::new(),
+            write_operations: Vec::new(),
             coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
             violations: Vec::new(),
             controls: Vec::new(),

@@ -202,7 +202,10 @@ impl ClosedLoop {
             self.stalls.set_hit(now + POLL, self.unavailable());
         }
         let is_replaced = self.hit_leader.take_if(|old| cluster.leader.is_some_and(|new| new != *old));
-        self.reached.failovers += u64::from(is_replaced.is_some() && !self.stalls.has_owners());
+        if is_replaced.is_some() && !self.stalls.has_owners() {
+            self.reached.failovers += 1;
+            self.stalls.observe_new_leader();
+        }
         self.wake = Some(now);
         let Some(step) = self.steps.front().cloned() else {
             self.begin_cycle(now, rng);
@@ -319,6 +322,10 @@ impl ClosedLoop {
         if kind.is_outage() || kind.ends_process() {
             self.down_since.get_or_insert(self.since);
         }
+        // A minority of the nodes may have most owners, or all copies of a shard.
+        let is_plain = matches!(self.steps.get(1), Some(CycleStep::React { may_repeat: true }));
+        let cuts_one_owner = kind == FaultKind::Partition && is_plain && owners.len() > 1;
+        let fault = if cuts_one_owner { Fault::Partition { shape: Shape::Leader } } else { fault };
         // The cluster may be too small for the shape, or the target may be unknown or down.
         let others = match kind {
             FaultKind::Partition => [Shape::Leader, Shape::One].map(|shape| Fault::Partition { shape }),

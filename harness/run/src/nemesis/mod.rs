@@ -22,6 +22,7 @@ use rashomon_core::{AnyProbe, Cluster, Disruption, Fault, FaultId, NodeId, Rng, 
 use crate::plan::{Nemesis, ProbeMatch};
 pub use closed_loop::{ClosedLoop, Reached, Timeouts};
 pub use learned::{Learned, Reaction};
+pub(crate) use outage::hit;
 use random::RandomFaults;
 pub(crate) use random::{REACTION, up_to};
 use recorded::RecordedFaults;

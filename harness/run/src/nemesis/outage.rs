@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rashomon_core::{Cluster, Disruption, NodeId, Serves};
 
 /// The nodes that a disruption stops or isolates. For a partition, the nodes that cannot reach a majority.
-pub(super) fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
+pub(crate) fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
     let links = match disruption {
         _ if !disruption.kind().is_outage() => return Vec::new(),
         Disruption::Links { links, .. } => links,

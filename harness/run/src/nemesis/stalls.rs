@@ -15,8 +15,8 @@ const MAX_KEYS: usize = 1024;
 const STALL: Duration = Duration::from_millis(150);
 /// Number of successful writes, or else the time, after which a fault has stalled no key.
 const SAMPLE: (u32, Duration) = (8, Duration::from_secs(1));
-/// An owner is active if its last write is at most this much older than the latest write.
-const ACTIVE: Duration = Duration::from_secs(2);
+/// A system has shards if its writes switch between nodes this often, and at least once in so many writes.
+const SWITCHES: (u64, u64) = (3, 200);
 
 /// A write of a client.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +47,10 @@ pub(super) struct Stalls {
     /// How often a key stayed at its node, and how often it moved although no fault had hit that node.
     stays: u64,
     moves: u64,
+    /// The node of the latest write, the number of writes, and how often the node changed without a fault.
+    last: Option<NodeId>,
+    writes: u64,
+    switches: u64,
     /// The nodes that a fault of this cycle has hit, and whose keys were not taken over.
     suspects: BTreeSet<NodeId>,
     period: Period,
@@ -57,7 +61,7 @@ pub(super) struct Stalls {
 struct Period {
     start: Time,
     hit: BTreeSet<NodeId>,
-    /// The active owners at the start.
+    /// The owners at the start, and their successors.
     owners: Vec<NodeId>,
     /// The first and the last write of each key since its last success.
     waiting: BTreeMap<String, (Time, Time)>,
@@ -65,6 +69,7 @@ struct Period {
     successes: u32,
     latest: Time,
     has_resumed: bool,
+    has_new_leader: bool,
 }
 
 impl Stalls {
@@ -73,11 +78,15 @@ impl Stalls {
         self.redirects && self.moves * 10 <= self.stays
     }
 
-    /// The owners of the keys that are in use.
+    fn has_many_writers(&self) -> bool {
+        self.switches >= SWITCHES.0 && self.switches * SWITCHES.1 >= self.writes
+    }
+
+    /// The nodes that own keys.
     pub(super) fn owners(&self) -> Vec<NodeId> {
-        let latest = self.writers.values().map(|(_, at)| *at).max().unwrap_or_default();
-        let active = self.writers.values().filter(|(_, at)| self.has_owners() && latest.since(*at) <= ACTIVE);
-        active.map(|(node, _)| *node).collect::<BTreeSet<_>>().into_iter().collect()
+        let others = self.writers.values().map(|(node, _)| *node).filter(|_| self.has_many_writers());
+        let all: BTreeSet<NodeId> = others.chain(self.last).collect();
+        all.into_iter().filter(|_| self.has_owners()).collect()
     }
 
     pub(super) fn begin_cycle(&mut self) {
@@ -88,6 +97,11 @@ impl Stalls {
     pub(super) fn set_hit(&mut self, start: Time, hit: BTreeSet<NodeId>) {
         self.suspects.extend(hit.difference(&self.period.hit));
         self.period = Period { start, hit, owners: self.owners(), ..Period::default() };
+    }
+
+    /// Records that the leader of the whole system was replaced. Any successful write is then a reaction.
+    pub(super) fn observe_new_leader(&mut self) {
+        (self.period.has_new_leader, self.period.successes) = (true, 0);
     }
 
     pub(super) fn sent(&mut self, Write { key, invoked, first }: Write<'_>) {
@@ -112,12 +126,21 @@ impl Stalls {
         (period.successes, period.latest) = (period.successes + 1, period.latest.max(write.invoked));
 
         // A workload retires keys that fail, so a successor may see only new keys.
-        let is_successor = !period.owners.contains(&node) && (was_stalled || period.owners.len() == 1);
-        let failed =
-            period.owners.iter().copied().find(|owner| is_successor && self.suspects.contains(owner));
+        let is_successor = !period.owners.contains(&node) && was_stalled;
+        let failed = period
+            .owners
+            .iter()
+            .copied()
+            .find(|owner| is_successor && period.hit.contains(owner) && self.suspects.contains(owner));
         let previous = self.writers.insert(write.key.to_owned(), (node, write.invoked));
         forget_oldest(&mut self.writers);
-        previous.map(|(old, _)| old).or(failed).is_some_and(|old| self.pass_keys(old, node))
+        let last = self.last.replace(node);
+        self.writes += 1;
+        self.switches += u64::from(last.is_some_and(|last| last != node && !self.suspects.contains(&last)));
+        let is_sole_owner =
+            !self.has_many_writers() && last.is_some_and(|last| self.suspects.contains(&last));
+        let old = if is_sole_owner { last } else { previous.map(|(old, _)| old).or(failed) };
+        old.is_some_and(|old| self.pass_keys(old, node))
     }
 
     /// Records that `new` has written a key of `old`. Returns whether that is a failover.
@@ -137,7 +160,8 @@ impl Stalls {
 
     /// The state of the keys. `request` is the timeout of clients.
     pub(super) fn keys(&self, request: Duration) -> Keys {
-        let Period { start, hit, owners, waiting, successes, latest, has_resumed } = &self.period;
+        let Period { start, hit, owners, waiting, successes, latest, has_resumed, has_new_leader } =
+            &self.period;
         let failed: Vec<_> = owners.iter().filter(|owner| hit.contains(owner)).collect();
         if self.has_owners() && !failed.is_empty() {
             let is_replaced = failed.iter().any(|owner| !self.suspects.contains(owner));
@@ -146,7 +170,7 @@ impl Stalls {
         // An older failure may belong to a key that is no longer in use.
         let is_stalled = |(first, last): &(Time, Time)| first < latest && latest.since(*last) < request * 2;
         let is_sampled = *successes >= SAMPLE.0 || latest.since(*start) >= SAMPLE.1;
-        if *has_resumed {
+        if *has_resumed || *has_new_leader && *successes > 0 {
             Keys::Resumed
         } else if !is_sampled || waiting.values().any(is_stalled) {
             Keys::Stalled
@@ -207,6 +231,14 @@ mod tests {
         }
         assert_eq!(clients.write([3, 3, 2]), Keys::Resumed);
         assert_eq!((clients.failovers, clients.stalls.owners()), (1, vec![NodeId(2), NodeId(3)]));
+    }
+
+    #[test]
+    fn a_new_key_at_another_owner_is_no_failover() {
+        let Clients { mut stalls, now, .. } = Clients::with_fault_at_n1([1, 2, 3]);
+        let write = Write { key: "new", invoked: now + STALL, first: NodeId(2) };
+        stalls.sent(write);
+        assert!(!stalls.acknowledged(now + STALL * 9, write, NodeId(3)));
     }
 
     #[test]

@@ -37,12 +37,13 @@ impl Experience {
     ///
     /// Returns false if even the shortest useful run takes longer. The plan then has that length.
     pub fn prepare(&self, plan: &mut Plan, left: Duration) -> bool {
-        let left = Duration::from_secs(left.saturating_sub(self.overhead + MARGIN).as_secs());
+        // A run that is cut short ends during a fault, so it may need another failover to recover.
+        let reaction = Duration::from_secs(self.learned.reaction_time().unwrap_or_default().as_secs());
+        let left = Duration::from_secs(left.saturating_sub(self.overhead + MARGIN + reaction).as_secs());
         if let Nemesis::Random(random) = &mut plan.nemesis
             && random.closed_loop
         {
             random.learned.add(&self.learned);
-            let reaction = Duration::from_secs(self.learned.reaction_time().unwrap_or_default().as_secs());
             let cycles = random.kinds.iter().map(|kind| CYCLE + reaction * u32::from(kind.is_outage()));
             plan.time_limit = plan.time_limit.min(left.max(SHORTEST_RUN).max(cycles.sum()));
         }
@@ -67,7 +68,7 @@ mod tests {
             experience.prepare(&mut plan, Duration::from_secs(left)).then_some(plan)
         };
         assert!(prepare(60).is_none(), "four kinds of fault need 40 s");
-        let stored = assemble(&serde_json::to_string(&prepare(70).unwrap().to_file()).unwrap());
+        let stored = assemble(&serde_json::to_string(&prepare(77).unwrap().to_file()).unwrap());
         assert_eq!(stored.time_limit.as_secs(), 47);
         assert_eq!(stored.nemesis.closed_loop().unwrap().learned, learned);
     }

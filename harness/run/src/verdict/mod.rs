@@ -111,6 +111,8 @@ pub(crate) fn decide(
         assertions: record.assertions,
         controls: record.controls,
         measurement: record.measurement,
+        returns: record.returns,
+        write_operations: record.write_operations,
         notes: record.notes,
         errors: record.errors.commonest(),
         ..RunVerdict::new(checkers, coverage, record.problems, record.totals, record.ended)
