@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::SystemTime;
 
-use rashomon_core::{Assertion, Cause, Class, Map, Validity, Value, Verdict};
+use rashomon_core::{Assertion, Cause, Class, Map, ParseError, Validity, Value, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::store::document::{self, VERSION};
@@ -50,14 +50,16 @@ impl Shard {
 }
 
 impl FromStr for Shard {
-    type Err = String;
+    type Err = ParseError;
 
-    fn from_str(text: &str) -> Result<Shard, String> {
+    fn from_str(text: &str) -> Result<Shard, ParseError> {
         let parts =
             text.split_once('/').and_then(|(index, of)| Some((index.parse().ok()?, of.parse().ok()?)));
         match parts {
             Some((index, of)) if (1..=of).contains(&index) => Ok(Shard { index, of }),
-            Some(_) | None => Err(format!("`{text}` is not a shard such as 2/4, from 1/4 to 4/4")),
+            Some(_) | None => {
+                Err(ParseError(format!("`{text}` is not a shard such as 2/4, from 1/4 to 4/4")))
+            }
         }
     }
 }
@@ -69,9 +71,9 @@ impl fmt::Display for Shard {
 }
 
 impl TryFrom<String> for Shard {
-    type Error = String;
+    type Error = ParseError;
 
-    fn try_from(text: String) -> Result<Shard, String> {
+    fn try_from(text: String) -> Result<Shard, ParseError> {
         text.parse()
     }
 }

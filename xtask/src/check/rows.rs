@@ -75,7 +75,7 @@ const TRANSACTIONS: [Row; 11] = [
     row("list-append", "list-append", 100_000, 20),
     row("list-append", "list-append", 100_000, 500),
     Row {
-        more: &["--violation", "stale-read", "--times", "50"],
+        more: &["--violation", "stale-read", "--violations", "50"],
         wanted: "invalid",
         ..row("list-append, 0.05% stale", "list-append", 100_000, 20)
     },

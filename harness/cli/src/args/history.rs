@@ -192,7 +192,7 @@ pub(crate) struct GenerateArguments {
     pub(crate) violation: Option<Violation>,
     /// How many operations show the violation, spread over the length. Only stale reads can be more than one.
     #[arg(long, value_name = "N", default_value_t = 1, requires = "violation", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) times: u64,
+    pub(crate) violations: u64,
     /// The file to write [default: standard output].
     #[arg(long, short = 'o', value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,

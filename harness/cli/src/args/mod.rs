@@ -147,7 +147,7 @@ pub(crate) struct TestArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
     /// Run the one seed this many times.
-    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "seeds", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with_all = ["seeds", "shard"], value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) times: u64,
     /// Continue each run until its time limit, also after a violation.
     #[arg(long)]

@@ -49,8 +49,8 @@ fn check(arguments: &GenerateArguments) -> Result<(), String> {
             names.join(", ")
         ));
     }
-    if arguments.times > 1 && violation != Violation::StaleRead {
-        return Err(format!("{violation} occurs once; only stale-read can be combined with --times"));
+    if arguments.violations > 1 && violation != Violation::StaleRead {
+        return Err(format!("{violation} occurs once; only stale-read can be combined with --violations"));
     }
     if violation.needs_complete_operations() && arguments.info > 0 {
         return Err(format!("open operations could explain {violation}: it cannot be combined with --info"));
@@ -70,7 +70,7 @@ fn write(arguments: &GenerateArguments, sink: impl Write) -> io::Result<bool> {
     let bar =
         progress::counter(arguments.ops * 2, "{wide_bar} {human_pos} of about {human_len} events {eta}");
     let mut writer = EventWriter::new(sink, arguments.format)?;
-    let mut ops = arguments.kind.generate(config, arguments.violation).with_violations(arguments.times);
+    let mut ops = arguments.kind.generate(config, arguments.violation).with_violations(arguments.violations);
     for op in &mut ops {
         if op.index.is_multiple_of(STRIDE) {
             bar.set_position(op.index);

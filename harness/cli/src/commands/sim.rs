@@ -70,6 +70,8 @@ fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
 
 /// How many findings of a sweep have a run that is kept and shrunk.
 const KEPT: usize = 5;
+/// The share of `--budget` for seeds once a seed has failed. The rest is for shrinking.
+const SHARE_OF_SEEDS: f64 = 0.75;
 
 /// Runs many seeds, and keeps the simplest invalid run of each finding.
 fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64, driver: &Driver) -> Exit {
@@ -86,13 +88,17 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
     };
     let mut cases = Vec::new();
     let mut is_done = false;
+    let mut time_for_seeds = arguments.budget;
     driver.for_each(seeds, execute, |case| {
         bar.inc(1);
         if case.valid == Validity::Invalid {
             bar.set_message(format!("{}: {}", case.name, case.summary));
         }
         is_done |= case.valid != Validity::Valid && !case.vacuous && !arguments.keep_going;
-        is_done |= arguments.budget.is_some_and(|budget| driver.elapsed() >= budget);
+        if case.valid == Validity::Invalid && !arguments.no_shrink {
+            time_for_seeds = arguments.budget.map(|budget| budget.mul_f64(SHARE_OF_SEEDS));
+        }
+        is_done |= time_for_seeds.is_some_and(|time| driver.elapsed() >= time);
         cases.push(case);
         stop_if(is_done)
     });
@@ -101,8 +107,11 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
 
     // A sweep that ends with its first failure or with its budget is complete.
     let expected = if is_done { cases.len() as u64 } else { expected };
-    let info =
-        driver.suite_info(plan, format!("{} --seeds {count}", plan::command("sim", plan, &arguments.plan)));
+    let keep_going = if arguments.keep_going { " --keep-going" } else { "" };
+    let info = driver.suite_info(
+        plan,
+        format!("{} --seeds {count}{keep_going}", plan::command("sim", plan, &arguments.plan)),
+    );
     let mut suite = Suite::new(format!("sim {}", plan.system.name), info, expected, cases, Vec::new());
     suite.shard = shard.part();
     // One run of each violation is kept.

@@ -147,19 +147,22 @@ fn valid_runs_needed(arguments: &TestArguments) -> Option<(FailureRate, u64)> {
 
 fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let flags = &arguments.plan;
+    let full_length = if arguments.full_length { " --full-length" } else { "" };
     if let Some(schedule) =
         plan::read_schedule(flags, arguments.seeds.is_some() || arguments.until_sure.is_some())?
     {
         let mut plan = scheduled(&schedule);
         plan.fabric = flags.fields.fabric.unwrap_or(plan.fabric);
-        let command = plan::command_as_given("test", &plan, flags);
+        let command = plan::command_as_given("test", &plan, flags) + full_length;
         return Ok(repeated(arguments, plan, &command));
     }
     let replay = arguments.replay.as_deref();
     let request = PlanRequest::read(flags, replay, Environment::Processes)?;
     let replay =
         replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
-    let command = |plan: &Plan| plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default();
+    let command = |plan: &Plan| {
+        plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default() + full_length
+    };
     // Some runs may be without a verdict.
     let until_sure = valid_runs_needed(arguments).map(|(_, needed)| needed.saturating_mul(2));
     let Some(seeds) = arguments.seeds.or(until_sure) else {

@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
 use rashomon_core::switch::{LinkCounts, LinkRule, Switch};
-use rashomon_core::{FaultId, Link, NodeId, Seed};
+use rashomon_core::{FaultId, Link, NodeId, ParseError, Seed};
 use serde::{Deserialize, Serialize};
 
 use crate::address::Addresses;
@@ -71,12 +71,12 @@ impl fmt::Display for FabricKind {
 }
 
 impl FromStr for FabricKind {
-    type Err = String;
+    type Err = ParseError;
 
-    fn from_str(text: &str) -> Result<FabricKind, String> {
+    fn from_str(text: &str) -> Result<FabricKind, ParseError> {
         let all = [FabricKind::Loopback, FabricKind::Tun];
         let known = all.into_iter().find(|kind| kind.name() == text);
-        known.ok_or_else(|| format!("`{text}` is no fabric; there are loopback and tun"))
+        known.ok_or_else(|| ParseError(format!("`{text}` is no fabric; there are loopback and tun")))
     }
 }
 

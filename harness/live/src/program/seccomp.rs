@@ -103,7 +103,8 @@ impl Observer {
         // SAFETY: the kernel has just created this descriptor for the caller.
         let listener = unsafe { OwnedFd::from_raw_fd(listener) };
         // The thread that waits for a call wakes on the same core, which is faster. Linux before 6.6 does not
-        // know this flag. SAFETY: this request takes a number and no address.
+        // know this flag.
+        // SAFETY: this request takes a number and no address.
         let _ = unsafe { libc::ioctl(listener.as_raw_fd(), SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
         Ok(Observer { listener })
     }

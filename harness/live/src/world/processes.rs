@@ -473,7 +473,7 @@ impl LiveWorld {
         }
         for thread in self.threads.drain(..).filter(JoinHandle::is_finished) {
             // If the thread has panicked, only lines of a log are missing.
-            let _ = thread.join();
+            thread.join().map_err(|_| "the thread panicked").or_log("reading the output of a node");
         }
     }
 }

@@ -88,6 +88,9 @@ pub(crate) fn expand_groups(asked: &mut PlanFile) {
 /// The scenarios that a plan asks for, by name or in groups. A group leaves out the impossible ones.
 /// An error has the wrong name and the reason.
 pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
+    if let Some(group) = plan.given.scenarios.iter().find(|name| ["all", "none"].contains(&name.as_str())) {
+        return Err((group.clone(), format!("`{group}` cannot be combined with other scenarios")));
+    }
     let asked = &plan.given;
     let (system, mut scenarios) = (&plan.system.name, supported(&plan.system));
     let impossible = |name: &str| {

@@ -125,6 +125,7 @@ fn scenarios_that_cannot_run_are_refused() {
         ("raft", r#""nodes": 2, "scenarios": ["failover"]"#, "promises no failover"),
         ("two_phase_commit", r#""scenarios": ["failover"]"#, "unknown scenario `failover`"),
         ("raft", r#""scenarios": ["slow-disk"]"#, "did you mean `slow-disks`"),
+        ("raft", r#""scenarios": ["all", "failover"]"#, "cannot be combined"),
     ] {
         assert!(try_plan(system, fields).unwrap_err().reason.contains(reason), "{fields}");
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
+use rashomon_live::logging::OrLog;
 use rashomon_results::{RunFolder, RunVerdict, index};
 use rashomon_run::interpreter::InterpreterError;
 use rashomon_run::progress::NoObserver;
@@ -63,9 +64,9 @@ impl<'a> LiveRunner<'a> {
         let latest = self.driver.shared.out.join("latest");
         let _ = fs::remove_file(&latest);
         if let Some(example) = &self.example {
-            let _ = std::os::unix::fs::symlink(example.id(), latest);
+            std::os::unix::fs::symlink(example.id(), latest).or_log("linking the latest run");
         }
-        let _ = index::write(&self.driver.shared.out);
+        index::write(&self.driver.shared.out).or_log("writing the index of runs");
         (self.example.map(|run| run.path().to_owned()), self.error)
     }
 
@@ -168,6 +169,5 @@ fn text(plan: &Plan) -> String {
 }
 
 fn delete(run: &Path) {
-    // Ignore errors: leftover files only waste space.
-    let _ = fs::remove_dir_all(run);
+    fs::remove_dir_all(run).or_log("removing a run");
 }
