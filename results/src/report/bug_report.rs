@@ -6,16 +6,17 @@ use rashomon_core::{Anomaly, History};
 
 use super::parts::Loaded;
 use super::{Parts, logs};
-use crate::faults::{self, FaultSpan};
+use crate::faults::FaultSpan;
+use crate::logs::Source;
 use crate::markdown::text;
 use crate::plan::PlanView;
 use crate::{Finding, RunFolder, RunVerdict, describe, headline, terminal};
 
 /// Maximum size in bytes of a block of code, and of all configuration files. Trackers limit the size of a
 /// report.
-const MAX_BLOCK: usize = 12_000;
+const MAX_BLOCK: usize = 20_000;
 /// The budget for log lines in bytes.
-const LOG_BUDGET: usize = 7_000;
+const LOG_BUDGET: usize = 15_000;
 /// Maximum number of faults in the steps.
 const MAX_STEPS: usize = 30;
 
@@ -49,12 +50,12 @@ impl BugReport<'_> {
         let verdict = loaded.verdict.as_ref()?;
         let anomaly = self.finding.among(&verdict.checkers).next()?;
         let parts = Parts { history, state: &[], ..loaded.parts() };
-        let spans = faults::spans(&parts.schedule.entries, []);
+        let spans = logs::injected(&parts);
         let sections = [
             ("Version", self.version(verdict)),
             ("Commands", block("sh", self.commands)),
             ("Configuration", self.configuration()),
-            ("Steps to reproduce", self.steps(PlanView::new(parts.plan?), verdict, &spans)),
+            ("Steps to reproduce", self.steps(PlanView::new(parts.plan?), &spans)),
             ("Expected", self.expected.to_owned()),
             ("Observed", block("text", &terminal::anomaly(anomaly, history))),
             ("Log lines", log_lines(run, &parts, anomaly, &spans)),
@@ -90,7 +91,7 @@ impl BugReport<'_> {
     fn configuration(&self) -> String {
         let (mut blocks, mut size, mut omitted) = (Vec::new(), 0, 0);
         for (name, content) in self.files {
-            if size > MAX_BLOCK {
+            if size + content.len() > MAX_BLOCK {
                 omitted += 1;
             } else {
                 size += content.len();
@@ -104,19 +105,17 @@ impl BugReport<'_> {
         blocks.join("\n\n")
     }
 
-    fn steps(&self, plan: PlanView<'_>, verdict: &RunVerdict, spans: &[FaultSpan]) -> String {
+    fn steps(&self, plan: PlanView<'_>, spans: &[FaultSpan]) -> String {
         let mut steps = vec![
             format!("Start {}.", describe::counted(plan.nodes().unwrap_or(1), "node", "nodes")),
             format!(
-                "From {} on, let {} send about {} requests per second in total. The workload is {}.",
-                describe::instant(verdict.totals.start),
+                "Let {} send about {} requests per second in total. The workload is {}.",
                 describe::counted(plan.concurrency().unwrap_or(1), "client", "clients"),
                 plan.requests_per_second().unwrap_or_default(),
                 self.workload
             ),
         ];
-        let (mut injected, mut explained) =
-            (spans.iter().filter(|span| span.was_injected()), BTreeSet::new());
+        let (mut injected, mut explained) = (spans.iter(), BTreeSet::new());
         for span in injected.by_ref().take(MAX_STEPS) {
             let until = span.to.map_or("the end".to_owned(), describe::instant);
             let meaning = span
@@ -137,8 +136,7 @@ impl BugReport<'_> {
 }
 
 fn title(verdict: &RunVerdict, anomaly: &Anomaly, spans: &[FaultSpan]) -> String {
-    let kinds: BTreeSet<&str> =
-        spans.iter().filter(|span| span.was_injected()).map(FaultSpan::name).collect();
+    let kinds: BTreeSet<&str> = spans.iter().map(FaultSpan::name).collect();
     let faults = if kinds.is_empty() {
         "without faults".to_owned()
     } else {
@@ -152,8 +150,14 @@ fn log_lines(run: &RunFolder, parts: &Parts<'_>, anomaly: &Anomaly, spans: &[Fau
     let line = |(node, line): &logs::Row| {
         format!("{:8.3} {node:3} {:7} {}", line.time.as_secs_f64(), line.source.name(), line.text)
     };
-    let lines: Vec<String> =
-        logs::merged(&Parts { logs: &logs, ..*parts }, &[anomaly], spans).iter().map(line).collect();
+    let mut rows = logs::merged(&Parts { logs: &logs, ..*parts }, &[anomaly], spans);
+    // Later lines cannot explain a wrong reply, and the end of the test looks like another fault.
+    if !anomaly.events.is_empty()
+        && let Some(last) = rows.iter().position(|(_, line)| line.source == Source::Anomaly(0))
+    {
+        rows.truncate(last + 1);
+    }
+    let lines: Vec<String> = rows.iter().map(line).collect();
     format!("Times are seconds since the start of the test.\n\n{}", block("text", &lines.join("\n")))
 }
 

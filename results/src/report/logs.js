@@ -2,15 +2,17 @@
 (() => {
   const form = document.querySelector("#logs form"), list = document.querySelector("#logs .merged");
   if (!form) return;
-  const { text, node, events, status } = form.elements;
+  const { text, node, routine, status } = form.elements;
+  // Every write causes these events, so they would bury the other lines.
+  const isRoutine = (row) => row.dataset.is === "event" && /^(ack|sync)[ ,]/.test(row.lastChild.textContent);
   const rows = [...list.children].map((row) => (
-    { row, source: row.dataset.is, owner: row.querySelector("b").textContent, words: row.textContent.toLowerCase() }));
+    { row, owner: row.querySelector("b").textContent, words: row.textContent.toLowerCase() }));
 
   function filter() {
     const query = text.value.trim().toLowerCase();
     let found = 0;
-    for (const { row, source, owner, words } of rows) {
-      const isWanted = (!node.value || owner === node.value) && (events.checked || source !== "event");
+    for (const { row, owner, words } of rows) {
+      const isWanted = (!node.value || owner === node.value) && (routine.checked || !isRoutine(row));
       const matches = isWanted && words.includes(query);
       found += matches;
       row.hidden = !matches && owner !== "";

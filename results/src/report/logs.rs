@@ -1,13 +1,15 @@
 //! Logs, faults, events and anomalies in one list, in order of time.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 use rashomon_core::{Anomaly, History, LaneState, Time, Value};
 
 use super::Parts;
 use super::data::ANOMALIES;
-use crate::faults::FaultSpan;
+use crate::faults::{self, FaultSpan};
 use crate::logs::{Focus, LogLine, Source};
-use crate::{describe, headline};
+use crate::{ScheduleEvent, describe, headline};
 
 /// Maximum number of rows for faults, and for events.
 const MAX_ROWS: usize = 1000;
@@ -28,6 +30,16 @@ pub(super) fn is_available(parts: &Parts<'_>) -> bool {
 /// The anomalies that the page draws.
 pub(super) fn drawn<'a>(parts: &Parts<'a>) -> Vec<&'a Anomaly> {
     parts.groups().iter().take(ANOMALIES).map(|group| group.first).collect()
+}
+
+/// The faults that were injected. Each begins with its intent, because nodes react before the injection is
+/// complete.
+pub(super) fn injected(parts: &Parts<'_>) -> Vec<FaultSpan> {
+    let entries = &parts.schedule.entries;
+    let intents = entries.iter().filter(|entry| entry.event == ScheduleEvent::Intent);
+    let intents: BTreeMap<_, _> = intents.map(|entry| (entry.id, entry.time)).collect();
+    let spans = faults::spans(entries, []).into_iter().filter(FaultSpan::was_injected);
+    spans.map(|span| FaultSpan { from: *intents.get(&span.id).unwrap_or(&span.from), ..span }).collect()
 }
 
 /// When an anomaly showed, if that is known.
@@ -80,7 +92,7 @@ fn anomaly_rows(history: &History, anomalies: &[&Anomaly]) -> Vec<Row> {
 
 fn fault_rows(spans: &[FaultSpan]) -> Vec<Row> {
     let mut rows = Vec::new();
-    for span in spans.iter().filter(|span| span.was_injected()) {
+    for span in spans {
         rows.push(row("", span.from, Source::Fault, span.title()));
         rows.extend(span.to.map(|to| row("", to, Source::Fault, format!("end of {}", span.title()))));
     }
@@ -127,11 +139,11 @@ pub(super) fn merged(parts: &Parts<'_>, anomalies: &[&Anomaly], spans: &[FaultSp
     rows
 }
 
-pub(super) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
+pub(super) fn section(parts: &Parts<'_>) -> Markup {
     if !is_available(parts) {
         return html! {};
     }
-    let rows = merged(parts, &drawn(parts), spans);
+    let rows = merged(parts, &drawn(parts), &injected(parts));
     let has = |source| rows.iter().any(|(_, line)| line.source == source);
     html! {
         section #logs {
@@ -148,7 +160,7 @@ pub(super) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
                         option { (describe::clean(&log.node, 40)) }
                     }
                 }
-                label hidden[!has(Source::Event)] { input type="checkbox" name="events" checked; " Events" }
+                label hidden[!has(Source::Event)] { input type="checkbox" name="routine"; " Show ack and sync events" }
                 output.hint name="status" {}
             }
             div.merged tabindex="0" role="region" aria-label="Log lines" {

@@ -44,7 +44,7 @@ pub fn render(run: &RunFolder) -> Result<String, StoreError> {
 }
 
 fn render_with_logs(run: &RunFolder, parts: &Parts<'_>) -> String {
-    let focus = logs::focus(parts.history, &logs::drawn(parts), &faults::spans(&parts.schedule.entries, []));
+    let focus = logs::focus(parts.history, &logs::drawn(parts), &logs::injected(parts));
     render_parts(&Parts { logs: &crate::logs::read(run.path(), &focus, LOG_BUDGET), ..*parts })
 }
 
@@ -102,7 +102,7 @@ pub fn render_parts(parts: &Parts<'_>) -> String {
                     (levels::section(parts))
                     (spacetime::section(parts, &spans))
                     (charts::timeline(parts, &operations, &data.shown))
-                    (logs::section(parts, &spans))
+                    (logs::section(parts))
                     (state::section(parts, end))
                     // Rates and latencies of an excerpt mean nothing.
                     @if parts.left_out == 0 && parts.has_times() {

@@ -10,7 +10,7 @@ use rashomon_run::portable::SHRUNK_PLAN;
 use rashomon_run::shrink::live::{history, sentence};
 use rashomon_run::{Plan, registry};
 
-use super::{Summary, command, runner};
+use super::{Summary, command};
 use crate::commands::plan::quoted;
 
 /// Stands for the folder of the run, whose path means nothing to the reader.
@@ -30,6 +30,8 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
     let is_custom =
         program.is_some_and(|program| program.custom_workloads.iter().any(|own| own.name == plan.workload));
     let workload = registry::workload(&plan.workload).filter(|_| !is_custom);
+    let mut stored = plan.to_file();
+    stored.system = plan.system.argument().rsplit('/').next().map(str::to_owned);
     let report = BugReport {
         finding,
         expected: &expected(class, &finding.checker, plan),
@@ -43,7 +45,7 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
         files: &recipe.files,
         rate: &rate(summary, plan),
         repeat: &format!("{} --times 10", command(SHRUNK_PLAN.as_ref())),
-        plan: &runner::text(plan),
+        plan: &serde_json::to_string_pretty(&stored)?,
     };
     let text = report.render(&run, &history(&run)?).context("the run for the bug report cannot be read")?;
     let text = text.replace(&*std::path::absolute(run.path())?.to_string_lossy(), RUN);

@@ -163,7 +163,7 @@ impl Runner for LiveRunner<'_> {
     }
 }
 
-pub(super) fn text(plan: &Plan) -> String {
+fn text(plan: &Plan) -> String {
     serde_json::to_string_pretty(&plan.to_file()).expect("a plan is plain data") + "\n"
 }
 
