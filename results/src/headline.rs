@@ -43,10 +43,10 @@ fn last_error(evidence: &[String]) -> Option<String> {
     };
     let lines: Vec<&str> =
         evidence.iter().filter_map(|line| line.strip_prefix("  ")).filter(is_message).collect();
-    if let Some(pair) =
+    if let Some([_, message]) =
         lines.windows(2).rfind(|pair| pair[0].contains(" panicked at ") && pair[0].ends_with(':'))
     {
-        return Some(format!(": {}", pair[1]));
+        return Some(format!(": {message}"));
     }
     let find = |words: &[&str], last: usize| {
         lines.iter().rev().take(last).find(|line| words.iter().any(|word| line.to_lowercase().contains(word)))

@@ -50,9 +50,9 @@ fn overlap(history: &KeyHistory) -> Option<[Operation; 2]> {
     }
     let mut holder = None;
     for (owner, acquire) in acquires.into_values() {
-        let released = releases.get_mut(&owner).and_then(VecDeque::pop_front).unwrap_or(NEVER);
-        if released > acquire.ret
-            && let Some((first, until)) = holder.replace((acquire, released))
+        let end = releases.get_mut(&owner).and_then(VecDeque::pop_front).unwrap_or(NEVER);
+        if end > acquire.ret
+            && let Some((first, until)) = holder.replace((acquire, end))
             && until > acquire.ret
         {
             return Some([first, acquire]);

@@ -191,7 +191,7 @@ impl LiveWorld {
             .map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
         let (mut states, mut servers) = (BTreeMap::new(), BTreeMap::new());
-        let last_seen = LastSeen::default();
+        let last_seen = &LastSeen::default();
         for (node, machine) in machines {
             let dir = config.dir.join("nodes").join(node.to_string());
             let data = dir.join("data");
@@ -206,13 +206,8 @@ impl LiveWorld {
                 None => Ok(AnyServer::reference(fabric.addresses().client_address(node))),
                 Some(context) => {
                     let executable = &config.executable;
-                    let environment = ClientEnvironment {
-                        machine: &clients,
-                        executable,
-                        dir: &dir,
-                        last_seen: &last_seen,
-                        clock,
-                    };
+                    let environment =
+                        ClientEnvironment { machine: &clients, executable, dir: &dir, last_seen, clock };
                     AnyServer::of_program(context, environment)
                 }
             };
