@@ -1,7 +1,7 @@
 //! Registers in an embedded store: `embedded-stores sled|redb|fjall FOLDER`.
 //!
-//! Each write is synced before its reply. Each store also syncs after it opens: a killed process may have left
-//! a write that is visible but not yet durable.
+//! Each write is synced before its reply. Each store also syncs after it opens: a killed process may have
+//! left a write that is visible but not yet durable.
 
 use std::path::Path;
 

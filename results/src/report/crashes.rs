@@ -16,8 +16,8 @@ const CONTEXT: usize = 10;
 const LEGEND: &str = "A synced operation was durable. The others were kept, torn (kept in part) or lost. \
                       An interrupted operation never took effect.";
 
-/// The position of the crash that most likely caused an anomaly. That is the first crash that lost data between
-/// the anomaly's last two operations, or else the last crash before the anomaly.
+/// The position of the crash that most likely caused an anomaly. That is the first crash that lost data
+/// between the anomaly's last two operations, or else the last crash before the anomaly.
 fn suspect(parts: &Parts<'_>, anomaly: &Anomaly) -> Option<usize> {
     let until = logs::moment(anomaly, parts.history).unwrap_or(Time::MAX);
     let before = &parts.crashes[..parts.crashes.partition_point(|crash| crash.time <= until)];

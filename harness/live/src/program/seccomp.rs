@@ -52,6 +52,7 @@ pub(super) struct PendingCall {
     pub(super) thread: u32,
     /// The number of the system call.
     pub(super) call: libc::c_long,
+    pub(super) first_argument: u64,
 }
 
 /// What [`Observer::next`] found.
@@ -103,7 +104,8 @@ impl Observer {
         // SAFETY: the kernel has just created this descriptor for the caller.
         let listener = unsafe { OwnedFd::from_raw_fd(listener) };
         // The thread that waits for a call wakes on the same core, which is faster. Linux before 6.6 does not
-        // know this flag. SAFETY: this request takes a number and no address.
+        // know this flag.
+        // SAFETY: this request takes a number and no address.
         let _ = unsafe { libc::ioctl(listener.as_raw_fd(), SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
         Ok(Observer { listener })
     }
@@ -131,7 +133,12 @@ impl Observer {
                 _ => Err(error),
             };
         }
-        Ok(Observation::Call(PendingCall { id: call.id, thread: call.pid, call: call.data.nr.into() }))
+        Ok(Observation::Call(PendingCall {
+            id: call.id,
+            thread: call.pid,
+            call: call.data.nr.into(),
+            first_argument: call.data.args[0],
+        }))
     }
 
     /// Lets a system call continue. Does nothing if a signal has interrupted it.

@@ -50,6 +50,8 @@ pub(crate) struct SupervisedProgram {
     pub(crate) dir: PathBuf,
     /// Whether the prepared folder is synced, since the disk's power can fail.
     pub(crate) syncs: bool,
+    /// Whether the data folder is a FUSE file system.
+    pub(crate) is_fuse: bool,
     /// The readiness condition; `None` if the harness checks readiness.
     pub(crate) ready: Option<Ready>,
     /// The address for clients, if the program reads their requests on standard input.
@@ -156,8 +158,9 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     if program.stdio.is_some() {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
     }
+    let fuse = program.is_fuse.then_some(program.dir);
     let (mut child, mut machine) =
-        started(MachineFaults::start(&mut command, &config, own_pid(), report), &command);
+        started(MachineFaults::start(&mut command, &config, fuse, own_pid(), report), &command);
     let pipes = program.stdio.zip(child.stdin.take().zip(child.stdout.take()));
     let bridge = pipes.map(|(address, (stdin, stdout))| Bridge::start(address, stdin, stdout));
     let bridge = bridge.transpose().map_err(doing("starting a thread"))?;
@@ -214,7 +217,10 @@ impl SupervisedProgram {
         }
         self.files.iter().try_for_each(write)?;
         if self.syncs {
-            std::fs::File::open(&self.dir).and_then(|dir| Ok(rustix::fs::syncfs(dir)?)).map_err(of_dir)?;
+            super::disk::sync(&self.dir, self.is_fuse).map_err(of_dir)?;
+        }
+        if self.is_fuse {
+            rashomon_disk::announce_start(&self.dir).map_err(of_dir)?;
         }
         Ok(())
     }
@@ -340,6 +346,7 @@ impl NodeContext<'_> {
             command: self.command(command),
             dir: self.dir(),
             syncs: false,
+            is_fuse: false,
             ready: self.ready(),
             stdio: self.uses_stdio().then(|| self.stdio_address()),
         })

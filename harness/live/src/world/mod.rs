@@ -1,6 +1,8 @@
 //! The cluster of real processes, on the side of the harness.
 
 mod backend;
+mod disks;
+mod evidence;
 mod faults;
 mod node;
 mod processes;
@@ -43,7 +45,6 @@ use crate::notice::{Notice, Notices};
 use crate::output::excerpt;
 use crate::presence::Presence;
 use crate::program::context::NodeContext;
-use crate::program::disk::{Disk, own_mounts};
 use crate::program::redactor::Redactor;
 use crate::tun::MachineCounters;
 use node::{NodeState, ProcessState};
@@ -146,15 +147,15 @@ impl LiveWorld {
             return Err(doing("starting the cluster")(io::Error::other(limit)));
         }
         let mut world = LiveWorld::prepare(config)?;
-        if world.config.own_disks {
-            world.create_disks()?;
+        if let Some(kind) = world.config.disk {
+            world.create_disks(kind)?;
         }
         if let Some(program) = &world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
-        world.await_ready(interrupted)?;
-        world.set_up(interrupted)?;
+        let started = world.await_ready(interrupted).and_then(|()| world.set_up(interrupted));
+        world.check_disks().and(started)?;
         Ok(world)
     }
 
@@ -191,7 +192,7 @@ impl LiveWorld {
             .map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
         let (mut states, mut servers) = (BTreeMap::new(), BTreeMap::new());
-        let last_seen = LastSeen::default();
+        let last_seen = &LastSeen::default();
         for (node, machine) in machines {
             let dir = config.dir.join("nodes").join(node.to_string());
             let data = dir.join("data");
@@ -206,13 +207,8 @@ impl LiveWorld {
                 None => Ok(AnyServer::reference(fabric.addresses().client_address(node))),
                 Some(context) => {
                     let executable = &config.executable;
-                    let environment = ClientEnvironment {
-                        machine: &clients,
-                        executable,
-                        dir: &dir,
-                        last_seen: &last_seen,
-                        clock,
-                    };
+                    let environment =
+                        ClientEnvironment { machine: &clients, executable, dir: &dir, last_seen, clock };
                     AnyServer::of_program(context, environment)
                 }
             };
@@ -263,20 +259,6 @@ impl LiveWorld {
             fabric,
             states,
         })
-    }
-
-    /// Gives each node a disk of its own, which the clients see as well.
-    fn create_disks(&mut self) -> Result<(), WorldError> {
-        self.clients_machine.run(own_mounts).map_err(doing("preparing the mounts of the clients"))?;
-        for (node, state) in &mut self.states {
-            let (data, clients) = (state.dir.join("data"), Arc::clone(&self.clients_machine));
-            let disk = state.machine.run(move || {
-                let mut disk = Disk::create(&data)?;
-                disk.share_with(clients).map(|()| disk)
-            });
-            state.storage.attach(disk.map_err(doing(format!("preparing the disk of {node}")))?);
-        }
-        Ok(())
     }
 
     /// The process id of each node that has a process.
