@@ -8,7 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
-use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The workload that can prove the loss of a message, however many replies are lost.
 ///
@@ -51,6 +51,7 @@ impl AckQueue {
         make: || Box::new(AckQueue { keys: Keys::new(3), last_enqueued: 0, acks: BTreeMap::new() }),
         // A hidden message would count as lost.
         needs_settle: Some("a time after which a message without an ack is visible again"),
+        values_per_reply: Some(ValuesPerReply::Fixed(1)),
         ..WorkloadInfo::DEFAULT
     };
 }

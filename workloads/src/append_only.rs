@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::files::{read_every_replica, read_file};
 use crate::keyed::KeyedWorkload;
-use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
+use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type, list};
 
 /// Clients append values to some files, close them now and then, and read whole files.
 ///
@@ -49,6 +49,7 @@ impl AppendOnly {
         ],
         checkers: &["append-only", "stats", "availability"],
         make: || AppendOnly::over(Keys::new(ACTIVE_FILES)),
+        values_per_reply: Some(ValuesPerReply::OfKeys(1)),
         ..WorkloadInfo::DEFAULT
     };
 }

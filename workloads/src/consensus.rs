@@ -6,7 +6,7 @@ use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
 
 use crate::keyed::KeyedWorkload;
-use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
+use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type};
 
 /// The consensus workload. Every key is decided once, so keys are soon replaced by new ones.
 ///
@@ -45,6 +45,7 @@ impl Consensus {
         ],
         checkers: &["consensus", "stats", "availability"],
         make: || Consensus::over(Keys::with_limits(ACTIVE_KEYS, MAX_OPS, Keys::MAX_INFOS)),
+        values_per_reply: Some(ValuesPerReply::Fixed(1)),
         ..WorkloadInfo::DEFAULT
     };
 }

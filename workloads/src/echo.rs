@@ -4,7 +4,7 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Op, Value};
 
-use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The echo workload: a reply must repeat the number of its request.
 #[derive(Debug, Default)]
@@ -24,6 +24,7 @@ impl Echo {
         }],
         checkers: &["echo", "stats", "availability"],
         make: || Box::new(Echo::default()),
+        values_per_reply: Some(ValuesPerReply::Fixed(1)),
         ..WorkloadInfo::DEFAULT
     };
 }

@@ -8,7 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
-use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The kafka workload, with the messages of Maelstrom: each key is a log, and a message has an offset in it.
 ///
@@ -72,6 +72,7 @@ impl Kafka {
         ],
         checkers: &["kafka", "stats", "availability"],
         make: || Box::new(Kafka::new()),
+        values_per_reply: Some(ValuesPerReply::OfKeys(4)),
         ..WorkloadInfo::DEFAULT
     };
 

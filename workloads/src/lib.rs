@@ -69,5 +69,5 @@ pub use stream::Stream;
 pub use transactions::{Contention, Transactions};
 pub use unique_ids::UniqueIds;
 pub use watch::Watch;
-pub use workload::{Request, RequestExample, Workload, WorkloadInfo, all, by_name};
+pub use workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, all, by_name};
 pub use znodes::Znodes;

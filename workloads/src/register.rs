@@ -9,7 +9,7 @@ use rashomon_core::{Kind, Op, Value};
 
 use crate::numbers::Numbers;
 use crate::overwrites::{Access, OverwriteGuard};
-use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The register workload.
 ///
@@ -55,6 +55,7 @@ impl Register {
         checkers: &["linearizable-register", "stats", "availability"],
         make: || Box::new(Register::new()),
         implies: &["read-write"],
+        values_per_reply: Some(ValuesPerReply::Fixed(1)),
         ..WorkloadInfo::DEFAULT
     };
 

@@ -9,7 +9,7 @@ use rashomon_core::{Kind, Op, Value};
 
 use crate::Set;
 use crate::keyed::KeyedWorkload;
-use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The workload `or-set`: every element is added once, and most are removed once, after their add was
 /// acknowledged.
@@ -56,6 +56,7 @@ impl RemovalSet {
             let (keys, present) = (Keys::new(ACTIVE_KEYS), BTreeMap::new());
             Box::new(RemovalSet { keys, set: Set::default(), last_added: 0, present })
         },
+        values_per_reply: Some(ValuesPerReply::OfKeys(1)),
         ..WorkloadInfo::DEFAULT
     };
 }

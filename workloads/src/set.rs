@@ -6,7 +6,7 @@ use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
 
 use crate::keyed::KeyedWorkload;
-use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
+use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type, list};
 
 /// The set workload: an acknowledged element must be in every later read.
 ///
@@ -37,6 +37,7 @@ impl Set {
         ],
         checkers: &["set", "stats", "availability"],
         make: || Set::over(Keys::new(ACTIVE_KEYS)),
+        values_per_reply: Some(ValuesPerReply::OfKeys(1)),
         ..WorkloadInfo::DEFAULT
     };
 }

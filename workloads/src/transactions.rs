@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::numbers::Numbers;
 use crate::overwrites::{Access, OverwriteGuard};
-use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The workloads of transactions: a list of micro-ops `[f, key, value]`, which take effect together.
 ///
@@ -64,6 +64,7 @@ impl Transactions {
         }],
         checkers: &["list-append", "stats", "availability"],
         make: || Box::new(Transactions::append(Contention::default())),
+        values_per_reply: Some(ValuesPerReply::OfKeys(4)),
         ..WorkloadInfo::DEFAULT
     };
 
@@ -78,6 +79,7 @@ impl Transactions {
         }],
         checkers: &["rw-register", "stats", "availability"],
         make: || Box::new(Transactions::rw_register(Contention::default())),
+        values_per_reply: Some(ValuesPerReply::Fixed(4)),
         ..Transactions::APPEND
     };
 

@@ -148,6 +148,18 @@ pub struct WorkloadInfo {
     pub needs_settle: Option<&'static str>,
     /// Workloads that use a subset of its requests. A plan may name them for any system that serves this one.
     pub implies: &'static [&'static str],
+    /// How many written values a reply can have. `None` if `value-size` does not apply: the system must
+    /// understand the values, or a reply can have any number of them.
+    pub values_per_reply: Option<ValuesPerReply>,
+}
+
+/// The largest number of written values in one reply.
+#[derive(Clone, Copy, Debug)]
+pub enum ValuesPerReply {
+    /// So many values.
+    Fixed(u64),
+    /// All values that were written to so many [keys](Workload::keys).
+    OfKeys(u64),
 }
 
 impl WorkloadInfo {
@@ -163,6 +175,7 @@ impl WorkloadInfo {
         allows_failover: true,
         needs_settle: None,
         implies: &[],
+        values_per_reply: None,
     };
 }
 
@@ -258,6 +271,9 @@ mod tests {
     fn names_are_unique_and_found() {
         for info in all() {
             assert_eq!(by_name(info.name).map(|found| found.summary), Some(info.summary));
+            if let Some(ValuesPerReply::OfKeys(_)) = info.values_per_reply {
+                assert!((info.make)().keys().is_some(), "{} cannot limit its replies", info.name);
+            }
             assert!(!info.checkers.is_empty(), "{} has no checker", info.name);
         }
         assert!(by_name("registr").is_none());

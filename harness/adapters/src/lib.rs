@@ -18,6 +18,7 @@ mod requests;
 mod server;
 mod stream;
 mod tls;
+mod value_size;
 
 mod etcd;
 mod http;
@@ -35,3 +36,4 @@ pub use requests::ANY_FIELD;
 pub use server::{Endpoint, NewSocket};
 pub use template::{Template, plain, split_command};
 pub use tls::Tls;
+pub use value_size::{DamagedValue, ValueSize};

@@ -114,7 +114,7 @@ impl Session<'_> {
             }
             // Each element has a key of its own.
             "add" => {
-                let put = put(&format!("{key}/{}", field("element")), &Value::Null);
+                let put = put(&format!("{key}/{}", plain(field("element"))), &Value::Null);
                 self.call("kv/txn", &json!({ "success": [put] })).await?;
                 Ok(success("add_ok", []))
             }

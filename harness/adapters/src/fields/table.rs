@@ -152,7 +152,8 @@ fn merge(base: &mut Vec<Field>, over: Vec<Field>, path: &[&str]) {
     base.retain(|old| {
         !over.iter().any(|new| new.name != old.name && are_alternatives(path, &old.name, &new.name))
     });
-    let is_data = path.iter().any(|name| ["settings", "env", "json", "expect"].contains(name));
+    let is_data = !path.ends_with(&["explore", "settings"])
+        && path.iter().any(|name| ["settings", "env", "json", "expect"].contains(name));
     for new in over {
         let Some(position) = base.iter().position(|old| old.name == new.name) else {
             base.push(new);
@@ -175,6 +176,7 @@ fn merge(base: &mut Vec<Field>, over: Vec<Field>, path: &[&str]) {
 /// Whether the table at `path` can have only one of two keys.
 fn are_alternatives(path: &[&str], one: &str, other: &str) -> bool {
     let groups: &[&[&str]] = match path {
+        ["client"] if [one, other].contains(&"value-size") => return false,
         ["client"] | ["node", "ready" | "leader"] | ["roles", _, "ready" | "leader"] => return true,
         // New roles replace the number of nodes, but a new number keeps the roles.
         [] if (one, other) == ("roles", "nodes") => return false,

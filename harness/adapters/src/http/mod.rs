@@ -296,11 +296,16 @@ fn classify(expressed: &HttpRequest, fail: &[u16], received: &HttpReply<'_>) -> 
     if expect.is_empty() && fields.is_empty() {
         return Ok(success(reply, []));
     }
-    let document: Value = serde_json::from_slice(body).map_err(|error| {
-        if error.is_eof() && !is_framed {
-            return format!("connection lost in the middle of a reply: {}", text()).into();
+    let document: Value = serde_json::from_slice(body).or_else(|error| {
+        // A store of plain text returns a string of `value-size` without quotes.
+        let plain = String::from_utf8_lossy(body);
+        let is_plain = !expressed.is_verbatim && plain.starts_with('v') && fields.values().eq([""]);
+        let size = crate::value_size::parse_header(&plain).filter(|_| is_plain).map(|(_, size)| size);
+        if !is_framed && (error.is_eof() || is_plain && size.is_none_or(|size| body.len() < size)) {
+            return Err(format!("connection lost in the middle of a reply: {}", text()).into());
         }
-        Attempt::Malformed(format!("the reply is not JSON: {}", text()))
+        size.map(|_| plain.trim_end_matches(['\r', '\n']).into())
+            .ok_or_else(|| Attempt::Malformed(format!("the reply is not JSON: {}", text())))
     })?;
     let mut mismatch = None;
     for (pointer, expected) in expect {

@@ -1,7 +1,7 @@
 //! NATS JetStream: persistent streams of messages, over the text protocol of NATS.
 //!
-//! One stream holds all data. Messages have no payload: the data is in their subjects, which a single request
-//! can list.
+//! One stream holds all data. The data is in the subjects of messages, which a single request can list. With
+//! `value-size`, the subject has the header of a value, and the payload has the whole value.
 //!
 //! | subject | meaning |
 //! |---|---|
@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
@@ -28,6 +29,7 @@ use crate::json_lines;
 use crate::reply::success;
 use crate::server::{Connection, MAX_REPLY, Protocol};
 use crate::stream::{self, Unparsed};
+use crate::value_size::{header, padded, parse_header};
 pub(crate) use config::NatsClient;
 
 /// The error code of a stream that does not exist.
@@ -43,7 +45,7 @@ const MAX_POLLED: usize = 8;
 enum NatsRequest {
     Add { key: Word, element: Word },
     ReadSet { key: Word },
-    Send { key: Word, msg: i64 },
+    Send { key: Word, msg: Word },
     Poll { offsets: BTreeMap<Word, u64> },
     CommitOffsets { offsets: BTreeMap<Word, u64> },
     ListCommittedOffsets { keys: Vec<Word> },
@@ -143,7 +145,7 @@ impl Protocol for Nats {
         }
         match asked {
             NatsRequest::Add { key: Word(key), element: Word(element) } => {
-                Ok(match connection.store(&format!("sets.{key}.{element}")).await? {
+                Ok(match connection.store(&format!("sets.{key}"), &element).await? {
                     Ok(_) => success("add_ok", []),
                     Err(refused) => refused,
                 })
@@ -152,8 +154,8 @@ impl Protocol for Nats {
                 let filter = json!({ "subjects_filter": format!("sets.{key}.>") });
                 elements(connection.request("$JS.API.STREAM.INFO.rashomon", &filter.to_string()).await?)
             }
-            NatsRequest::Send { key: Word(key), msg } => {
-                Ok(match connection.store(&format!("logs.{key}.{msg}")).await? {
+            NatsRequest::Send { key: Word(key), msg: Word(msg) } => {
+                Ok(match connection.store(&format!("logs.{key}"), &msg).await? {
                     Ok(offset) => success("send_ok", [("offset".to_owned(), offset.into())]),
                     Err(refused) => refused,
                 })
@@ -178,7 +180,9 @@ impl Protocol for Nats {
             }
             NatsRequest::CommitOffsets { offsets } => {
                 for (Word(key), offset) in offsets {
-                    if let Err(refused) = connection.store(&format!("offsets.{key}.{offset}")).await? {
+                    if let Err(refused) =
+                        connection.store(&format!("offsets.{key}"), &offset.to_string()).await?
+                    {
                         return Ok(refused);
                     }
                 }
@@ -213,13 +217,17 @@ fn stored(reply: Message, is_first: bool) -> Result<Result<u64, Attempt>, Attemp
     }
 }
 
-/// The number of a message and the last word of its subject. `None` if there is no such message.
+/// The number of a message and its value. `None` if there is no such message.
 fn found(reply: Message) -> Result<Option<(u64, Value)>, Attempt> {
     let Message::Json(reply) = reply else { return Err(reply.unexpected()) };
     if reply["error"]["err_code"] == NO_MESSAGE || reply["error"]["err_code"] == NO_STREAM {
         return Ok(None);
     }
     match (reply["message"]["seq"].as_u64(), reply["message"]["subject"].as_str()) {
+        (Some(number), Some(subject)) if subject.rsplit('.').next().and_then(parse_header).is_some() => {
+            let payload = BASE64_STANDARD.decode(reply["message"]["data"].as_str().unwrap_or_default());
+            Ok(Some((number, String::from_utf8_lossy(&payload.unwrap_or_default()).into())))
+        }
         (Some(number), Some(subject)) => Ok(Some((number, last_word(subject)))),
         _ => Err(Message::Json(reply).unexpected()),
     }
@@ -228,6 +236,10 @@ fn found(reply: Message) -> Result<Option<(u64, Value)>, Attempt> {
 /// The last word of a subject, as a number if it is one.
 fn last_word(subject: &str) -> Value {
     let word = subject.rsplit('.').next().unwrap_or_default();
+    // A list of subjects has no payloads, so it shows only that a value exists.
+    if let Some((number, size)) = parse_header(word) {
+        return padded(number, size).into();
+    }
     serde_json::from_str(word).unwrap_or_else(|_| Value::from(word))
 }
 
@@ -356,10 +368,12 @@ impl NatsConnection {
         }
     }
 
-    /// Stores a message of this subject in the stream.
-    async fn store(&mut self, subject: &str) -> Result<Result<u64, Attempt>, Attempt> {
+    /// Stores a value in the stream, as a message whose subject begins with `prefix`.
+    async fn store(&mut self, prefix: &str, value: &str) -> Result<Result<u64, Attempt>, Attempt> {
         let is_first = !std::mem::replace(&mut self.may_have_effect, true);
-        stored(self.request(subject, "").await?, is_first)
+        let (word, payload) =
+            if parse_header(value).is_some() { (header(value), value) } else { (value, "") };
+        stored(self.request(&format!("{prefix}.{word}"), payload).await?, is_first)
     }
 
     /// Reads a message of the stream.

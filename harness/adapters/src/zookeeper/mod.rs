@@ -89,7 +89,7 @@ impl Protocol for ZooKeeper {
         match field("type").as_str() {
             Some("read") => self.read(connection, field("session").as_u64().unwrap_or_default(), &path).await,
             Some("write") => {
-                let seen = connection.write(&path, &field("value").to_string()).await?;
+                let seen = connection.write(&path, &crate::plain(field("value"))).await?;
                 self.last_seen.note(field("session").as_u64().unwrap_or_default(), seen);
                 Ok(success("write_ok", []))
             }
@@ -179,7 +179,7 @@ impl ZooKeeperConnection {
     async fn cas(&mut self, path: &str, from: &Value, to: &Value) -> Result<Attempt, Attempt> {
         let item = self.get(path).await?;
         if item.value == *from {
-            let to = to.to_string();
+            let to = crate::plain(to);
             let reply = if item.version < 0 {
                 self.change(CREATE, create(path, &to)).await?
             } else {

@@ -85,6 +85,16 @@ impl PlanRequest {
     /// The plan of a seed in a sweep: its profile fills in the fields that the flags and the file leave
     /// unset.
     pub(super) fn drawn(&self, seed: u64) -> Result<Plan, PlanError> {
+        let program = self.program.iter().filter_map(|system| system.kind.program());
+        let settings: Vec<_> =
+            program.flat_map(|program| program.draw_settings(rashomon_core::Seed(seed))).collect();
+        if !settings.is_empty() {
+            // Drawn settings count as given by `--set`, so the plan records them.
+            let mut request = self.clone();
+            request.flags.settings.extend(settings);
+            request.program = named_program(&request.flags, self.file.as_ref().map(|(file, ..)| file))?;
+            return request.drawn(seed);
+        }
         let drawn = rashomon_run::sweep::draw_for(
             &self.plan(None, seed)?,
             self.faults.environment,

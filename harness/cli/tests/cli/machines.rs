@@ -43,9 +43,11 @@ fn a_program_gets_the_tun_fabric_if_doctor_says_that_it_works() {
 
 #[test]
 fn every_output_names_the_faults_that_were_not_possible() {
-    for command in
-        [TEST, &format!("{TEST} --nemesis all --seeds 1"), &TEST.replace("test", "explore --seed 0 --seeds 1")]
-    {
+    for command in [
+        TEST,
+        &format!("{TEST} --nemesis all --seeds 1"),
+        &TEST.replace("test", "explore --seed 0 --seeds 1"),
+    ] {
         let folder = system(NODE);
         let ended =
             run(&folder, &format!("{command} --fabric loopback --junit junit.xml --summary summary.md"));

@@ -18,4 +18,5 @@ mod operations;
 mod parsers;
 mod results;
 mod scripted;
+mod values;
 mod word_count;

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_adapters::ClientProtocol;
 use rashomon_adapters::fields::ProgramError;
-use rashomon_core::Value;
+use rashomon_adapters::{ClientProtocol, ValueSize};
 use rashomon_core::rpc::RequestExample;
+use rashomon_core::{Seed, Value};
 
 use super::file::commands::{CommandTemplate, CustomFault};
 use super::file::roles::Role;
@@ -62,6 +62,10 @@ pub struct Program {
     pub start_timeout: Duration,
     /// How long an operation of a client may take.
     pub timeout: Duration,
+    /// The sizes of values, with their place in the file. `None` if values are sent as numbers.
+    pub value_size: Option<(ValueSize, ProgramError)>,
+    /// The values from which each seed of a search draws a setting.
+    pub explored_settings: Vec<(String, Vec<String>)>,
     /// The workloads that the file defines.
     pub custom_workloads: Vec<CustomWorkload>,
     /// Default values for plan fields.
@@ -131,6 +135,16 @@ impl Program {
             .filter(|path| path.is_file())
             .chain(self.upgrade.iter().flat_map(|next| next.test_files()))
             .collect()
+    }
+
+    /// The settings that a seed of a search draws. Settings that were asked for are left out.
+    pub fn draw_settings(&self, seed: Seed) -> impl Iterator<Item = (String, String)> {
+        let open =
+            self.explored_settings.iter().filter(|(name, _)| !self.selection.settings.contains_key(name));
+        open.map(move |(name, values)| {
+            let position = seed.split("settings").split(name).0 % values.len() as u64;
+            (name.clone(), values[position as usize].clone())
+        })
     }
 
     /// Checks that the program is installed. Returns its version, if the file has a command that prints it.

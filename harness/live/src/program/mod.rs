@@ -57,6 +57,7 @@ pub use file::launch::BackendCapabilities;
 pub use file::workload::{CustomOperation, CustomWorkload, Domain};
 pub use file::{Folder, Selection};
 pub use line_protocol::LineProtocol;
+pub use rashomon_adapters::ValueSize;
 pub use rashomon_adapters::fields::ProgramError;
 pub use rashomon_adapters::{plain, secrets};
 pub use task::{Task, TaskError};

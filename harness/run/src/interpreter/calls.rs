@@ -30,6 +30,9 @@ impl Interpreter<'_> {
         if let Some(meter) = self.meter.as_mut().filter(|_| thread < self.pool.concurrency()) {
             meter.sent(process, op.time, self.clients.inner().is_write(&invocation));
         }
+        if let Some((size, _)) = self.plan.value_size() {
+            size.encode(&mut request.body);
+        }
         let call = Call {
             process,
             sequence,
@@ -68,8 +71,13 @@ impl Interpreter<'_> {
         }
     }
 
-    pub(super) fn complete(&mut self, process: u64, outcome: Outcome) -> Result<Completed, InterpreterError> {
+    pub(super) fn complete(
+        &mut self,
+        process: u64,
+        mut outcome: Outcome,
+    ) -> Result<Completed, InterpreterError> {
         let open = self.pool.end(process, &outcome);
+        let anomaly = if self.decode_values(&mut outcome) { "malformed-reply" } else { "damaged-value" };
         let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
         // A custom workload may forbid all further writes, so a refused write counts as a success in the
         // final check.
@@ -87,7 +95,7 @@ impl Interpreter<'_> {
             self.clients.update(open.thread, &op);
         }
         if let Some(reason) = &malformed {
-            self.report_reply(&open, &op, reason);
+            self.report_reply(anomaly, &open, &op, reason);
         }
         if self.plan.system.kind.is_black_box()
             && is_success
@@ -146,6 +154,18 @@ impl Interpreter<'_> {
             op,
             is_malformed: malformed.is_some(),
         })
+    }
+
+    /// Replaces the strings of `value-size` by their numbers. If one is damaged, makes the outcome malformed
+    /// and returns false.
+    fn decode_values(&self, outcome: &mut Outcome) -> bool {
+        if let (Outcome::Ok(node, reply), Some((size, _))) = (&mut *outcome, self.plan.value_size())
+            && let Err(damage) = size.decode(reply)
+        {
+            *outcome = Outcome::Malformed(*node, damage.to_string());
+            return false;
+        }
+        true
     }
 
     /// Turns the outcome of a call into a completion. For a malformed reply, also returns the reason.

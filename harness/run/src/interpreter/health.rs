@@ -202,20 +202,22 @@ impl Interpreter<'_> {
         self.report("replies", Failure::new(Class::MalformedReply, "invalid-output", &text));
     }
 
-    pub(super) fn report_reply(&mut self, open: &Open, op: &Op, reason: &str) {
+    pub(super) fn report_reply(&mut self, anomaly: &str, open: &Open, op: &Op, reason: &str) {
         let text = format!(
             "{} claimed that `{}` succeeded, but {reason}",
             op.node.as_deref().unwrap_or_default(),
             op.f
         );
-        let mut failure = Failure::new(Class::MalformedReply, "malformed-reply", &text);
+        let mut failure = Failure::new(Class::MalformedReply, anomaly, &text);
         failure.anomaly.evidence.insert(0, self.request_line(&open.invocation));
         self.report("replies", if open.is_recorded { failure.shown_by(op) } else { failure });
     }
 
     fn request_line(&self, invocation: &Invocation) -> String {
         let request = Value::Object(self.clients.inner().request(invocation).body);
-        rashomon_live::program::secrets::redact(&format!("request: {request}"))
+        let form =
+            if self.plan.value_size().is_some() { ", with values as strings (`value-size`)" } else { "" };
+        rashomon_live::program::secrets::redact(&format!("request: {request}{form}"))
     }
 
     /// The request and the error of an operation that did not succeed, and the last output at its node.

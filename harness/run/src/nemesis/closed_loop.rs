@@ -33,6 +33,8 @@ const RESERVE: Duration = Duration::from_secs(4);
 const MIXED_CYCLES: u32 = 3;
 /// How often a kind that has not taken effect gets another cycle.
 const RETRIES: usize = 2;
+/// Extra power failures of a single node. Each has about an even chance to show a lost last write.
+const EXTRA_POWER_FAILURES: usize = 3;
 
 /// The initial timeouts of a closed loop.
 #[derive(Clone, Copy, Debug)]
@@ -205,6 +207,9 @@ impl ClosedLoop {
         self.reached.failovers += u64::from(is_replaced.is_some() && !self.stalls.has_owners());
         self.wake = Some(now);
         let Some(step) = self.steps.front().cloned() else {
+            if cluster.nodes.len() == 1 && self.pending.last() == Some(&FaultKind::PowerOff) {
+                self.again.extend([FaultKind::PowerOff; EXTRA_POWER_FAILURES]);
+            }
             self.begin_cycle(now, rng);
             return Vec::new();
         };
@@ -278,8 +283,8 @@ impl ClosedLoop {
             .clamp(CALM * 2, CALM * 6)
     }
 
-    /// This percentage of the pace. Nothing happens while a single node is unavailable, except that timers expire.
-    /// So only its longest outages keep their length.
+    /// This percentage of the pace. Nothing happens while a single node is unavailable, except that timers
+    /// expire. So only its longest outages keep their length.
     fn linger(&self, percent: u32, cluster: &Cluster<'_>) -> Duration {
         let is_idle = cluster.nodes.len() == 1 && !self.unavailable().is_empty();
         self.pace() * if is_idle && percent < 125 { 10 + percent / 5 } else { percent } / 100

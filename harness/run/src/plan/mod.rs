@@ -13,6 +13,7 @@ mod machine;
 mod measure;
 mod programs;
 mod timetable;
+mod values;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,6 +43,7 @@ pub use kinds::{KindList, KindListError, parse_kinds};
 pub(crate) use kinds::{is_applicable, is_possible};
 pub use measure::Measure;
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
+pub(crate) use values::check_value_size;
 
 /// The default faults. A short run uses only the first of them.
 pub const DEFAULT_KINDS: [FaultKind; 4] =

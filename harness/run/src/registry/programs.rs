@@ -71,6 +71,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
     } else {
         Program::parse(&folder_of(path), &format!("{path}.toml"), &selection, &requests)
     }?;
+    crate::plan::check_value_size(&program)?;
     let program = Arc::new(program);
     let wrong = |reason: String| ProgramError { origin: file.to_owned(), line: None, reason };
     let name = program.name.as_str();
@@ -130,6 +131,16 @@ mod tests {
         for name in names().flat_map(with_variants) {
             let entry = read(&name, &BTreeMap::new()).unwrap_or_else(|error| panic!("{error}"));
             assert_eq!(entry.name, name.replace(':', "-"));
+            let program = entry.kind.program().unwrap();
+            for (setting, values) in &program.explored_settings {
+                for value in values {
+                    let choice = (setting.clone(), value.clone());
+                    let draws =
+                        |seed| program.draw_settings(rashomon_core::Seed(seed)).any(|drawn| drawn == choice);
+                    assert!((0..50).any(draws), "{name} never draws {choice:?}");
+                    read(&name, &[choice].into()).unwrap_or_else(|error| panic!("{name}: {error}"));
+                }
+            }
         }
     }
 

@@ -220,7 +220,7 @@ impl Subject {
         if plan.system.kind.is_program() {
             clients.test_storage();
         }
-        if let (Some(keys), Some(sizes)) = (clients.keys(), plan.keys) {
+        if let (Some(keys), Some(sizes)) = (clients.keys(), plan.key_sizes()) {
             keys.resize(sizes);
         }
         Subject {
@@ -301,6 +301,7 @@ fn execute(
     let finished = snapshot.unwrap_or_else(|| world.finish());
     let logs = world.logs();
     let held = is_held.then_some(world);
+    record.notes.extend(plan.unused_value_size());
     assertions::check(&logs, &mut record);
     notes::logs(logs, &mut record);
     let server_messages = record_end(finished, &roles, &folder, &mut record)?;

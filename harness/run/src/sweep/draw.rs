@@ -176,9 +176,13 @@ pub fn describe(plan: &Plan) -> String {
     if plan.time_limit != TIME_LIMIT && plan.nemesis.closed_loop().is_none() {
         let _ = write!(text, " for {:?}", plan.time_limit);
     }
-    let KeySizes { ops, length } = plan.keys.unwrap_or_default();
+    let KeySizes { ops, length } = plan.key_sizes().unwrap_or_default();
     text.extend(ops.map(|ops| format!(", {ops} ops on a key")));
     text.extend(length.map(|length| format!(", keys of {length} bytes")));
+    let explored = plan.system.kind.program().into_iter().flat_map(|program| &program.explored_settings);
+    text.extend(
+        explored.filter_map(|(name, _)| Some(format!(", {name}={}", plan.given.settings.get(name)?))),
+    );
     match &plan.nemesis {
         Nemesis::Random(random) if random.kinds.is_empty() => text.push_str("; no faults"),
         Nemesis::Random(Random {

@@ -178,7 +178,15 @@ impl Node {
     fn execute(&self, key: &str, value: Option<&str>) -> Reply {
         let mut log = self.log.lock().unwrap();
         let Some(value) = value else {
-            return (200, format!(r#"{{"value":{}}}"#, log.get(key).unwrap_or("null")));
+            let value = log.get(key).unwrap_or("null");
+            return (
+                200,
+                match self.behaviour {
+                    "plain-text" => value.to_owned(),
+                    "cuts-values" => format!("{value:.100}"),
+                    _ => format!(r#"{{"value":{value}}}"#),
+                },
+            );
         };
         log.put(key, value);
         (200, r#"{"done":true}"#.to_owned())

@@ -101,7 +101,10 @@ impl Folder {
         match self {
             Folder::Disk(_, files) if files.iter().any(|(known, _)| *known == file) => {
                 let table = Folder::Embedded(files.clone()).table(&file)?;
-                Ok(with_variant(table, variant)?.0)
+                let (mut table, _) = with_variant(table, variant)?;
+                // Drawn settings may not fit the tables, clients and workloads of another file.
+                table.take("explore");
+                Ok(table)
             }
             Folder::Disk(..) | Folder::Embedded(_) => self.parse(name),
         }

@@ -9,8 +9,8 @@ pub(super) mod workload;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_adapters::ClientProtocol;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
+use rashomon_adapters::{ClientProtocol, ValueSize};
 use rashomon_core::unknown;
 
 use super::definition::{PlanDefault, Program, WorkloadRequests};
@@ -21,7 +21,7 @@ use layers::Selected;
 pub use layers::{Folder, Selection};
 use workload::CustomWorkload;
 
-pub(super) const KEYS: [&str; 24] = [
+pub(super) const KEYS: [&str; 25] = [
     "name",
     "summary",
     "install",
@@ -38,6 +38,7 @@ pub(super) const KEYS: [&str; 24] = [
     "client",
     "base",
     "settings",
+    "explore",
     "variants",
     "defaults",
     "roles",
@@ -102,8 +103,10 @@ fn parse_variant(
         return Err(listed.error(format!("{name} needs `settle`: {meaning}")));
     }
     let client_field = file.need("client")?;
-    let (timeout, client, missing) =
-        read_client(client_field.table("[client]")?, &workloads, &custom, known)?;
+    let mut client_table = client_field.table("[client]")?;
+    let value_size = client_table
+        .read("value-size", |field| Ok(ValueSize::read(field)?.map(|size| (size, field.error("")))))?;
+    let (timeout, client, missing) = read_client(client_table, &workloads, &custom, known)?;
     for WorkloadRequests { name, requests, .. } in &workloads {
         let wrong = |reason| listed.as_ref().unwrap_or(&client_field).error(format!("`{name}`: {reason}"));
         requests.iter().try_for_each(|example| client.expresses(example)).map_err(wrong)?;
@@ -125,6 +128,8 @@ fn parse_variant(
         nodes: roles.iter().map(|role| role.count).sum(),
         workloads: workloads.iter().map(|workload| workload.name.to_owned()).collect(),
         custom_workloads: custom,
+        value_size: value_size.flatten(),
+        explored_settings: file.read("explore", read_explore)?.unwrap_or_default(),
         durable: file.read("durable", Field::flag)?.unwrap_or(true),
         isolation: file.read("isolation", Field::text)?.or(former_isolation),
         settle: settle.unwrap_or_default(),
@@ -175,6 +180,27 @@ fn plain_name(field: &Field, name: &str) -> Result<String, ProgramError> {
     Ok(name.to_owned())
 }
 
+/// Reads `[explore]`, and returns the values of each setting.
+fn read_explore(field: &Field) -> Result<Vec<(String, Vec<String>)>, ProgramError> {
+    // A variant may remove the table of a built-in base, which is not inherited.
+    if field.flag().is_ok_and(|flag| !flag) {
+        return Ok(Vec::new());
+    }
+    let mut table = field.table("[explore]")?;
+    let mut settings = Vec::new();
+    for setting in table.entries("settings")? {
+        if !table.scope.settings.contains_key(&setting.name) {
+            return Err(setting.error("it also needs a value in [settings], for runs outside a search"));
+        }
+        let values: Vec<String> = setting.list()?.iter().map(Field::word).collect::<Result<_, _>>()?;
+        if values.is_empty() {
+            return Err(setting.error("it is empty"));
+        }
+        settings.push((setting.name, values));
+    }
+    table.end(&["settings"]).map(|()| settings)
+}
+
 fn read_cluster(field: &Field) -> Result<(Vec<CommandTemplate>, Option<Duration>), ProgramError> {
     let mut table = field.table("[cluster]")?;
     let cluster = (
@@ -192,6 +218,9 @@ fn read_client(
     known: &[WorkloadRequests<'_>],
 ) -> Result<(Duration, ClientProtocol, Option<ProgramError>), ProgramError> {
     let nothing = table.error("[client] needs one table, such as [client.http] or [client.command]");
+    if let Some(field) = table.clone().rest().find(|field| field.name.starts_with("value")) {
+        return Err(field.unknown("field of [client]", &["value-size"]));
+    }
     let mut protocols = table.rest();
     let protocol = protocols.next().ok_or(nothing)?;
     if let Some(second) = protocols.next() {

@@ -1,0 +1,68 @@
+//! Which workloads use the `value-size` of a system file, and how their replies stay within bounds.
+
+use std::num::NonZeroU64;
+
+use rashomon_core::generator::{KeySizes, Keys};
+use rashomon_live::program::{Program, ProgramError, ValueSize};
+use rashomon_results::{Note, NoteKind};
+use rashomon_workloads::ValuesPerReply;
+
+use super::Plan;
+use crate::registry;
+
+fn values_per_reply(program: &Program, workload: &str) -> Option<ValuesPerReply> {
+    let is_custom = program.custom_workloads.iter().any(|custom| custom.name == workload);
+    registry::workload(workload)?.values_per_reply.filter(|_| !is_custom)
+}
+
+/// Refuses a `value-size` that no workload of the program can use, or that is too large for one.
+pub(crate) fn check_value_size(program: &Program) -> Result<(), ProgramError> {
+    let Some((size, place)) = &program.value_size else { return Ok(()) };
+    let refuse =
+        |reason: String| Err(ProgramError { reason: format!("`value-size`: {reason}"), ..place.clone() });
+    for name in &program.workloads {
+        if let Some(ValuesPerReply::Fixed(count) | ValuesPerReply::OfKeys(count)) =
+            values_per_reply(program, name)
+            && count > size.max_per_reply()
+        {
+            return refuse(format!("it is too large for `{name}`, whose replies can have {count} values"));
+        }
+    }
+    if program.workloads.iter().any(|name| values_per_reply(program, name).is_some()) {
+        return Ok(());
+    }
+    let all = registry::workloads();
+    let fitting: Vec<&str> =
+        all.iter().filter(|info| info.values_per_reply.is_some()).map(|info| info.name).collect();
+    refuse(format!(
+        "it does not apply to {}; it applies to {}",
+        program.workloads.join(", "),
+        fitting.join(", ")
+    ))
+}
+
+impl Plan {
+    /// The sizes of values, if the program has them and they apply to the workload.
+    pub(crate) fn value_size(&self) -> Option<(ValueSize, ValuesPerReply)> {
+        let program = self.system.kind.program()?;
+        Some((program.value_size.as_ref()?.0, values_per_reply(program, &self.workload)?))
+    }
+
+    /// A note if the program's `value-size` is only for its other workloads.
+    pub(crate) fn unused_value_size(&self) -> Option<Note> {
+        self.system.kind.program()?.value_size.as_ref().filter(|_| self.value_size().is_none())?;
+        let text = format!(
+            "`value-size` does not apply to the workload {}, so its values are numbers",
+            self.workload
+        );
+        Some(Note::new(NoteKind::NotReached, text))
+    }
+
+    /// The sizes of keys. A key that collects large values retires before a read of it is too long.
+    pub(crate) fn key_sizes(&self) -> Option<KeySizes> {
+        let Some((size, ValuesPerReply::OfKeys(keys))) = self.value_size() else { return self.keys };
+        let asked = self.keys.unwrap_or_default();
+        let ops = asked.ops.map_or(Keys::MAX_OPS, u64::from).min(size.max_per_reply() / keys);
+        Some(KeySizes { ops: NonZeroU64::new(ops), ..asked })
+    }
+}
