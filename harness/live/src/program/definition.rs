@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_adapters::fields::ProgramError;
-use rashomon_adapters::{ClientProtocol, ValueSize};
+use rashomon_adapters::{ClientProtocol, Template, ValueSize};
 use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Seed, Value};
 
@@ -78,6 +78,8 @@ pub struct Program {
     pub(super) folder: Folder,
     /// The names of the system file and of its bases.
     pub(super) system_files: Vec<String>,
+    /// All strings of the selected variant, which may name more files.
+    pub(super) strings: Vec<Template>,
     pub(super) path: Vec<PathBuf>,
     pub(super) settings: Vec<templates::Setting>,
     /// The node placeholders that requests use.
