@@ -16,6 +16,8 @@ use rashomon_core::{Kind, Rng};
 
 /// Number of recently written keys that are read after a crash.
 const RECENT: usize = 32;
+/// The same for writes with an unknown outcome. Such a write may be torn, or be visible and then lost.
+const INDETERMINATE: usize = 8;
 /// Maximum number of keys that wait for a read.
 const MAX_UNREAD: usize = 256;
 /// The first write-once key. If ordinary keys ever get this far, a key merely has both uses.
@@ -54,8 +56,10 @@ impl Access {
 pub(crate) struct OverwriteGuard {
     /// The open operation of each thread. Reads from before the last crash are left out.
     open: BTreeMap<usize, Access>,
-    /// The keys of the last writes that may have taken effect, the latest first.
+    /// The keys of the last acknowledged writes, the latest first.
     recent: VecDeque<u64>,
+    /// The same for unknown outcomes. An outage has many, which must not displace the acknowledged writes.
+    indeterminate: VecDeque<u64>,
     /// The keys that wait for a read, the latest write first.
     unread: VecDeque<u64>,
     /// The unread keys that the next reads use.
@@ -71,7 +75,7 @@ impl OverwriteGuard {
     /// The key to read instead of `drawn`.
     pub(crate) fn key_to_read(&mut self, drawn: String, keys: &Keys, rng: &mut Rng) -> String {
         // Reading a drawn key that waits lets its writes continue, even if crashes keep the queue long.
-        if self.is_unread(&drawn) {
+        if self.is_unread(&drawn) && rng.random_bool(0.5) {
             return drawn;
         }
         let other = self.due.pop_front().or_else(|| {
@@ -110,12 +114,13 @@ impl OverwriteGuard {
         let Some(Access { reads, writes }) = self.open.remove(&thread) else { return };
         for key in writes {
             let is_write_once = (FIRST_WRITE_ONCE..FIRST_WRITE_ONCE + self.created).contains(&key);
-            // The many new keys of an outage must not displace the last acknowledged writes.
-            if kind == Kind::Ok || kind == Kind::Info && !is_write_once {
-                move_to_front(&mut self.recent, key, RECENT);
-                if is_write_once && !self.kept.contains(&key) {
-                    self.kept.push(key);
-                }
+            match kind {
+                Kind::Ok => move_to_front(&mut self.recent, key, RECENT),
+                Kind::Info => move_to_front(&mut self.indeterminate, key, INDETERMINATE),
+                Kind::Invoke | Kind::Fail => {}
+            }
+            if kind == Kind::Ok && is_write_once && !self.kept.contains(&key) {
+                self.kept.push(key);
             }
         }
         if kind == Kind::Ok && reads.iter().any(|key| self.unread.contains(key)) {
@@ -130,7 +135,7 @@ impl OverwriteGuard {
     pub(crate) fn observe_crash(&mut self) {
         // The acknowledgement of an open write may already be on its way.
         let open = self.open.values().flat_map(|access| &access.writes);
-        for key in self.recent.iter().rev().chain(open.filter(|key| **key < FIRST_WRITE_ONCE)) {
+        for key in self.recent.iter().rev().chain(open).chain(self.indeterminate.iter().rev()) {
             move_to_front(&mut self.unread, *key, MAX_UNREAD);
         }
         self.open.values_mut().for_each(|access| access.reads.clear());
@@ -218,6 +223,19 @@ mod tests {
                 accesses.len() > 1 && accesses[0].1 && accesses[1..].iter().all(|(_, is_write)| !is_write)
             );
             assert!(format!("{:?}", workload.final_reads()).contains("100000"));
+        }
+    }
+
+    #[test]
+    fn a_new_key_with_an_unknown_outcome_is_read_after_each_crash() {
+        let (mut workload, mut rng) = start("read-write");
+        run(&mut *workload, 60, Kind::Ok, &mut rng);
+        workload.observe_crash();
+        let outage = run(&mut *workload, 10, Kind::Info, &mut rng);
+        let (key, _) = outage.into_iter().rfind(|(_, is_write)| *is_write).unwrap();
+        for _ in 0..2 {
+            workload.observe_crash();
+            assert!(run(&mut *workload, 30, Kind::Ok, &mut rng).contains(&(key.clone(), false)));
         }
     }
 
