@@ -20,4 +20,5 @@ mod parsers;
 mod portable;
 mod results;
 mod scripted;
+mod values;
 mod word_count;

@@ -33,6 +33,8 @@ const RESERVE: Duration = Duration::from_secs(4);
 const MIXED_CYCLES: u32 = 3;
 /// How often a kind that has not taken effect gets another cycle.
 const RETRIES: usize = 2;
+/// Extra power failures of a single node. Each has about an even chance to show a lost last write.
+const EXTRA_POWER_FAILURES: usize = 3;
 
 /// The initial timeouts of a closed loop.
 #[derive(Clone, Copy, Debug)]
@@ -208,6 +210,9 @@ impl ClosedLoop {
         }
         self.wake = Some(now);
         let Some(step) = self.steps.front().cloned() else {
+            if cluster.nodes.len() == 1 && self.pending.last() == Some(&FaultKind::PowerOff) {
+                self.again.extend([FaultKind::PowerOff; EXTRA_POWER_FAILURES]);
+            }
             self.begin_cycle(now, rng);
             return Vec::new();
         };
