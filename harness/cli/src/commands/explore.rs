@@ -30,7 +30,8 @@ struct Results {
     has_violation: bool,
     /// The error that ends the search: the harness has failed, or the system has never started.
     error: Option<(Exit, String)>,
-    failovers: u64,
+    /// `None` without a closed loop, which counts them.
+    failovers: Option<u64>,
     restarts: u64,
     /// The kinds of fault that have taken effect.
     kinds: Vec<FaultKind>,
@@ -142,8 +143,8 @@ impl Exploration<'_> {
                 &if kinds.is_empty() { "none took effect".to_owned() } else { kinds.join(", ") },
             );
             outln!(
-                "  reached {}, {}",
-                counted(failovers, "failover", "failovers"),
+                "  reached {}{}",
+                failovers.map(|count| counted(count, "failover", "failovers") + ", ").unwrap_or_default(),
                 counted(restarts, "restart", "restarts")
             );
             outln!("  report  {}", output.out.join("index.html").display());
@@ -181,7 +182,9 @@ impl Results {
         if let Some(error) = &outcome.failure {
             self.error = Some((Exit::Harness, error.to_string()));
         }
-        self.failovers += verdict.totals.failovers.unwrap_or(0);
+        if let Some(count) = verdict.totals.failovers {
+            *self.failovers.get_or_insert(0) += count;
+        }
         self.restarts += verdict.totals.restarts.unwrap_or(0);
         self.kinds
             .extend(verdict.coverage.iter().filter(|fault| fault.took_effect > 0).map(|fault| fault.kind));

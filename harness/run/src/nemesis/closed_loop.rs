@@ -292,6 +292,7 @@ impl ClosedLoop {
     fn rest(&self, cluster: &Cluster<'_>) -> Duration {
         match self.down_since {
             Some(down) if cluster.nodes.len() == 1 => (self.since.since(down) * 2).clamp(CALM, MAX_REST),
+            _ if self.stalls.has_idle_shard() => self.pace() * 2,
             // A new leader may not have shown itself yet.
             _ if self.hit_leader.is_some() => CALM * 3,
             _ => CALM,
@@ -319,7 +320,7 @@ impl ClosedLoop {
         let only_leader = cluster.leader.filter(|_| owners.len() <= 1);
         let cluster =
             Cluster { source: self.source, leader: leader.or(owners.first().copied()), ..cluster.clone() };
-        if kind.is_outage() || kind.ends_process() {
+        if kind.is_outage() || kind.ends_process() && !kind.is_disk_error() {
             self.down_since.get_or_insert(self.since);
         }
         // A minority of the nodes may have most owners, or all copies of a shard.
