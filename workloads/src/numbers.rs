@@ -17,14 +17,30 @@ pub(crate) struct Numbers {
 }
 
 impl Numbers {
-    /// The smallest unused number that has at least the drawn length.
+    /// The next number.
     pub(crate) fn draw(&mut self, rng: &mut Rng) -> i64 {
-        let first = |zeros: usize| 10_i64.pow(zeros as u32);
-        let shortest = if self.has_mixed_lengths { rng.random_range(0..MAX_DIGITS) } else { 0 };
-        let has_room = |zeros: &usize| self.used[*zeros] < 9 * first(*zeros);
-        let zeros = (shortest..MAX_DIGITS).find(has_room).unwrap_or(MAX_DIGITS - 1);
+        self.take(if self.has_mixed_lengths { rng.random_range(0..MAX_DIGITS) } else { 0 })
+    }
+
+    /// The number that replaces `old`. With mixed lengths it is usually one digit shorter, until no shorter
+    /// number is left. Then it has the full length again.
+    pub(crate) fn draw_after(&mut self, old: Option<i64>, rng: &mut Rng) -> i64 {
+        if !self.has_mixed_lengths || rng.random_ratio(1, 5) {
+            return self.draw(rng);
+        }
+        let shorter = old.and_then(|old| (old.checked_ilog10()? as usize).checked_sub(1));
+        self.take(shorter.filter(|zeros| self.has_room(*zeros)).unwrap_or(MAX_DIGITS - 1))
+    }
+
+    /// The smallest unused number from 10 to the power of `zeros` on.
+    fn take(&mut self, zeros: usize) -> i64 {
+        let zeros = (zeros..MAX_DIGITS).find(|zeros| self.has_room(*zeros)).unwrap_or(MAX_DIGITS - 1);
         self.used[zeros] += 1;
-        first(zeros) + self.used[zeros] - 1
+        10_i64.pow(zeros as u32) + self.used[zeros] - 1
+    }
+
+    fn has_room(&self, zeros: usize) -> bool {
+        self.used.get(zeros).is_some_and(|used| *used < 9 * 10_i64.pow(zeros as u32))
     }
 }
 
@@ -39,7 +55,7 @@ mod tests {
     #[test]
     fn by_default_numbers_count_up_and_use_no_randomness() {
         let (mut numbers, mut rng) = (Numbers::default(), Seed(1).rng());
-        assert!((1..2000).all(|expected| numbers.draw(&mut rng) == expected));
+        assert!((1..2000).all(|expected| numbers.draw_after(Some(50), &mut rng) == expected));
         assert_eq!(rng, Seed(1).rng());
     }
 
@@ -47,8 +63,9 @@ mod tests {
     fn mixed_numbers_are_unique_fit_32_bits_and_often_get_shorter() {
         let (mut numbers, mut rng) =
             (Numbers { has_mixed_lengths: true, ..Numbers::default() }, Seed(1).rng());
-        let drawn: Vec<i32> = (0..30_000).map(|_| numbers.draw(&mut rng).try_into().unwrap()).collect();
+        let all = std::iter::successors(Some(0), |old| Some(numbers.draw_after(Some(*old), &mut rng)));
+        let drawn: Vec<i32> = all.take(30_000).map(|number| number.try_into().unwrap()).collect();
         assert_eq!(drawn.iter().collect::<BTreeSet<_>>().len(), drawn.len());
-        assert!(drawn[29_000..].windows(2).filter(|pair| pair[1].ilog10() < pair[0].ilog10()).count() > 250);
+        assert!(drawn[29_000..].windows(2).filter(|pair| pair[1].ilog10() < pair[0].ilog10()).count() > 600);
     }
 }

@@ -133,14 +133,15 @@ impl Generator<Invocation> for Register {
                 (key, may_cas) = (new, false);
             }
         }
+        let old = self.seen.get(&key).and_then(Value::as_i64);
         let invocation = match choice {
             0..5 => Invocation::new("read", key, Value::Null),
             8.. if may_cas => {
                 let from = self.seen.get(&key).cloned().unwrap_or_default();
-                let to = self.numbers.draw(context.rng).into();
+                let to = self.numbers.draw_after(old, context.rng).into();
                 Invocation::new("cas", key, vec![from, to])
             }
-            _ => Invocation::new("write", key, self.numbers.draw(context.rng)),
+            _ => Invocation::new("write", key, self.numbers.draw_after(old, context.rng)),
         };
         Next::Do(context.thread(), invocation)
     }
