@@ -1,7 +1,7 @@
 //! The messages between the harness and the server.
 //!
-//! The server's standard input is a socket with lines of JSON in both directions. The first line has the rules.
-//! Its standard output is a socket on which it receives the FUSE device of each mount.
+//! The server's standard input is a socket with lines of JSON in both directions. The first line has the
+//! rules. Its standard output is a socket on which it receives the FUSE device of each mount.
 
 use std::io::{self, IoSlice, IoSliceMut, Write};
 use std::mem::MaybeUninit;

@@ -7,6 +7,7 @@ use rashomon_disk::Crash;
 use tokio::sync::mpsc::error::TrySendError;
 
 use super::{LiveWorld, doing};
+use crate::logging::OrLog;
 use crate::notice::Notice;
 use crate::program::disk::{Disk, DiskKind, FileSystem, own_mounts};
 
@@ -37,8 +38,8 @@ impl LiveWorld {
         self.config.seed.split("power-off").split_number(node.0.into()).split_number(incarnation.into())
     }
 
-    /// Begins a power failure on ext4, before the node is killed. The program is stopped first, so that it cannot
-    /// react to the errors of its disk.
+    /// Begins a power failure on ext4, before the node is killed. The program is stopped first, so that it
+    /// cannot react to the errors of its disk.
     pub(super) fn shut_down_ext4(&mut self, node: NodeId) -> Result<(), WorldError> {
         let seed = self.loss_seed(node);
         let state = self.state_mut(node);
@@ -64,7 +65,8 @@ impl LiveWorld {
             Some(control) => control.killed().map(Some),
             None => Ok(state.storage.has_disk().then(Crash::default)),
         };
-        crash.map_err(doing(format!("crashing the disk of {node}")))
+        let crash = crash.map_err(doing(format!("crashing the disk of {node}")))?;
+        Ok(crash.inspect(|crash| self.record_crash(node, power_fails, crash).or_log("recording a crash")))
     }
 
     /// Returns an error if a disk has failed a request that a real disk would have served. Then the run says
