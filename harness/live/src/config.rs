@@ -22,6 +22,8 @@ pub struct Config {
     pub program: Option<Arc<Program>>,
     /// The kind of disk that each program gets; `None` for a plain folder, whose power cannot fail.
     pub disk: Option<DiskKind>,
+    /// Whether the files on such a disk are copied after each crash. That delays the restart.
+    pub copies_crashes: bool,
     /// How many nodes; at most 100.
     pub nodes: u16,
     /// The seed for all random choices of the world.
@@ -69,6 +71,7 @@ impl Config {
             parse_probe,
             program: None,
             disk: None,
+            copies_crashes: false,
             nodes,
             seed,
             run,

@@ -5,8 +5,8 @@
 //! Writes to files that were opened with `O_SYNC` or `O_DSYNC`, and syncs through `io_uring`, are not
 //! delayed.
 //!
-//! The same seccomp filter reports when the program calls `exec` or reads a wrong clock. It also passes to a FUSE
-//! disk the calls that the kernel does not send there.
+//! The same seccomp filter reports when the program calls `exec` or reads a wrong clock. It also passes to a
+//! FUSE disk the calls that the kernel does not send there.
 
 use std::collections::BTreeMap;
 use std::io;

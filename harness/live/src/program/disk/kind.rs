@@ -33,8 +33,8 @@ impl DiskKind {
         [DiskKind::Default, DiskKind::Ext4].into_iter().find(|kind| kind.check().is_ok()).unwrap_or_default()
     }
 
-    /// Checks that such disks work after [`DiskKind::acquire`]. Without privileges, the first call must be made
-    /// while this process has a single thread.
+    /// Checks that such disks work after [`DiskKind::acquire`]. Without privileges, the first call must be
+    /// made while this process has a single thread.
     pub fn check(self) -> Result<(), Unsupported> {
         if self == DiskKind::Ext4 { Ext4::check().map_err(Unsupported::Disks) } else { check_fuse() }
     }
