@@ -38,6 +38,7 @@ mod timers;
 
 pub mod switch;
 
+mod crash_point;
 mod fault;
 
 pub mod generator;
@@ -59,6 +60,7 @@ pub use serde_json::{Map, Value};
 pub use assertion::{Assertion, AssertionKind, AssertionStatus};
 pub use client::{Fallback, Outcome};
 pub use clock::{MonotonicClock, Skew, SkewError, TRUE_RATE, WallClock};
+pub use crash_point::{Breakpoint, CrashPoint, NodePhase};
 pub use erased::AnySystem;
 pub use errors::{ErrorCount, ErrorTally};
 pub use exit::ProcessExit;

@@ -1,13 +1,14 @@
 //! Where a run happens: real processes, or virtual time.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use thiserror::Error;
 
 use crate::client::{Fallback, Outcome, Policy};
 use crate::rpc::Body;
-use crate::{AnyProbe, Disruption, FaultId, Impact, Link, NodeId, ProcessExit, Time};
+use crate::{AnyProbe, Breakpoint, CrashPoint, Disruption, FaultId, Impact, Link, NodeId, ProcessExit, Time};
 
 /// A request that a client process makes.
 #[derive(Clone, Debug)]
@@ -95,6 +96,14 @@ pub enum Event {
         node: NodeId,
         /// The details of the sync.
         sync: SyncBegins,
+    },
+    /// A node has reached a [`Breakpoint`]. Its disk holds the operation until the node is killed, or the
+    /// breakpoints are replaced.
+    CrashPoint {
+        /// The node.
+        node: NodeId,
+        /// The class of the operation.
+        point: Box<CrashPoint>,
     },
     /// A program has violated one of its assertions. The world has the evidence when its nodes have ended.
     Assertion {
@@ -215,6 +224,26 @@ pub trait World {
     /// to start from a damaged file that cannot be restored.
     fn revive(&mut self, _node: NodeId) -> bool {
         true
+    }
+
+    /// Replaces the breakpoints, and lets held operations continue. They also apply to later processes.
+    fn set_breakpoints(&mut self, _breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
+        Ok(())
+    }
+
+    /// The crash points that any node has passed so far.
+    fn crash_points(&mut self) -> Result<Vec<CrashPoint>, WorldError> {
+        Ok(Vec::new())
+    }
+
+    /// Ends all programs, deletes their data, and begins their first start again.
+    fn repeat_first_start(&mut self) -> Result<(), WorldError> {
+        Ok(())
+    }
+
+    /// Runs the `setup` commands of a program, in a world that was started without them.
+    fn set_up(&mut self, _interrupted: &AtomicBool) -> Result<(), WorldError> {
+        Ok(())
     }
 
     /// Sets how long a program may take to get ready after a restart.

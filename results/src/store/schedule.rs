@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::BufRead;
 use std::path::Path;
 
-use rashomon_core::{Disruption, Fault, FaultId, Impact, NodeId, Time};
+use rashomon_core::{CrashPoint, Disruption, Fault, FaultId, Impact, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::StoreError;
@@ -51,6 +51,9 @@ pub struct ScheduleEntry {
     /// The leader at the time of an intent, if it is known and runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<NodeId>,
+    /// The crash point at which an intent has stopped a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<CrashPoint>,
     /// The impact of the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impact: Option<Impact>,
@@ -69,6 +72,7 @@ impl ScheduleEntry {
             fault: None,
             disruption: None,
             leader: None,
+            point: None,
             impact: None,
             note: None,
         }

@@ -14,6 +14,8 @@ pub enum Counter {
     Messages,
     /// Dead, paused or slow processes that had pending requests or messages.
     Processes,
+    /// Crashes that interrupted a file operation at a crash point.
+    CrashPoints,
     /// Unsynced bytes that were lost.
     LostBytes,
     /// Fsyncs that were delayed.
@@ -42,6 +44,7 @@ impl Counter {
             Counter::Processes => {
                 ("unavailable process had pending requests", "unavailable processes had pending requests")
             }
+            Counter::CrashPoints => ("at a crash point", "at crash points"),
             Counter::LostBytes => ("byte lost from a log", "bytes lost from logs"),
             Counter::SlowSyncs => ("slow fsync", "slow fsyncs"),
             Counter::Clocks => ("wrong clock", "wrong clocks"),

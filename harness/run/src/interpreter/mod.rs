@@ -429,6 +429,7 @@ impl<'a> Interpreter<'a> {
             }
             WorldEvent::Probe { at, node, probe } => self.observe_probe(at, node, &probe),
             WorldEvent::Sync { node, sync } => self.faults.observe_sync(self.world.now(), node, sync),
+            WorldEvent::CrashPoint { .. } => {}
             WorldEvent::Crash { node, report } => self.report_crash(node, &report),
             WorldEvent::NotReady { node, report } => self.report_late_start(node, &report),
             WorldEvent::LostControl { node } => self.report_lost_control(node),

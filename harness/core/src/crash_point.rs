@@ -1,0 +1,74 @@
+//! Crash points: the moments between two file operations of a program.
+//!
+//! A flaw of crash consistency often has a window of microseconds, which a crash at a random time misses. So
+//! the disk holds an operation before it takes effect, and an ordinary `kill` or `power-off` follows.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::NodeId;
+
+/// A part of the life of a program's process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodePhase {
+    /// From a start with a new data folder until the node is ready.
+    FirstStart,
+    /// From any later start until the node is ready.
+    Recovery,
+    /// The node is ready.
+    #[default]
+    Serving,
+}
+
+/// A class of file operations.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CrashPoint {
+    /// The operation and its file, with digits folded, such as `rename snapshot.new`.
+    pub operation: String,
+    /// Up to two operations that come right before it, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<String>,
+    /// The phase of the node.
+    #[serde(default, skip_serializing_if = "crate::fault::is_default")]
+    pub during: NodePhase,
+}
+
+impl CrashPoint {
+    /// Whether an operation of the class `seen` is at this point, which may name fewer earlier operations.
+    pub fn matches(&self, seen: &CrashPoint) -> bool {
+        self.during == seen.during && self.operation == seen.operation && seen.after.ends_with(&self.after)
+    }
+}
+
+impl fmt::Display for CrashPoint {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "`{}`", self.operation)?;
+        if !self.after.is_empty() {
+            write!(formatter, " (after `{}`)", self.after.join("`, `"))?;
+        }
+        formatter.write_str(match self.during {
+            NodePhase::FirstStart => " during the first start",
+            NodePhase::Recovery => " during recovery",
+            NodePhase::Serving => "",
+        })
+    }
+}
+
+/// A request to stop each of some nodes at the first of some crash points.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Breakpoint {
+    /// The nodes.
+    pub nodes: Vec<NodeId>,
+    /// The points.
+    pub points: Vec<CrashPoint>,
+}
+
+impl Breakpoint {
+    /// Whether it stops this node at an operation of the class `seen`.
+    pub fn matches(&self, node: NodeId, seen: &CrashPoint) -> bool {
+        self.nodes.contains(&node) && self.points.iter().any(|point| point.matches(seen))
+    }
+}
