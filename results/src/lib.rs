@@ -14,6 +14,7 @@ pub mod verdict;
 mod anomalies;
 pub mod assertions;
 pub mod comparison;
+mod crash_points;
 mod describe;
 pub mod disruption;
 mod faults;
@@ -27,6 +28,7 @@ pub mod markdown;
 pub mod report;
 pub mod terminal;
 
+pub use crash_points::{CrashCoverage, Tries};
 pub use describe::counted;
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{

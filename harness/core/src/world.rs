@@ -236,7 +236,8 @@ pub trait World {
         Ok(Vec::new())
     }
 
-    /// Ends all programs, deletes their data, and begins their first start again.
+    /// Ends all programs, deletes their data, and repeats their first start until all are ready or one
+    /// reaches a breakpoint.
     fn repeat_first_start(&mut self) -> Result<(), WorldError> {
         Ok(())
     }

@@ -23,6 +23,10 @@ pub struct Config {
     /// Whether each program gets a disk of its own, which can be full and whose power can fail. Requires
     /// root.
     pub own_disks: bool,
+    /// Whether crashes may wait for crash points.
+    pub crash_points: bool,
+    /// Whether the caller runs `setup` itself, with [`World::set_up`](rashomon_core::World::set_up).
+    pub defers_setup: bool,
     /// How many nodes; at most 100.
     pub nodes: u16,
     /// The seed for all random choices of the world.
@@ -74,6 +78,8 @@ impl Config {
             seed,
             run,
             dir,
+            crash_points: false,
+            defers_setup: false,
             bugs: Vec::new(),
             options: Map::new(),
             policy: Policy::default(),

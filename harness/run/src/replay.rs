@@ -6,10 +6,10 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::{FaultId, Value};
+use rashomon_core::{FaultId, Time, Value};
 use rashomon_results::{RunFolder, ScheduleEntry, ScheduleEvent};
 
-use crate::plan::{self, Nemesis, PlanError, PlanFile, RecordedFault};
+use crate::plan::{self, Nemesis, PlanError, PlanFile, RecordedFault, is_first_start};
 
 /// The plan of a run, with the faults that were injected instead of those that were planned.
 ///
@@ -32,7 +32,8 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     let totals = folder.verdict().ok().flatten().map(|verdict| verdict.totals);
     if let (Some(totals), Some(_)) = (totals, file.nemesis.as_ref().and_then(Nemesis::closed_loop)) {
         // A closed loop ends before its limit.
-        let tested = Duration::from_nanos(totals.tested.0) + Duration::from_secs(1);
+        let tested = totals.tested.since(Time::ZERO).saturating_sub(waited(&schedule.entries, Time::MAX))
+            + Duration::from_secs(1);
         file.time_limit = file.time_limit.min(Some(tested));
     }
     let start = totals
@@ -59,11 +60,19 @@ fn first_event(history: &Path) -> Option<Duration> {
         .map(Duration::from_nanos)
 }
 
-/// The faults that a schedule records as injected.
+/// How long crashes have waited for their points until this time.
+pub(crate) fn waited(entries: &[ScheduleEntry], until: Time) -> Duration {
+    let waits = entries.iter().filter(|entry| entry.time <= until).filter_map(|entry| entry.waited);
+    waits.map(|wait| wait.since(Time::ZERO)).sum()
+}
+
+/// The faults that a schedule records as injected. Their times leave out the waits for crash points.
 pub(crate) fn recorded(entries: &[ScheduleEntry]) -> Vec<RecordedFault> {
     let mut faults: BTreeMap<FaultId, (Option<RecordedFault>, bool)> = BTreeMap::new();
+    let mut waited = Time::ZERO;
     for entry in entries {
-        let at = Duration::from_nanos(entry.time.0);
+        waited = waited + entry.waited.unwrap_or_default().since(Time::ZERO);
+        let at = if is_first_start(entry.point.as_ref()) { Duration::ZERO } else { entry.time.since(waited) };
         match entry.event {
             ScheduleEvent::Intent => {
                 let fault = entry.fault.clone().zip(entry.disruption.clone());
@@ -71,6 +80,7 @@ pub(crate) fn recorded(entries: &[ScheduleEntry]) -> Vec<RecordedFault> {
                     id: Some(entry.id.0),
                     at,
                     until: None,
+                    point: entry.point.clone(),
                     fault,
                     disruption,
                 });

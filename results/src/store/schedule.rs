@@ -54,6 +54,9 @@ pub struct ScheduleEntry {
     /// The crash point at which an intent has stopped a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<CrashPoint>,
+    /// How long the fault waited for that point after the previous entry, in nanoseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waited: Option<Time>,
     /// The impact of the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impact: Option<Impact>,
@@ -73,6 +76,7 @@ impl ScheduleEntry {
             disruption: None,
             leader: None,
             point: None,
+            waited: None,
             impact: None,
             note: None,
         }

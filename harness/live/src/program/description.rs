@@ -57,6 +57,25 @@ impl Program {
         }
     }
 
+    /// Whether a role has the key `after`.
+    pub fn has_start_order(&self) -> bool {
+        self.roles.iter().any(|role| !role.after.is_empty())
+    }
+
+    /// Why a correct program with this file might not survive a crash in its first start, if there is a reason.
+    pub fn first_start_obstacle(&self, nodes: u16) -> Option<&'static str> {
+        self.roles.iter().find_map(|role| match role.process() {
+            None => Some("the first start of existing hosts cannot be repeated"),
+            Some(process) if process.first_command.is_some() || process.restart_command.is_some() => Some(
+                "with `first-command` or `restart-command`, no command is known to continue a first start",
+            ),
+            Some(process) if nodes > 1 && !process.init.is_empty() => {
+                Some("in a cluster, `init` may need the node that crashes")
+            }
+            Some(_) => None,
+        })
+    }
+
     /// Whether a role or a fault has the key `user`.
     pub fn has_user(&self) -> bool {
         self.roles.iter().any(|role| role.user().is_some())

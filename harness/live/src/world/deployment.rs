@@ -47,15 +47,16 @@ impl LiveWorld {
 
     /// Starts the nodes that have not run yet, and whose roles wait for no other role.
     pub(super) fn launch_unblocked(&mut self) -> Result<(), WorldError> {
-        for node in self.nodes.clone() {
+        for node in self.unstarted.clone() {
             let after = self.context(node).map_or(&[][..], |context| &context.role().after);
             let blocks = |state: &NodeState| {
                 !state.startup.is_ready()
                     && self.context(state.node).is_some_and(|context| after.contains(&context.position().0))
             };
-            if self.states[&node].startup.incarnation() > 0 || self.states.values().any(blocks) {
+            if self.states.values().any(blocks) {
                 continue;
             }
+            self.unstarted.retain(|other| *other != node);
             self.launch(node)?;
         }
         Ok(())
@@ -161,7 +162,7 @@ impl LiveWorld {
     }
 
     /// Runs `setup` on the machine of the clients, with the placeholders of the first node that serves them.
-    pub(super) fn set_up(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
+    pub(super) fn run_setup(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
         let contexts = || self.nodes.iter().filter_map(|node| self.context(*node));
         let Some(context) =
             contexts().find(|context| context.role().clients && !context.program.setup.is_empty())

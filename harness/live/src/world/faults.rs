@@ -38,7 +38,9 @@ impl FaultActions for LiveWorld {
         if power_fails && self.config.program.is_some() {
             // A machine without power does not close its connections. Killing a process would close them, so
             // cut the links first.
-            let ends = || self.nodes.iter().copied().chain([NodeId::CLIENTS]).filter(|end| *end != node);
+            // With crash points, clients notice the failure at once. Their timeouts would slow the search.
+            let clients = (!self.config.crash_points).then_some(NodeId::CLIENTS);
+            let ends = || self.nodes.iter().copied().chain(clients).filter(|end| *end != node);
             let to = ends().map(|from| Link { from, to: node });
             let links: Vec<Link> = ends().map(|to| Link { from: node, to }).chain(to).collect();
             self.fabric.install(without_power(node), &links, LinkRule { cut: true, ..LinkRule::default() });

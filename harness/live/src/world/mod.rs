@@ -1,6 +1,7 @@
 //! The cluster of real processes, on the side of the harness.
 
 mod backend;
+mod crash_points;
 mod faults;
 mod node;
 mod processes;
@@ -22,8 +23,8 @@ use std::time::Duration;
 use rashomon_adapters::LastSeen;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
-    Call, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Link, MembershipChange, NodeId, Rng,
-    Seed, Time, World, WorldError,
+    Breakpoint, Call, CrashPoint, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Link,
+    MembershipChange, NodeId, Rng, Seed, Time, World, WorldError,
 };
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
@@ -79,6 +80,8 @@ pub struct LiveWorld {
     notices_sender: Notices,
     /// Nodes with a process that has exited.
     exited: Vec<NodeId>,
+    /// The nodes whose first start has not begun.
+    unstarted: Vec<NodeId>,
     /// Runs the clients.
     runtime: Runtime,
     clients: ClientPool,
@@ -154,7 +157,9 @@ impl LiveWorld {
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
         world.await_ready(interrupted)?;
-        world.set_up(interrupted)?;
+        if !world.config.defers_setup {
+            world.run_setup(interrupted)?;
+        }
         Ok(world)
     }
 
@@ -234,6 +239,7 @@ impl LiveWorld {
             power_failures: config.seed.split("power-off").rng(),
             events: VecDeque::new(),
             exited: Vec::new(),
+            unstarted: nodes.clone(),
             threads: Vec::new(),
             faults: FaultRecord::default(),
             next_order: 1,
@@ -440,6 +446,22 @@ impl World for LiveWorld {
         true
     }
 
+    fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
+        self.arm_disks(breakpoints)
+    }
+
+    fn crash_points(&mut self) -> Result<Vec<CrashPoint>, WorldError> {
+        self.seen_points()
+    }
+
+    fn repeat_first_start(&mut self) -> Result<(), WorldError> {
+        self.start_from_empty_folders()
+    }
+
+    fn set_up(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
+        self.run_setup(interrupted)
+    }
+
     fn set_recovery_timeout(&mut self, timeout: Duration) {
         if self.config.program.is_some() {
             self.restart_timeout = timeout;
@@ -490,6 +512,7 @@ impl World for LiveWorld {
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
             }
+            self.continue_first_start();
             self.pump(until);
             if self.events.is_empty() && self.clock.now() >= until {
                 return None;

@@ -83,7 +83,11 @@ impl Interpreter<'_> {
 
     /// Reports the steps of the plan that never fired.
     pub(super) fn report_unfired_steps(&mut self) {
-        for step in self.faults.scheduler.unfired(self.plan.time_limit, |on| self.events.describe(on)) {
+        for step in self.faults.scheduler.unfired(
+            self.plan.time_limit,
+            |on| self.events.describe(on),
+            |point| self.seen_instead_of(point),
+        ) {
             self.problem(Cause::Vacuous, &format!("vacuous: {step}"));
         }
     }

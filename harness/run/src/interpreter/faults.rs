@@ -7,12 +7,14 @@ use rashomon_core::{
     AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, Impact, Kind, Link, NodeId, Op,
     Outcome, Process, Roles, Skew, SyncBegins, Time, Value, World,
 };
-use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, disruption};
+use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption};
 
+use super::breakpoints::Breakpoints;
 use super::membership::Membership;
 use super::{InterpreterError, Record, Sink};
 use crate::System;
 use crate::nemesis::{FaultCommand, FaultScheduler};
+use crate::plan::{is_first_start, takes_point};
 use crate::progress::{Event, Observer};
 use crate::verdict::InjectedFault;
 
@@ -34,7 +36,10 @@ pub struct Faults {
     all: BTreeSet<NodeId>,
     /// See [`SystemInfo::leads`](rashomon_core::SystemInfo::leads).
     leads: Option<fn(&AnyProbe) -> Option<u64>>,
-    roles: Roles,
+    pub(super) roles: Roles,
+    pub(super) breakpoints: Breakpoints,
+    /// The active faults that began at a crash point.
+    at_points: BTreeSet<FaultId>,
     /// The highest term that each node reported to lead.
     leaders: BTreeMap<NodeId, u64>,
     /// Every term that had a leader.
@@ -69,6 +74,8 @@ impl Faults {
             nodes,
             leads: system.leads,
             roles,
+            breakpoints: Breakpoints::default(),
+            at_points: BTreeSet::new(),
             leaders: BTreeMap::new(),
             terms: BTreeSet::new(),
             active: BTreeMap::new(),
@@ -136,6 +143,31 @@ impl Faults {
             _ => {}
         }
         record.faults.push(fault);
+    }
+
+    /// Treats the cluster as if it had never had a fault.
+    pub(super) fn forget_disturbance(&mut self) {
+        (self.changed, self.disturbed) = (Time::ZERO, None);
+    }
+
+    /// The kind of an active fault.
+    pub(super) fn kind(&self, id: FaultId) -> Option<rashomon_core::FaultKind> {
+        self.active.get(&id).map(Disruption::kind)
+    }
+
+    /// Completes the intent of a crash whose node waits at a crash point, and counts the crash.
+    fn record_point(&mut self, entry: &mut ScheduleEntry, disruption: &Disruption, record: &mut Record) {
+        let (kind, reached) = (disruption.kind(), &mut self.breakpoints.reached);
+        let reached = reached.take_if(|(node, _)| takes_point(kind) && disruption.nodes().contains(node));
+        let Some((_, point)) = reached else { return };
+        self.at_points.insert(entry.id);
+        record.crash_points.record(&point, Tries::crash(kind));
+        if let Some(search) = self.scheduler.crash_search() {
+            search.known.record(&point, Tries::crash(kind));
+        }
+        entry.waited =
+            (!is_first_start(Some(&point))).then(|| entry.time.since(self.breakpoints.since).into());
+        entry.point = Some(point);
     }
 
     /// Whether the nemesis has not begun, or has ended.
@@ -336,8 +368,10 @@ impl Faults {
                 entry.fault = Some(fault);
                 entry.disruption = Some(disruption.clone());
                 entry.leader = self.leader(&self.nodes).filter(|leader| world.running().contains(leader));
+                self.record_point(&mut entry, &disruption, record);
                 sink.schedule(&entry)?;
-                let description = disruption::resolved(&disruption, &self.all);
+                let mut description = disruption::resolved(&disruption, &self.all);
+                description.extend(entry.point.iter().map(|point| format!(" at {point}")));
                 let begun = op(world.now(), "start", &disruption, &description);
                 // Active from the first attempt: an injection that fails half-way is healed as well.
                 self.active.insert(id, disruption.clone());
@@ -370,6 +404,10 @@ impl Faults {
                 let description = disruption::resolved(&disruption, &self.all);
                 let begun = op(world.now(), "stop", &disruption, &description);
                 let mut impact = world.heal(id)?;
+                if self.at_points.remove(&id) {
+                    impact.counts.add(Counter::CrashPoints, 1);
+                    impact.took_effect = true;
+                }
                 if let Some(fault) = record.faults.iter_mut().rfind(|fault| fault.id == id) {
                     fault.until = world.now();
                 }

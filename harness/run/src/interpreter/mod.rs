@@ -7,6 +7,7 @@
 //! A run is: start (`warm_up.rs`), the workload under faults, and then healing, scenarios and final reads
 //! (`ending.rs`).
 
+mod first_start;
 mod warm_up;
 
 mod calls;
@@ -15,6 +16,7 @@ mod router;
 mod invariants;
 mod events;
 mod faults;
+mod breakpoints;
 mod leader;
 mod membership;
 mod observation;
@@ -110,6 +112,8 @@ pub struct Interpreter<'a> {
     is_exhausted: bool,
     /// When the last operation succeeded, while the workload runs under the plan's faults.
     last_ok: Option<Time>,
+    /// When the latest first start began.
+    first_start: Time,
     /// Measures whether the machine is starved, in real time.
     monitor: Option<Monitor>,
     /// Observes requests and faults, while the run is measured.
@@ -164,6 +168,7 @@ impl<'a> Interpreter<'a> {
             is_recording: true,
             is_exhausted: false,
             last_ok: None,
+            first_start: Time::ZERO,
             monitor: None,
             meter: None,
             scenario: ScenarioState::default(),
@@ -207,6 +212,7 @@ impl<'a> Interpreter<'a> {
         if self.record.totals.tested > Time::ZERO {
             self.report_observations();
         }
+        self.report_crash_points();
         self.end_recovery_watch();
         self.record.totals.leader_changes = self.faults.leader_changes();
         (self.record, failure)
@@ -219,6 +225,7 @@ impl<'a> Interpreter<'a> {
         if let Err(halt) = self.warm_up().and_then(|()| self.run_workload()) {
             self.halted(health::RECOVERY_CHECK, halt)?;
         }
+        self.set_breakpoints(Vec::new())?;
         self.observer.event(&Event::Phase(Phase::Draining));
         self.drain()?;
         self.faults.stop();
@@ -241,9 +248,10 @@ impl<'a> Interpreter<'a> {
         (self.record.totals.start, self.last_ok) = (start, Some(start));
         let result = match usage {
             Some(usage) => self.run_measured(start, usage),
-            None => self.run_clients_until(self.plan.time_limit, &Self::has_no_faults_left),
+            None => self.run_to_time_limit(),
         };
         (self.record.totals.tested, self.last_ok) = (Time::ZERO + self.world.now().since(start), None);
+        self.collect_crash_points()?;
         if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
             self.report_unfired_steps();
         }
@@ -376,13 +384,17 @@ impl<'a> Interpreter<'a> {
         if self.faults.next_due().is_none_or(|due| due > now) {
             return Ok(());
         }
+        if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_cycles) {
+            self.collect_crash_points()?;
+        }
         for command in self.faults.due(now, self.world) {
+            self.release_disks_for(&command)?;
             if let Some(command) = self.faults.admit(command, self.world) {
                 self.carry_out(command)?;
             }
         }
         self.faults.administer(self.world);
-        Ok(())
+        self.set_breakpoints(self.faults.scheduler.breakpoints())
     }
 
     pub(crate) fn carry_out(&mut self, command: FaultCommand) -> Result<(), InterpreterError> {
@@ -397,6 +409,7 @@ impl<'a> Interpreter<'a> {
         if let (Some(meter), Some(command)) = (&mut self.meter, measured) {
             meter.fault(&command, &ops);
         }
+        self.faults.breakpoints.since = self.world.now();
         for op in ops {
             self.write(op)?;
         }
@@ -431,7 +444,7 @@ impl<'a> Interpreter<'a> {
             }
             WorldEvent::Probe { at, node, probe } => self.observe_probe(at, node, &probe),
             WorldEvent::Sync { node, sync } => self.faults.observe_sync(self.world.now(), node, sync),
-            WorldEvent::CrashPoint { .. } => {}
+            WorldEvent::CrashPoint { node, point } => self.observe_crash_point(node, *point)?,
             WorldEvent::Crash { node, report } => self.report_crash(node, &report),
             WorldEvent::NotReady { node, report } => self.report_late_start(node, &report),
             WorldEvent::LostControl { node } => self.report_lost_control(node),

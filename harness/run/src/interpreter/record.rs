@@ -8,8 +8,8 @@ use rashomon_core::{
 };
 use rashomon_results::measurement::Measurement;
 use rashomon_results::{
-    Coverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, ScheduleEntry, ScheduleWriter, SeenControl,
-    StoreError, Totals,
+    Coverage, CrashCoverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, ScheduleEntry, ScheduleWriter,
+    SeenControl, StoreError, Totals,
 };
 
 use super::state::StateRecorder;
@@ -114,6 +114,8 @@ pub struct Record {
     pub(crate) final_reads: std::ops::Range<u64>,
     /// The observations of a closed loop.
     pub(crate) learned: Learned,
+    /// The crash points that the run has seen and tried.
+    pub(crate) crash_points: CrashCoverage,
     /// The statistics of the run.
     pub totals: Totals,
     /// The measurement, if the plan requests one.
@@ -149,6 +151,7 @@ impl Record {
         Record {
             totals: Totals::default(),
             learned: Learned::default(),
+            crash_points: CrashCoverage::default(),
             measurement: None,
             coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
             violations: Vec::new(),

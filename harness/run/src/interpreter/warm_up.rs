@@ -26,7 +26,7 @@ impl Interpreter<'_> {
     pub(super) fn warm_up(&mut self) -> Step {
         if self.plan.system.kind.is_black_box() {
             self.observer.event(&Event::Phase(Phase::WarmingUp));
-            self.await_first_write()?;
+            self.start_service()?;
             self.adapt_recovery_timeout();
             self.learn_fallbacks()?;
         }
@@ -34,7 +34,7 @@ impl Interpreter<'_> {
     }
 
     /// Runs one operation at a time until a write succeeds. If only reads do, the verdict will say that.
-    fn await_first_write(&mut self) -> Step {
+    pub(super) fn await_first_write(&mut self) -> Step {
         let timeout = self.recovery.timeout();
         let (end, mut pause, mut evidence) = (self.world.now() + timeout, MAX_PAUSE / 64, String::new());
         while self.writes.nodes().is_empty()

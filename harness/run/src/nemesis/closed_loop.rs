@@ -11,6 +11,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rashomon_core::{AnyProbe, Cluster, Fault, FaultId, FaultKind, NodeId, Rng, Shape, Target, Time};
 
 use super::FaultCommand;
+use super::crashes::{CrashSearch, Moment};
 use super::cycles::{CycleStep, Cycles};
 use super::learned::{Learned, Reaction};
 use super::outage::{can_fail_over, hit};
@@ -80,6 +81,7 @@ pub struct ClosedLoop {
     at_least: Option<Duration>,
     reserve: Duration,
     cycles: Cycles,
+    pub(super) crashes: CrashSearch,
     /// The kinds that have not had their plain cycle, those that get another one, and the retries that are
     /// left.
     pending: Vec<FaultKind>,
@@ -94,7 +96,7 @@ pub struct ClosedLoop {
     /// The next wake-up time; `None` when the loop is done.
     wake: Option<Time>,
     active: Vec<Active>,
-    next_id: u32,
+    pub(super) next_id: u32,
     /// The observations of this run and of the earlier runs of its search.
     known: Learned,
     pub(super) stalls: Stalls,
@@ -128,6 +130,7 @@ impl ClosedLoop {
             at_least: plan.at_least,
             reserve: RESERVE.min(timeouts.run / (pending.len() as u32 + 1)),
             cycles: Cycles::new(plan),
+            crashes: CrashSearch::new(plan),
             retries: pending.repeat(RETRIES),
             pending,
             again: Vec::new(),
@@ -187,6 +190,19 @@ impl ClosedLoop {
         }
     }
 
+    /// Handles a node that waits at a crash point.
+    pub(super) fn observe_crash_point(&mut self, now: Time, node: NodeId) {
+        if let (Some(attempt), Some(step)) = (self.crashes.attempt.take(), self.steps.front_mut()) {
+            *step = CycleStep::Inject(attempt.fault);
+            (self.source, self.wake) = (Some(node), Some(now));
+        }
+    }
+
+    /// Whether the next step begins a cycle.
+    pub(crate) fn is_between_cycles(&self) -> bool {
+        self.steps.is_empty()
+    }
+
     fn next_step(&mut self, now: Time) {
         self.steps.pop_front();
         (self.since, self.awaited) = (now, None);
@@ -205,7 +221,7 @@ impl ClosedLoop {
         self.reached.failovers += u64::from(is_replaced.is_some() && !self.stalls.has_owners());
         self.wake = Some(now);
         let Some(step) = self.steps.front().cloned() else {
-            self.begin_cycle(now, rng);
+            self.begin_cycle(now, cluster.nodes.len(), rng);
             return Vec::new();
         };
         let (mut commands, mut until) = (Vec::new(), now);
@@ -228,6 +244,8 @@ impl ClosedLoop {
                 let target = Target::Nodes(std::mem::take(&mut self.broken));
                 commands.push(self.inject(Fault::Restart { target }, false, cluster, rng));
             }
+            CycleStep::Arm(moment) => self.crashes.attempt = self.crashes.choose(moment, cluster, rng),
+            CycleStep::Point(moment) => until = self.await_point(now, moment, cluster),
             CycleStep::Recover => until = self.await_recovery(now, cluster),
         }
         if until > now {
@@ -239,20 +257,25 @@ impl ClosedLoop {
         commands
     }
 
-    fn begin_cycle(&mut self, now: Time, rng: &mut Rng) {
+    fn begin_cycle(&mut self, now: Time, nodes: usize, rng: &mut Rng) {
+        self.crashes.end_cycle(now);
+        (self.hit_leader, self.source, self.down_since) = (None, None, None);
+        self.stalls.begin_cycle();
         let is_enough =
             self.mixed >= MIXED_CYCLES && self.at_least.is_some_and(|time| now >= Time::ZERO + time);
         self.steps = match self.pending.pop().or_else(|| self.again.pop()) {
             Some(kind) => self.cycles.plain(kind, rng).into(),
             None if is_enough => return self.wake = None,
+            None if let Some(steps) = self.crashes.cycle(now, nodes, rng) => {
+                self.mixed += u32::from(self.crashes.replaces_mixed_cycles(nodes));
+                return self.steps = steps.into();
+            }
             None => {
                 self.mixed += 1;
                 self.cycles.mixed(rng).into()
             }
         };
         self.steps.extend([CycleStep::HealAll, CycleStep::Recover, CycleStep::Rest]);
-        (self.hit_leader, self.source, self.down_since) = (None, None, None);
-        self.stalls.begin_cycle();
     }
 
     /// When a wait of this length ends. It is cut short if some kind would otherwise miss its cycle.
@@ -396,6 +419,23 @@ impl ClosedLoop {
             self.awaited = Some(*position);
         }
         self.deadline(EVENT_LIMIT)
+    }
+
+    fn await_point(&mut self, now: Time, moment: Moment, cluster: &Cluster<'_>) -> Time {
+        let end = match moment {
+            _ if self.crashes.attempt.is_none() => return now,
+            Moment::Serving => self.deadline(self.crashes.timeout()),
+            Moment::FirstStart | Moment::Restart => self.await_recovery(now, cluster),
+        };
+        match self.crashes.attempt.take_if(|_| end <= now) {
+            Some(attempt) if moment == Moment::Serving => {
+                self.crashes.miss(&attempt, now.since(self.since));
+                self.steps.insert(1, CycleStep::Inject(attempt.fault));
+            }
+            Some(attempt) => self.crashes.miss(&attempt, Duration::ZERO),
+            None => {}
+        }
+        end
     }
 
     fn await_recovery(&mut self, now: Time, cluster: &Cluster<'_>) -> Time {

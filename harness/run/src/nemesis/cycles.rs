@@ -9,6 +9,7 @@ use rashomon_core::{Fault, FaultKind, Rng, Shape, Target};
 
 use super::bag::Bag;
 use super::choices::Choices;
+use super::crashes::Moment;
 use super::{REACTION, up_to};
 use crate::plan::{Random, SLOW_BEFORE_POWER_OFF};
 
@@ -38,6 +39,10 @@ pub(super) enum CycleStep {
     Rest,
     /// Restarts the nodes whose disks have failed.
     Repair,
+    /// Chooses a crash, and the points that it waits for.
+    Arm(Moment),
+    /// Waits for one of those points, and injects the crash.
+    Point(Moment),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -208,7 +213,7 @@ impl Cycles {
 }
 
 /// A sleep of up to `millis` milliseconds.
-fn pause(millis: u64, rng: &mut Rng) -> CycleStep {
+pub(super) fn pause(millis: u64, rng: &mut Rng) -> CycleStep {
     CycleStep::Sleep(Duration::from_millis(rng.random_range(millis / 5..=millis)))
 }
 

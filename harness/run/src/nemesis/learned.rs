@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::FaultKind;
+use rashomon_results::CrashCoverage;
 use serde::{Deserialize, Serialize};
 
 /// The observations of one or more runs with a closed loop.
@@ -16,6 +17,9 @@ pub struct Learned {
     /// The reaction to each kind of fault.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reactions: BTreeMap<FaultKind, Reaction>,
+    /// The crash points, and how often each was tried.
+    #[serde(skip_serializing_if = "CrashCoverage::is_empty")]
+    pub crash_points: CrashCoverage,
 }
 
 /// The result of waiting for a reaction. Of two results, the greater one is kept.
@@ -33,6 +37,7 @@ pub enum Reaction {
 impl Learned {
     /// Adds the observations of another run.
     pub fn add(&mut self, other: &Learned) {
+        self.crash_points.add(&other.crash_points);
         for (kind, reaction) in &other.reactions {
             self.record(*kind, *reaction);
         }

@@ -6,6 +6,7 @@
 mod bag;
 mod choices;
 mod closed_loop;
+mod crashes;
 mod cycles;
 mod learned;
 mod names;
@@ -17,16 +18,22 @@ mod stalls;
 
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Cluster, Disruption, Fault, FaultId, NodeId, Rng, SyncBegins, Time};
+use rashomon_core::{
+    AnyProbe, Breakpoint, Cluster, CrashPoint, Disruption, Fault, FaultId, NodeId, Rng, SyncBegins, Time,
+};
 
 use crate::plan::{Nemesis, ProbeMatch};
 pub use closed_loop::{ClosedLoop, Reached, Timeouts};
+pub(crate) use crashes::{Attempt, CrashSearch, Moment, planned};
 pub use learned::{Learned, Reaction};
 use random::RandomFaults;
 pub(crate) use random::{REACTION, up_to};
 use recorded::RecordedFaults;
 use script::ScriptedFaults;
 pub use stalls::Write;
+
+/// The longest time by which the wait for a crash point that a plan names extends the run.
+const POINT_WAIT: Duration = Duration::from_secs(10);
 
 /// A command for the interpreter.
 #[derive(Clone, Debug, PartialEq)]
@@ -133,10 +140,15 @@ impl FaultScheduler {
         self.start = now;
     }
 
-    /// Describes the faults of the plan that were never injected. `seen` describes the events that did occur.
-    pub fn unfired(&self, time_limit: Duration, seen: impl Fn(&ProbeMatch) -> String) -> Vec<String> {
+    /// Describes the faults of the plan that were never injected. `seen` and `passed` describe the events and crash points that did occur.
+    pub fn unfired(
+        &self,
+        time_limit: Duration,
+        seen: impl Fn(&ProbeMatch) -> String,
+        passed: impl Fn(&CrashPoint) -> String,
+    ) -> Vec<String> {
         match &self.kind {
-            Kind::Script(script) => script.unfired(seen),
+            Kind::Script(script) => script.unfired(seen, passed),
             Kind::Recorded(recorded) => recorded.unfired(time_limit),
             Kind::ClosedLoop(_) | Kind::Random(_) => Vec::new(),
         }
@@ -191,6 +203,54 @@ impl FaultScheduler {
             Kind::Script(script) => script.due(now, cluster, &mut self.rng),
             Kind::Recorded(recorded) => recorded.due(now),
         }
+    }
+
+    /// The search for crash points, if the nemesis has a closed loop.
+    pub(crate) fn crash_search(&mut self) -> Option<&mut CrashSearch> {
+        if let Kind::ClosedLoop(closed) = &mut self.kind { Some(&mut closed.crashes) } else { None }
+    }
+
+    /// The crash points that faults wait for now.
+    pub(crate) fn breakpoints(&self) -> Vec<Breakpoint> {
+        match &self.kind {
+            Kind::ClosedLoop(closed) => {
+                closed.crashes.attempt.iter().map(|attempt| attempt.breakpoint.clone()).collect()
+            }
+            Kind::Script(script) => script.breakpoints(),
+            Kind::Recorded(recorded) => recorded.breakpoint().into_iter().collect(),
+            Kind::Random(_) => Vec::new(),
+        }
+    }
+
+    /// Handles a node that has reached one of the breakpoints.
+    pub(crate) fn observe_crash_point(&mut self, now: Time, node: NodeId, point: &CrashPoint) {
+        let now = self.elapsed(now);
+        match &mut self.kind {
+            Kind::ClosedLoop(closed) => closed.observe_crash_point(now, node),
+            Kind::Script(script) => script.observe_crash_point(now, node, point),
+            Kind::Recorded(recorded) => recorded.end_wait(now),
+            Kind::Random(_) => {}
+        }
+    }
+
+    /// The time by which waits for crash points extend the run.
+    pub(crate) fn waited(&self, now: Time) -> Duration {
+        match &self.kind {
+            Kind::Script(script) => script.waited(self.elapsed(now)),
+            Kind::Recorded(recorded) => recorded.waited(self.elapsed(now)),
+            Kind::ClosedLoop(_) | Kind::Random(_) => Duration::ZERO,
+        }
+    }
+
+    /// Reserves an id for a crash in the first start.
+    pub(crate) fn take_id(&mut self) -> FaultId {
+        let next = match &mut self.kind {
+            Kind::ClosedLoop(closed) => &mut closed.next_id,
+            Kind::Script(script) => &mut script.next_id,
+            Kind::Random(_) | Kind::Recorded(_) => unreachable!("these have no crash without an id"),
+        };
+        *next += 1;
+        FaultId(*next - 1)
     }
 
     /// Whether a fault may wait for a sync.

@@ -1,24 +1,41 @@
 //! Recorded faults: the same nodes and links at the same times as in another run.
+//!
+//! Their clock stops while a crash waits for its point. If the point does not come, the crash happens without it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rashomon_core::{FaultId, Time};
+use rashomon_core::{Breakpoint, FaultId, Time};
 
-use super::FaultCommand;
-use crate::plan::RecordedFault;
+use super::{FaultCommand, POINT_WAIT};
+use crate::plan::{RecordedFault, is_first_start};
 
 #[derive(Debug)]
 pub(super) struct RecordedFaults {
     /// The commands, in order of time.
     commands: VecDeque<(Time, FaultCommand)>,
+    /// The breakpoints of the crashes that have not begun to wait.
+    points: BTreeMap<FaultId, Breakpoint>,
+    /// Since when the next command waits, and for what.
+    wait: Option<(Time, Breakpoint)>,
+    /// The length of all earlier waits.
+    delay: Duration,
 }
 
 impl RecordedFaults {
     pub(super) fn new(faults: &[RecordedFault]) -> RecordedFaults {
-        let mut commands = Vec::new();
+        let (mut commands, mut points) = (Vec::new(), BTreeMap::new());
         for (number, recorded) in faults.iter().enumerate() {
             let id = FaultId(recorded.id.unwrap_or(number as u32));
+            if is_first_start(recorded.point.as_ref()) {
+                continue;
+            }
+            if let Some(point) = recorded.point.clone() {
+                points.insert(
+                    id,
+                    Breakpoint { nodes: recorded.disruption.nodes().to_vec(), points: vec![point] },
+                );
+            }
             let (fault, disruption) = (recorded.fault.clone(), recorded.disruption.clone());
             commands.push((Time::ZERO + recorded.at, FaultCommand::Inject { id, fault, disruption }));
             if let Some(until) = recorded.until {
@@ -27,7 +44,7 @@ impl RecordedFaults {
         }
         // The sort is stable, so a fault that starts and ends at one instant starts first.
         commands.sort_by_key(|(at, _)| *at);
-        RecordedFaults { commands: commands.into() }
+        RecordedFaults { commands: commands.into(), points, wait: None, delay: Duration::ZERO }
     }
 
     /// Describes each fault that is planned for after the time limit.
@@ -43,11 +60,34 @@ impl RecordedFaults {
     }
 
     pub(super) fn next_due(&self) -> Option<Time> {
-        self.commands.front().map(|(at, _)| *at)
+        let timeout = self.wait.as_ref().map(|(since, _)| *since + POINT_WAIT);
+        timeout.or(self.commands.front().map(|(at, _)| *at + self.delay))
+    }
+
+    pub(super) fn breakpoint(&self) -> Option<Breakpoint> {
+        self.wait.as_ref().map(|(_, breakpoint)| breakpoint.clone())
+    }
+
+    pub(super) fn waited(&self, now: Time) -> Duration {
+        self.delay + self.wait.as_ref().map_or(Duration::ZERO, |(since, _)| now.since(*since))
+    }
+
+    pub(super) fn end_wait(&mut self, now: Time) {
+        (self.delay, self.wait) = (self.waited(now), None);
     }
 
     pub(super) fn due(&mut self, now: Time) -> Vec<FaultCommand> {
-        let count = self.commands.partition_point(|(at, _)| *at <= now);
-        self.commands.drain(..count).map(|(_, order)| order).collect()
+        let mut commands = Vec::new();
+        while let Some(due) = self.next_due().filter(|due| *due <= now) {
+            self.end_wait(now);
+            if let Some((_, FaultCommand::Inject { id, .. })) = self.commands.front()
+                && let Some(breakpoint) = self.points.remove(id)
+            {
+                self.wait = Some((due, breakpoint));
+                break;
+            }
+            commands.extend(self.commands.pop_front().map(|(_, command)| command));
+        }
+        commands
     }
 }

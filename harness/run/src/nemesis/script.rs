@@ -1,13 +1,15 @@
 //! Scripted faults: each step waits for its own trigger.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Cluster, FaultId, NodeId, ProbeRecord, Rng, Target, Time};
+use rashomon_core::{
+    AnyProbe, Breakpoint, Cluster, CrashPoint, FaultId, NodeId, ProbeRecord, Rng, Target, Time,
+};
 
-use super::FaultCommand;
 use super::names::Names;
-use crate::plan::{ProbeMatch, Script, ScriptStep};
+use super::{Attempt, FaultCommand, POINT_WAIT, planned};
+use crate::plan::{ProbeMatch, Script, ScriptStep, is_first_start};
 
 /// Polling interval of a step that waits for a leader.
 const LEADER_POLL: Duration = Duration::from_millis(10);
@@ -23,7 +25,11 @@ pub(super) struct ScriptedFaults {
     fired: BTreeSet<usize>,
     skipped: BTreeSet<usize>,
     names: Names,
-    next_id: u32,
+    pub(super) next_id: u32,
+    /// The crashes that wait for a point or have just reached it, by the position of their step.
+    attempts: BTreeMap<usize, Attempt>,
+    /// When each step first began to wait for its point, and when that wait ended.
+    waits: BTreeMap<usize, (Time, Time)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +38,8 @@ enum State {
     Waiting,
     /// The step has been triggered and is injected at this time.
     Armed { at: Time, source: Option<NodeId> },
+    /// The step waits for its crash point.
+    Watching,
     /// Active, until healed at this time.
     Active { id: FaultId, until: Option<Time> },
     /// The step is done.
@@ -48,15 +56,29 @@ impl ScriptedFaults {
             fired: BTreeSet::new(),
             skipped: BTreeSet::new(),
             names: Names::default(),
-            next_id: 0,
+            next_id: script.steps.iter().filter_map(|step| step.id).max().map_or(0, |id| id + 1),
+            attempts: BTreeMap::new(),
+            waits: BTreeMap::new(),
         };
+        for (position, (step, state)) in faults.steps.iter_mut().enumerate() {
+            // The interpreter injects these before the clients begin.
+            if is_first_start(step.point.as_ref()) {
+                *state = State::Done;
+                faults.fired.insert(position);
+                faults.injected.extend(step.name.clone());
+            }
+        }
         faults.arm(Time::ZERO);
         faults
     }
 
     /// Describes each step that was never carried out. `seen` describes the events that could have triggered
     /// a step.
-    pub(super) fn unfired(&self, seen: impl Fn(&ProbeMatch) -> String) -> Vec<String> {
+    pub(super) fn unfired(
+        &self,
+        seen: impl Fn(&ProbeMatch) -> String,
+        passed: impl Fn(&CrashPoint) -> String,
+    ) -> Vec<String> {
         let describe = |(position, (step, state)): (usize, &(ScriptStep, State))| {
             let earlier = step.once_after.iter().find(|name| !self.injected.contains(*name));
             let reason = match (earlier, &step.on) {
@@ -64,6 +86,9 @@ impl ScriptedFaults {
                     "it targets the leader, and there was none".to_owned()
                 }
                 _ if self.skipped.contains(&position) => "no node was left to target".to_owned(),
+                _ if let (State::Watching, Some(point)) = (state, &step.point) => {
+                    format!("no node reached {point}{}", passed(point))
+                }
                 (Some(name), _) => format!("it waits for the step `{name}`"),
                 (None, Some(on)) if *state == State::Waiting => {
                     format!("it waits for a matching event `{}`, which never came{}", on.probe, seen(on))
@@ -107,13 +132,30 @@ impl ScriptedFaults {
         }
     }
 
+    pub(super) fn breakpoints(&self) -> Vec<Breakpoint> {
+        self.attempts.values().map(|attempt| attempt.breakpoint.clone()).collect()
+    }
+
+    pub(super) fn observe_crash_point(&mut self, now: Time, node: NodeId, point: &CrashPoint) {
+        let mut attempts = self.attempts.iter();
+        if let Some((position, _)) = attempts.find(|(_, attempt)| attempt.breakpoint.matches(node, point)) {
+            // The crash comes before other steps that are due, which would let the node continue.
+            self.steps[*position].1 = State::Armed { at: Time::ZERO, source: Some(node) };
+            self.waits.entry(*position).and_modify(|(_, until)| *until = now.min(*until));
+        }
+    }
+
+    pub(super) fn waited(&self, now: Time) -> Duration {
+        self.waits.values().map(|(since, until)| now.min(*until).since(*since)).sum()
+    }
+
     pub(super) fn next_due(&self) -> Option<Time> {
         self.steps
             .iter()
             .filter_map(|(_, state)| match state {
                 State::Armed { at, .. } => Some(*at),
                 State::Active { until, .. } => *until,
-                State::Waiting | State::Done => None,
+                State::Waiting | State::Watching | State::Done => None,
             })
             .min()
     }
@@ -127,9 +169,11 @@ impl ScriptedFaults {
                 State::Active { id, .. } => {
                     commands.push(FaultCommand::Heal { id });
                     self.steps[position].1 = if step.repeat { State::Waiting } else { State::Done };
+                    self.arm(now);
                 }
                 State::Armed { source, .. }
                     if cluster.leader.is_none()
+                        && !self.attempts.contains_key(&position)
                         && (step.leader_as.is_some()
                             || step.fault.iter().any(|fault| {
                                 matches!(fault.target(), Some(Target::Leader | Target::Follower))
@@ -140,8 +184,11 @@ impl ScriptedFaults {
                 }
                 State::Armed { source, .. } => {
                     self.without_leader.remove(&position);
-                    let state = self.inject(&step, source, now, cluster, rng, &mut commands);
+                    let state = self.inject(position, source, now, cluster, rng, &mut commands);
                     self.steps[position].1 = state;
+                    if state == State::Watching {
+                        continue;
+                    }
                     if step.fault.is_none() || matches!(state, State::Active { .. }) {
                         self.fired.insert(position);
                     } else {
@@ -152,7 +199,9 @@ impl ScriptedFaults {
                         self.arm(now);
                     }
                 }
-                State::Waiting | State::Done => unreachable!("only armed and active steps are ever due"),
+                State::Waiting | State::Watching | State::Done => {
+                    unreachable!("only armed and active steps are ever due")
+                }
             }
         }
         commands
@@ -165,7 +214,7 @@ impl ScriptedFaults {
             .enumerate()
             .filter_map(|(position, (_, state))| match state {
                 State::Armed { at, .. } | State::Active { until: Some(at), .. } => Some((*at, position)),
-                State::Active { until: None, .. } | State::Waiting | State::Done => None,
+                State::Active { until: None, .. } | State::Waiting | State::Watching | State::Done => None,
             })
             .filter(|(at, _)| *at <= now)
             .min()
@@ -174,13 +223,15 @@ impl ScriptedFaults {
 
     fn inject(
         &mut self,
-        step: &ScriptStep,
+        position: usize,
         source: Option<NodeId>,
         now: Time,
         cluster: &Cluster<'_>,
         rng: &mut Rng,
         commands: &mut Vec<FaultCommand>,
     ) -> State {
+        let (step, reached) = (self.steps[position].0.clone(), self.attempts.remove(&position));
+        let cluster = &Cluster { source, ..cluster.clone() };
         for (other, state) in &mut self.steps {
             if let (Some(name), State::Active { id, .. }) = (&other.name, *state)
                 && step.heal.contains(name)
@@ -189,14 +240,22 @@ impl ScriptedFaults {
                 *state = State::Done;
             }
         }
-        if let Some(name) = step.leader_as {
+        if let Some(name) = step.leader_as.filter(|_| reached.is_none()) {
             self.names.name_leader(name, cluster);
         }
         let Some(fault) = step.fault.clone() else { return State::Done };
-        let fault = self.names.resolve(fault);
-        let id = FaultId(self.next_id);
+        let fault = match (reached, &step.point) {
+            (Some(attempt), _) => attempt.fault,
+            (None, None) => self.names.resolve(fault),
+            (None, Some(point)) => {
+                self.attempts.insert(position, planned(self.names.resolve(fault), point, cluster, rng));
+                self.waits.entry(position).or_insert((now, now + POINT_WAIT));
+                return State::Watching;
+            }
+        };
+        let id = FaultId(step.id.unwrap_or(self.next_id));
         self.next_id += 1;
-        if let Some(disruption) = fault.resolve(&Cluster { source, ..cluster.clone() }, rng) {
+        if let Some(disruption) = fault.resolve(cluster, rng) {
             commands.push(FaultCommand::Inject { id, fault, disruption });
             State::Active { id, until: step.lasts.map(|lasts| now + lasts) }
         } else {

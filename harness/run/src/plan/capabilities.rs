@@ -33,6 +33,8 @@ pub(crate) struct Capabilities {
     disks: Result<(), Unsupported>,
     /// Clocks can be wrong.
     clocks: Result<(), Unsupported>,
+    /// Disks can stop a node at a file operation.
+    pub(crate) crash_points: Result<(), Unsupported>,
 }
 
 impl Capabilities {
@@ -46,6 +48,7 @@ impl Capabilities {
         )),
         disks: Ok(()),
         clocks: Ok(()),
+        crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
     };
 
     /// The capabilities of this environment and fabric. `program` says whether the nodes run a program that a

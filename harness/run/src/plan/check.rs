@@ -8,7 +8,7 @@ use rashomon_core::{
 };
 
 use super::capabilities::{Capabilities, affects_clients, names_clients};
-use super::{Nemesis, ProbeMatch, RecordedFault, programs};
+use super::{Nemesis, ProbeMatch, RecordedFault, crash_points, programs};
 use crate::{System, SystemKind, registry};
 
 /// Minimum delay at which a message counts as late rather than slow.
@@ -30,6 +30,7 @@ pub(super) fn nemesis(
     world: &Capabilities,
 ) -> Result<(), (String, String)> {
     let kind_fits = |kind, of_clients| kind_fits(kind, of_clients, system, nodes, world);
+    crash_points::check(nemesis, system, nodes, world)?;
     match nemesis {
         Nemesis::Random(random) => {
             if random.interval.is_some_and(|interval| interval < Duration::from_millis(10)) {
@@ -86,8 +87,11 @@ pub(super) fn nemesis(
                     }
                     (None, false) => {}
                 }
+                crash_points::check_step(step, &script.steps[..number])
+                    .map_err(|reason| wrong(reason.into()))?;
+                let has_event = step.on.is_some() || step.point.is_some();
                 if step.at.is_some() && step.on.is_some()
-                    || step.at.is_none() && step.on.is_none() && step.once_after.is_empty()
+                    || step.at.is_none() && !has_event && step.once_after.is_empty()
                 {
                     return Err(wrong("it takes one trigger: `at`, `on` or `once-after`".into()));
                 }
@@ -104,7 +108,7 @@ pub(super) fn nemesis(
                         )));
                     }
                 }
-                if step.repeat && (step.on.is_none() || step.lasts.is_none()) {
+                if step.repeat && (!has_event || step.lasts.is_none()) {
                     return Err(wrong("`repeat` needs a probe to wait for (`on`) and an end (`for`)".into()));
                 }
                 for name in step.heal.iter().chain(&step.once_after) {

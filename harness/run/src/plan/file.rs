@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use humantime::parse_duration;
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{Disruption, Fault, FaultKind, Map, NodeId, Value};
+use rashomon_core::{CrashPoint, Disruption, Fault, FaultKind, Map, NodeId, Value};
 use rashomon_live::FabricKind;
 use rashomon_live::program::ProgramError;
 use rashomon_sim::Timing;
@@ -194,6 +194,9 @@ pub struct RecordedFault {
     /// When it ends; by default at the end of the run.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     pub until: Option<Duration>,
+    /// The crash point that it waits for from its start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<CrashPoint>,
     /// The fault in the plan of that run.
     pub fault: Fault,
     /// The nodes and links that it targeted.
@@ -233,6 +236,8 @@ pub struct Random {
     pub at_least: Option<Duration>,
     /// Whether `power-off` comes without the `slow-disk` that usually precedes it.
     pub no_slow_disk: bool,
+    /// Whether a closed loop also searches the crash points of a program, with `kill` and `power-off`.
+    pub crash_points: bool,
     /// In a closed loop, what the earlier runs of a search have observed.
     pub learned: Learned,
 }
@@ -271,6 +276,8 @@ struct NemesisFile {
     at_least: Option<Duration>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     no_slow_disk: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    crash_points: bool,
     #[serde(skip_serializing_if = "Learned::is_empty")]
     learned: Learned,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -295,6 +302,7 @@ impl TryFrom<NemesisFile> for Nemesis {
             closed_loop: file.closed_loop,
             at_least: file.at_least,
             no_slow_disk: file.no_slow_disk,
+            crash_points: file.crash_points,
             learned: file.learned,
         };
         match (file.kinds, file.script, file.recorded) {
@@ -323,6 +331,7 @@ impl From<Nemesis> for NemesisFile {
                 closed_loop: random.closed_loop,
                 at_least: random.at_least,
                 no_slow_disk: random.no_slow_disk,
+                crash_points: random.crash_points,
                 learned: random.learned,
                 ..NemesisFile::default()
             },
@@ -357,6 +366,12 @@ pub struct ScriptStep {
     /// had this name gets the leader's old name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_as: Option<NodeId>,
+    /// After the trigger, waits until a node of the fault reaches this crash point.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<CrashPoint>,
+    /// The id of the fault. With the seed, it decides which data a power failure keeps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<u32>,
     /// The fault to inject.
     #[serde(default, rename = "do", skip_serializing_if = "Option::is_none")]
     pub fault: Option<Fault>,

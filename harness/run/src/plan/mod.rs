@@ -6,6 +6,7 @@
 
 mod capabilities;
 mod check;
+mod crash_points;
 mod file;
 mod input;
 mod kinds;
@@ -31,6 +32,7 @@ use crate::{System, registry};
 pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
 pub(crate) use check::{LEAST_LATE, exists, recorded as check_recorded};
+pub(crate) use crash_points::{is_first_start, takes_point};
 pub use file::{
     Nemesis, PlanError, PlanFile, ProbeMatch, Random, RecordedFault, Script, ScriptStep, Simulation, parse,
     read,
@@ -118,13 +120,16 @@ impl Faults {
         if random.at_least.is_some() && !random.closed_loop {
             return Err("`at-least` is for a `closed-loop`");
         }
+        if random.crash_points && !random.closed_loop {
+            return Err("`crash-points` is for a `closed-loop`");
+        }
         let has_options = random
             != Random { kinds: random.kinds.clone(), no_slow_disk: random.no_slow_disk, ..Random::default() };
         if system.kind.is_black_box() && !has_options {
             random.closed_loop = true;
         }
         if interval.is_some() || random.kinds.is_empty() {
-            (random.closed_loop, random.at_least) = (false, None);
+            (random.closed_loop, random.crash_points, random.at_least) = (false, false, None);
         }
         if !random.closed_loop {
             random.interval = Some(timetable.interval);

@@ -73,6 +73,8 @@ pub(super) fn run(
             own_disks: program.is_some() && plan.kinds().into_iter().any(needs_own_disk),
             policy,
             ready_timeout,
+            crash_points: plan.nemesis.has_crash_points(),
+            defers_setup: plan.crashes_in_first_start(),
             fabric: plan.fabric,
             keep_packets: settings.keep_packets,
             executable: settings.executable.clone(),

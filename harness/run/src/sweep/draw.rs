@@ -194,6 +194,7 @@ pub fn describe(plan: &Plan) -> String {
             let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();
             let _ = write!(text, "; {}", kinds.join(" "));
             text.push_str(if *closed_loop { " in a closed loop" } else { "" });
+            text.push_str(if plan.nemesis.has_crash_points() { ", with crash points" } else { "" });
             if let Some(interval) = interval {
                 let _ = write!(text, " every {interval:?}");
             }

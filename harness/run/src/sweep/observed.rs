@@ -34,9 +34,12 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
         clients: world.supports(FaultKind::Delay, true).is_ok() && rng.random_bool(0.5),
         late: Some(Duration::from_millis(if is_late { 2000 } else { 200 })),
         closed_loop: true,
+        crash_points: system.durable && world.crash_points.is_ok(),
         at_least: Some(if profile.has(Feature::LongRun) { LENGTH * 3 } else { LENGTH }),
         ..Random::default()
     };
+    // Rare file operations, such as those of a snapshot, need many writes between two crashes.
+    let least_rate = if random.crash_points && asked.nodes == 1 { 500 } else { 50 };
     let is_busy = profile.has(Feature::HighLoad);
     let keys = KeySizes { ops: NonZeroU64::new(2000), length: None };
     PlanFile {
@@ -46,7 +49,7 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
             asked.isolation.is_none()
                 || asked.isolation == system.isolation.as_ref().and_then(|level| level.parse().ok())
         }),
-        rate: if is_busy { Some(1000) } else { drawn.rate.max(Some(50)) },
+        rate: if is_busy { Some(1000) } else { drawn.rate.max(Some(least_rate)) },
         // Every node has clients that stay on its side, and others that do not.
         concurrency: Some(
             usize::from(asked.nodes.max(3)) * if is_busy { 8 } else { rng.random_range(2..=4) },

@@ -7,6 +7,7 @@
 mod candidate;
 mod original;
 mod passes;
+mod points;
 mod script;
 mod search;
 mod sentence;

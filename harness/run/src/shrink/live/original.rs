@@ -11,8 +11,8 @@ use super::Trial;
 use super::candidate::{Candidate, TimedFault};
 use super::script::Layout;
 use crate::check::{HistoryFile, Limits};
-use crate::plan::{self, Environment, Faults, Plan, PlanError};
-use crate::replay::recorded;
+use crate::plan::{self, Environment, Faults, Plan, PlanError, is_first_start};
+use crate::replay::{recorded, waited};
 use crate::shrink::search::found_at;
 
 /// Extra run time, in case the violation that ended the original run occurs later.
@@ -68,17 +68,27 @@ impl Original {
     ) -> Option<Original> {
         let finding = Finding::first(&verdict.checkers)?;
         let start = verdict.totals.start.since(Time::ZERO);
-        let duration = verdict.totals.tested.since(Time::ZERO);
+        let duration = verdict.totals.tested.since(Time::ZERO).saturating_sub(waited(entries, Time::MAX));
         let is_cut_short = matches!(verdict.ended, Ended::Violation | Ended::Crashed);
         let end = rounded(if is_cut_short { duration + MARGIN } else { duration }).max(PRECISION);
         let during_workload =
             |time: Duration| Some(time.saturating_sub(start)).filter(|time| *time < duration).map(rounded);
         let layout = Layout::of(&plan);
+        // Each crash in the first start begins with empty folders, so only the last one matters.
+        let first_start =
+            entries.iter().rfind(|entry| is_first_start(entry.point.as_ref())).map(|entry| entry.id.0);
         // Later faults belong to scenarios, which the plan repeats by itself.
         let faults = recorded(entries).into_iter().filter_map(|fault| {
+            let (at, until) = if is_first_start(fault.point.as_ref()) {
+                (fault.id == first_start).then_some((Duration::ZERO, Duration::ZERO))?
+            } else {
+                (during_workload(fault.at)?, fault.until.and_then(during_workload).unwrap_or(end))
+            };
             Some(TimedFault {
-                at: during_workload(fault.at)?,
-                until: fault.until.and_then(during_workload).unwrap_or(end),
+                at,
+                until,
+                point: fault.point,
+                id: fault.id.filter(|_| plan.system.kind.is_program()),
                 leader: entries
                     .iter()
                     .find_map(|entry| entry.leader.filter(|_| Some(entry.id.0) == fault.id)),
@@ -89,7 +99,7 @@ impl Original {
         let mut faults: Vec<TimedFault> = faults.collect();
         faults.sort_by_key(|fault| fault.at);
 
-        let since_start = |time: Time| time.since(verdict.totals.start);
+        let since_start = |time: Time| time.since(verdict.totals.start).saturating_sub(waited(entries, time));
         let found =
             found_at(&finding, verdict, history).filter(|time| *time > Time::ZERO).map_or(end, since_start);
         // A final read shows that a write is lost, but the cause is near the write.
@@ -109,7 +119,7 @@ impl Original {
             whole: Candidate { faults, end, clients: plan.concurrency },
             plan,
             finding,
-            duration,
+            duration: verdict.totals.tested.since(Time::ZERO),
         })
     }
 

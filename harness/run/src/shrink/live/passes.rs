@@ -30,8 +30,12 @@ pub(super) fn all(search: &mut LiveShrinker<'_>, whole: &Candidate) -> Option<Ca
 
     // The other passes gain less, so they must not make the failure much rarer.
     let threshold = Threshold { failures: 3, misses: search.tally(&best).misses() + 1 };
-    let passes: [(&str, Pass); 3] =
-        [("simpler targets", simpler_targets), ("less time", less_time), ("fewer clients", fewer_clients)];
+    let passes: [(&str, Pass); 4] = [
+        ("simpler points", simpler_points),
+        ("simpler targets", simpler_targets),
+        ("less time", less_time),
+        ("fewer clients", fewer_clients),
+    ];
     for (phase, pass) in passes {
         pass(search.base, &mut best, &mut |best, candidate| {
             let is_better = candidate != *best
@@ -82,6 +86,17 @@ fn fewer_faults(search: &mut LiveShrinker<'_>, from: &Candidate, idle: Duration)
         search.borrow_mut().accept("fewer faults", &candidates, threshold)
     });
     if left.len() == from.faults.len() { from.clone() } else { with(&left) }
+}
+
+/// Removes the operations that must come before each crash point.
+fn simpler_points(_: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
+    for position in 0..best.faults.len() {
+        let mut candidate = best.clone();
+        if let Some(point) = &mut candidate.faults[position].point {
+            point.after.clear();
+            attempt(best, candidate);
+        }
+    }
 }
 
 fn simpler_targets(base: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {

@@ -111,7 +111,8 @@ impl Layout {
 
 /// `base` with the faults, the time limit and the clients of a candidate.
 pub(super) fn plan(base: &Plan, candidate: &Candidate) -> Plan {
-    let nemesis = Nemesis::Script(Script { steps: Layout::of(base).steps(&candidate.faults) });
+    let steps = super::points::add(Layout::of(base).steps(&candidate.faults), &candidate.faults);
+    let nemesis = Nemesis::Script(Script { steps });
     Plan { nemesis, time_limit: candidate.end, concurrency: candidate.clients, ..base.clone() }
 }
 

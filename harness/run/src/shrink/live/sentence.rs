@@ -1,5 +1,6 @@
 //! Describes a script in English.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::{Fault, FaultKind, NodeId, Shape, Target};
@@ -11,15 +12,26 @@ pub fn sentence(plan: &Plan) -> String {
     let steps = if let Nemesis::Script(script) = &plan.nemesis { &script.steps[..] } else { &[] };
     let mut parts = Vec::new();
     let mut active_until = Duration::ZERO;
+    let mut starts = BTreeMap::new();
     for step in steps {
-        let (Some(fault), Some(at), Some(lasts)) = (&step.fault, step.at, step.lasts) else { continue };
-        let link = match (parts.is_empty(), at < active_until) {
+        let Some(fault) = &step.fault else { continue };
+        let trigger = step.at.or_else(|| starts.get(step.once_after.first()?).copied());
+        let (at, lasts) = (trigger.unwrap_or_default() + step.after, step.lasts.unwrap_or_default());
+        starts.extend(step.name.as_ref().map(|name| (name, at)));
+        let follows_restart = step.point.is_some() && step.at.is_none() && step.after.is_zero();
+        let link = match (parts.is_empty(), at < active_until && !follows_restart) {
             (true, _) => "",
             (false, true) => "meanwhile ",
             (false, false) => "then ",
         };
         let leader = step.leader_as.map(|name| format!(" ({name} leads)")).unwrap_or_default();
-        parts.push(format!("{link}{}{leader} for {} s", action(fault), seconds(lasts)));
+        parts.push(match &step.point {
+            Some(point) if plan.nodes == 1 => {
+                format!("{link}{} at {point}", fault.kind().name().replace('-', " "))
+            }
+            Some(point) => format!("{link}{}{leader} at {point}", action(fault)),
+            None => format!("{link}{}{leader} for {} s", action(fault), seconds(lasts)),
+        });
         active_until = active_until.max(at + lasts);
     }
     if parts.is_empty() { format!("no fault for {} s", seconds(plan.time_limit)) } else { parts.join(", ") }

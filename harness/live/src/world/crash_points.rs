@@ -1,0 +1,90 @@
+//! Stops programs at file operations, and repeats their first start.
+
+use std::sync::atomic::AtomicBool;
+
+use rashomon_core::{Breakpoint, CrashPoint, Event, FaultActions, NodeId, NodePhase, WorldError};
+use rashomon_disk::{Class, Pattern, Phase};
+
+use super::processes::RESTART_DELAY;
+use super::{LiveWorld, doing};
+
+impl LiveWorld {
+    pub(super) fn arm_disks(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
+        for control in self.states.values().filter_map(|state| state.storage.control()) {
+            control.disarm().map_err(doing("removing crash points"))?;
+        }
+        self.handle_notices();
+        self.events.retain(|event| !matches!(event, Event::CrashPoint { .. }));
+        for (node, state) in &self.states {
+            let own = breakpoints.iter().filter(|breakpoint| breakpoint.nodes.contains(node));
+            let patterns: Vec<Pattern> = own.flat_map(|breakpoint| &breakpoint.points).map(pattern).collect();
+            if let Some(control) = state.storage.control().filter(|_| !patterns.is_empty()) {
+                control.arm(patterns, 0).map_err(doing(format!("setting the crash points of {node}")))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn seen_points(&self) -> Result<Vec<CrashPoint>, WorldError> {
+        let mut points = Vec::new();
+        for control in self.states.values().filter_map(|state| state.storage.control()) {
+            let classes = control.classes().map_err(doing("reading the crash points"))?;
+            points.extend(classes.into_iter().map(|(class, _)| point(class)));
+        }
+        Ok(points)
+    }
+
+    pub(super) fn disk_held(&mut self, node: NodeId, class: Class) {
+        self.events.push_back(Event::CrashPoint { node, point: Box::new(point(class)) });
+    }
+
+    /// Returns when all nodes are ready, or one has reached a breakpoint.
+    pub(super) fn start_from_empty_folders(&mut self) -> Result<(), WorldError> {
+        for node in self.nodes.clone().into_iter().rev() {
+            self.kill_process(node, false)?;
+        }
+        // A program may exit when it loses its peers.
+        self.events.retain(|event| !matches!(event, Event::Exit { .. }));
+        for node in self.nodes.clone() {
+            self.wipe_disk(node)?;
+            self.state_mut(node).process = super::ProcessState::Killed;
+        }
+        self.unstarted = self.nodes.clone();
+        while !self.states.values().all(|state| state.startup.is_ready())
+            && !self.events.iter().any(|event| matches!(event, Event::CrashPoint { .. }))
+        {
+            self.launch_unblocked()?;
+            self.pump(self.clock.now() + RESTART_DELAY);
+            self.check_start(&AtomicBool::new(false))?;
+        }
+        Ok(())
+    }
+
+    /// Starts the roles that a crash in the first start has kept waiting.
+    pub(super) fn continue_first_start(&mut self) {
+        if let Some(&node) = self.unstarted.first()
+            && let Err(error) = self.launch_unblocked()
+        {
+            tracing::error!("{error}");
+            self.events.push_back(Event::LostControl { node });
+        }
+    }
+}
+
+fn pattern(point: &CrashPoint) -> Pattern {
+    let phase = match point.during {
+        NodePhase::FirstStart => Phase::FirstStart,
+        NodePhase::Recovery => Phase::Recovery,
+        NodePhase::Serving => Phase::Serving,
+    };
+    Pattern { phase: Some(phase), operation: point.operation.clone(), after: point.after.clone() }
+}
+
+fn point(Class { phase, operation, after }: Class) -> CrashPoint {
+    let during = match phase {
+        Phase::FirstStart => NodePhase::FirstStart,
+        Phase::Recovery => NodePhase::Recovery,
+        Phase::Serving => NodePhase::Serving,
+    };
+    CrashPoint { operation, after, during }
+}

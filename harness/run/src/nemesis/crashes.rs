@@ -1,0 +1,226 @@
+//! The search for crash points in a closed loop.
+//!
+//! A crash waits for all points that its kind has tried least, and takes the first that comes. So common points
+//! cost no time, and the last waits are for the rare ones. A point that does not come stays armed, but the
+//! search waits for it less and less often.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rashomon_core::{
+    Breakpoint, Cluster, CrashPoint, Fault, FaultKind, NodeId, NodePhase, Rng, Target, Time,
+};
+use rashomon_results::{CrashCoverage, Tries};
+
+use super::cycles::{CycleStep, pause};
+use crate::plan::Random;
+
+/// The usual wait for a point. A run also begins its search with this time without a crash, to see rare points.
+const LONG_WAIT: Duration = Duration::from_secs(3);
+/// The wait while misses have taken more than a quarter of the time.
+const SHORT_WAIT: Duration = Duration::from_millis(300);
+/// One crash in this many comes at a random time, since a class hides the differences between its operations.
+const RANDOM_ONE_IN: u32 = 6;
+
+/// The moment at which a crash begins to wait for a point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Moment {
+    FirstStart,
+    /// The nodes are down, and about to start.
+    Restart,
+    Serving,
+}
+
+/// A crash that waits for a point.
+#[derive(Clone, Debug)]
+pub(crate) struct Attempt {
+    pub(crate) fault: Fault,
+    pub(crate) breakpoint: Breakpoint,
+    /// The points that count as missed if none comes.
+    expected: Vec<CrashPoint>,
+}
+
+#[derive(Debug)]
+pub(crate) struct CrashSearch {
+    /// The kinds to draw from. A power failure has many outcomes, so it is listed twice.
+    kinds: Vec<FaultKind>,
+    has_other_kinds: bool,
+    /// The points of this run and of the earlier runs of its search.
+    pub(crate) known: CrashCoverage,
+    /// The misses of this run.
+    pub(crate) misses: CrashCoverage,
+    pub(super) attempt: Option<Attempt>,
+    /// When the current cycle began, if it belongs to the search.
+    cycle: Option<Time>,
+    /// The time of all cycles of the search, and of the waits in them that timed out.
+    spent: Duration,
+    wasted: Duration,
+}
+
+impl CrashSearch {
+    pub(super) fn new(plan: &Random) -> CrashSearch {
+        let mut kinds = vec![FaultKind::Kill, FaultKind::PowerOff, FaultKind::PowerOff];
+        kinds.retain(|kind| plan.crash_points && plan.kinds.contains(kind));
+        CrashSearch {
+            has_other_kinds: plan.kinds.iter().any(|kind| !kinds.contains(kind)),
+            kinds,
+            known: plan.learned.crash_points.clone(),
+            misses: CrashCoverage::default(),
+            attempt: None,
+            cycle: None,
+            spent: Duration::ZERO,
+            wasted: Duration::ZERO,
+        }
+    }
+
+    /// Whether the cycles of the search cover all that mixed cycles could do.
+    pub(super) fn replaces_mixed_cycles(&self, nodes: usize) -> bool {
+        nodes == 1 && !self.has_other_kinds
+    }
+
+    pub(super) fn end_cycle(&mut self, now: Time) {
+        self.spent += self.cycle.take().map_or(Duration::ZERO, |start| now.since(start));
+    }
+
+    /// Begins a cycle, unless the search has had its share of the time.
+    pub(super) fn cycle(&mut self, now: Time, nodes: usize, rng: &mut Rng) -> Option<Vec<CycleStep>> {
+        let percent = match (nodes, self.has_other_kinds) {
+            (1, false) => 100,
+            (1, true) | (_, false) => 40,
+            (_, true) => 20,
+        };
+        if self.known.is_empty() || self.spent * 100 > now.since(Time::ZERO) * percent {
+            return None;
+        }
+        let random = CycleStep::Inject(self.fault(Target::One, rng)?);
+        self.cycle = Some(now);
+        let mut steps = if self.spent.is_zero() {
+            vec![CycleStep::Sleep(LONG_WAIT * percent / 100), random]
+        } else if rng.random_ratio(1, RANDOM_ONE_IN) {
+            vec![pause(500, rng), random]
+        } else {
+            vec![pause(200, rng), CycleStep::Arm(Moment::Serving), CycleStep::Point(Moment::Serving)]
+        };
+        for _ in 0..2 {
+            let (arm, point) = (CycleStep::Arm(Moment::Restart), CycleStep::Point(Moment::Restart));
+            steps.extend([pause(30, rng), arm, CycleStep::HealAll, point]);
+        }
+        steps.extend([CycleStep::HealAll, CycleStep::Recover]);
+        Some(steps)
+    }
+
+    /// A crash of `one` node or of all.
+    fn fault(&self, one: Target, rng: &mut Rng) -> Option<Fault> {
+        let is_kill = *self.kinds.choose(rng)? == FaultKind::Kill;
+        let target = if rng.random_bool(0.5) { one } else { Target::All };
+        Some(if is_kill { Fault::Kill { target } } else { Fault::PowerOff { target } })
+    }
+
+    /// Chooses the next crash. `None` if this moment has no point that is worth a crash now.
+    pub(crate) fn choose(&self, moment: Moment, cluster: &Cluster<'_>, rng: &mut Rng) -> Option<Attempt> {
+        let fault = self.fault(Target::Source, rng)?;
+        let crashes = |tries: Tries| {
+            u64::from(if fault.kind() == FaultKind::Kill { tries.kills } else { tries.power_offs })
+        };
+        let score = |tries: Tries| crashes(tries) + u64::from(tries.misses).pow(2);
+        let candidates =
+            |moment| self.known.iter().filter(move |(point, tries)| is_candidate(moment, point, *tries));
+        let lowest = |moment| candidates(moment).map(|(_, tries)| score(tries)).min();
+        let level = lowest(moment)?;
+        let mut nodes = cluster.roles.fault_targets();
+        if moment == Moment::Restart {
+            let is_ahead = lowest(Moment::Serving).is_some_and(|serving| serving < level);
+            nodes.retain(|node| !cluster.running.contains(node));
+            if nodes.is_empty() || is_ahead && !rng.random_ratio(1, 4) {
+                return None;
+            }
+        } else if moment == Moment::Serving && rng.random_bool(0.5) {
+            // Otherwise the fastest node, usually the leader, would reach every point first.
+            nodes = skip_one(nodes, cluster.leader);
+        }
+        let points = |holds: &dyn Fn(Tries) -> bool| {
+            candidates(moment).filter(|(_, tries)| holds(*tries)).map(|(point, _)| point.clone()).collect()
+        };
+        let breakpoint = Breakpoint { nodes, points: points(&|tries| crashes(tries) <= level) };
+        Some(Attempt { expected: points(&|tries| score(tries) == level), breakpoint, fault })
+    }
+
+    /// How long a crash waits for a point of a node that serves.
+    pub(super) fn timeout(&self) -> Duration {
+        if self.wasted * 4 > self.spent { SHORT_WAIT } else { LONG_WAIT }
+    }
+
+    /// Records that no point of an attempt came, which has cost this much time.
+    pub(crate) fn miss(&mut self, attempt: &Attempt, wasted: Duration) {
+        self.wasted += wasted;
+        for point in &attempt.expected {
+            self.known.record(point, Tries::MISS);
+            self.misses.record(point, Tries::MISS);
+        }
+    }
+}
+
+fn skip_one(mut nodes: Vec<NodeId>, skipped: Option<NodeId>) -> Vec<NodeId> {
+    if nodes.len() > 1 {
+        nodes.retain(|node| Some(*node) != skipped);
+    }
+    nodes
+}
+
+fn is_candidate(moment: Moment, point: &CrashPoint, tries: Tries) -> bool {
+    match point.during {
+        NodePhase::FirstStart => moment == Moment::FirstStart,
+        NodePhase::Recovery => moment == Moment::Restart,
+        // A point that was missed may belong to the first request of a process, which often creates files.
+        NodePhase::Serving => moment == Moment::Serving || moment == Moment::Restart && tries.misses > 0,
+    }
+}
+
+/// Prepares a crash that a plan names. Returns the fault for the moment at which a node reaches the point.
+pub(crate) fn planned(fault: Fault, point: &CrashPoint, cluster: &Cluster<'_>, rng: &mut Rng) -> Attempt {
+    let (fault, nodes) = match fault.target() {
+        Some(Target::One) => (fault.at(Target::Source), cluster.roles.fault_targets()),
+        Some(Target::All) => (fault, cluster.roles.fault_targets()),
+        _ => {
+            // A node that is down now may reach the point when it recovers.
+            let disruption = fault.resolve(&Cluster { running: cluster.nodes, ..cluster.clone() }, rng);
+            let nodes = disruption.map(|disruption| disruption.nodes().to_vec()).unwrap_or_default();
+            (fault.at(Target::Nodes(nodes.clone())), nodes)
+        }
+    };
+    Attempt { fault, breakpoint: Breakpoint { nodes, points: vec![point.clone()] }, expected: Vec::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{Roles, Seed};
+
+    use super::*;
+
+    #[test]
+    fn the_least_tried_points_come_first_and_a_missed_point_blocks_no_other() {
+        let learned = r#"{"crash-points": {"points": [
+            {"point": {"operation": "common"}, "kills": 5},
+            {"point": {"operation": "rare"}, "kills": 1},
+            {"point": {"operation": "gone"}, "power_offs": 9},
+            {"point": {"operation": "first", "during": "first-start"}}]}}"#;
+        let mut search = CrashSearch::new(&Random {
+            kinds: vec![FaultKind::Kill],
+            crash_points: true,
+            learned: serde_json::from_str(learned).unwrap(),
+            ..Random::default()
+        });
+        let nodes = &NodeId::first(1);
+        let roles = &Roles::assign(&[], nodes).unwrap();
+        let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
+        let mut miss = |moment| {
+            let attempt = search.choose(moment, &cluster, &mut Seed(1).rng()).unwrap();
+            search.miss(&attempt, Duration::ZERO);
+            attempt.breakpoint.points.into_iter().map(|point| point.operation).collect::<Vec<_>>()
+        };
+        assert_eq!(miss(Moment::Serving), ["gone"]);
+        assert_eq!(miss(Moment::Serving), ["gone", "rare"]);
+        assert_eq!(miss(Moment::FirstStart), ["first"]);
+    }
+}

@@ -1,0 +1,110 @@
+//! The crash points of a plan.
+
+use rashomon_core::{CrashPoint, Fault, FaultId, FaultKind, NodePhase, Target};
+
+use super::{Capabilities, Nemesis, Plan, ScriptStep};
+use crate::System;
+
+/// Whether a kind of fault can wait for a crash point.
+pub(crate) fn takes_point(kind: FaultKind) -> bool {
+    matches!(kind, FaultKind::Kill | FaultKind::PowerOff)
+}
+
+/// Whether a fault with this point comes before the clients begin.
+pub(crate) fn is_first_start(point: Option<&CrashPoint>) -> bool {
+    point.is_some_and(|point| point.during == NodePhase::FirstStart)
+}
+
+impl Nemesis {
+    /// Whether any crash may wait for a point.
+    pub(crate) fn has_crash_points(&self) -> bool {
+        match self {
+            Nemesis::Random(random) => {
+                random.closed_loop && random.crash_points && random.kinds.iter().copied().any(takes_point)
+            }
+            Nemesis::Script(script) => script.steps.iter().any(|step| step.point.is_some()),
+            Nemesis::Recorded(faults) => faults.iter().any(|fault| fault.point.is_some()),
+        }
+    }
+
+    /// The faults that name a point, each with its id if it has one.
+    fn named_crashes(&self) -> Vec<(Option<FaultId>, Fault, CrashPoint)> {
+        match self {
+            Nemesis::Random(_) => Vec::new(),
+            Nemesis::Script(script) => {
+                let steps = script.steps.iter().cloned();
+                steps.filter_map(|step| Some((step.id.map(FaultId), step.fault?, step.point?))).collect()
+            }
+            Nemesis::Recorded(faults) => (0..)
+                .zip(faults.iter().cloned())
+                .filter_map(|(number, recorded)| {
+                    let fault = recorded.fault.at(Target::Nodes(recorded.disruption.nodes().to_vec()));
+                    Some((Some(FaultId(recorded.id.unwrap_or(number))), fault, recorded.point?))
+                })
+                .collect(),
+        }
+    }
+
+    /// The faults that name a point of the first start.
+    pub(crate) fn first_start_crashes(&self) -> Vec<(Option<FaultId>, Fault, CrashPoint)> {
+        self.named_crashes().into_iter().filter(|(.., point)| is_first_start(Some(point))).collect()
+    }
+}
+
+impl Plan {
+    /// Whether the run has crashes before `setup`.
+    pub(crate) fn crashes_in_first_start(&self) -> bool {
+        if self.nemesis.closed_loop().is_none() {
+            return !self.nemesis.first_start_crashes().is_empty();
+        }
+        self.nemesis.has_crash_points() && first_start_obstacle(&self.system, self.nodes).is_none()
+    }
+}
+
+fn first_start_obstacle(system: &System, nodes: u16) -> Option<&'static str> {
+    system.kind.program()?.first_start_obstacle(nodes)
+}
+
+/// Validates the crash points of a nemesis. An error has the wrong token and the reason.
+pub(super) fn check(
+    nemesis: &Nemesis,
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+) -> Result<(), (String, String)> {
+    if let (true, Err(reason)) = (nemesis.has_crash_points(), &world.crash_points) {
+        let token = if nemesis.closed_loop().is_some() { "\"crash-points\"" } else { "\"point\"" };
+        return Err((token.to_owned(), format!("crash points are not possible: {reason}")));
+    }
+    for (_, fault, point) in nemesis.named_crashes() {
+        let obstacle = first_start_obstacle(system, nodes).filter(|_| is_first_start(Some(&point)));
+        let reason = match obstacle {
+            _ if !takes_point(fault.kind()) => "only `kill` and `power-off` can wait for a crash point",
+            _ if point.after.len() > 2 => "`after` takes at most two operations",
+            Some(obstacle) => obstacle,
+            None => continue,
+        };
+        return Err((format!("\"{}\"", point.operation), format!("{} at {point}: {reason}", fault.kind())));
+    }
+    Ok(())
+}
+
+/// Validates how a step combines `point` and `id` with its other fields.
+pub(super) fn check_step(step: &ScriptStep, earlier: &[ScriptStep]) -> Result<(), &'static str> {
+    let ScriptStep { name, id, point, fault, .. } = step.clone();
+    if id.is_some() && (step.repeat || earlier.iter().any(|other| other.id == id)) {
+        Err("an `id` belongs to one fault, so it cannot be shared or repeated")
+    } else if id.is_some_and(|id| id > u32::MAX / 2) {
+        Err("its `id` is too large")
+    } else if point.is_some() && fault.is_none() {
+        Err("`point` needs a fault (`do`)")
+    } else if is_first_start(point.as_ref())
+        && *step != (ScriptStep { name, id, point, fault, ..ScriptStep::default() })
+    {
+        Err(
+            "a crash in the first start comes before all other steps, and takes only `point`, `do`, `name` and `id`",
+        )
+    } else {
+        Ok(())
+    }
+}

@@ -1,0 +1,64 @@
+//! Adds crash points to the script of a candidate.
+//!
+//! The wait for a point has no fixed length. So the steps after it count their time from its crash.
+
+use std::time::Duration;
+
+use rashomon_core::{Fault, FaultKind, NodePhase};
+
+use super::candidate::TimedFault;
+use crate::plan::{ScriptStep, is_first_start, takes_point};
+
+/// A wait that begins this soon after the end of a crash covers the whole restart.
+const WITH_RESTART: Duration = Duration::from_millis(20);
+/// The length of a kill that only causes a recovery.
+const SHORT_KILL: Duration = Duration::from_millis(50);
+
+/// `timed` has one step for each fault.
+pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptStep> {
+    let mut steps: Vec<ScriptStep> = Vec::new();
+    // The position and time of the last step with a point, and the position and end of the last crash.
+    let mut anchor: Option<(usize, Duration)> = None;
+    let mut crash: Option<(usize, Duration)> = None;
+    for (mut step, TimedFault { at, until, fault, point, id, .. }) in timed.into_iter().zip(faults) {
+        let id = id.filter(|_| fault.kind() == FaultKind::PowerOff);
+        if is_first_start(point.as_ref()) {
+            steps.push(ScriptStep {
+                id,
+                point: point.clone(),
+                fault: Some(fault.clone()),
+                ..ScriptStep::default()
+            });
+            continue;
+        }
+        if let Some((position, time)) = anchor {
+            follow(&mut step, &mut steps, position, at.saturating_sub(time));
+        }
+        if let Some(point) = point {
+            let restart = crash.filter(|(_, end)| *at <= *end + WITH_RESTART).map(|(position, _)| position);
+            if restart.is_none() && point.during == NodePhase::Recovery {
+                let kill = Fault::Kill { target: fault.target().unwrap_or_default() };
+                steps.push(ScriptStep { fault: Some(kill), lasts: Some(SHORT_KILL), ..step.clone() });
+            }
+            if restart.is_some() || point.during == NodePhase::Recovery {
+                let position = restart.unwrap_or(steps.len() - 1);
+                follow(&mut step, &mut steps, position, Duration::ZERO);
+                // No node may lead while these are down.
+                (step.leader_as, step.fault) = (None, Some(fault.clone()));
+            }
+            anchor = Some((steps.len(), *at));
+        }
+        if takes_point(fault.kind()) {
+            crash = Some((steps.len(), *until));
+        }
+        steps.push(ScriptStep { id, point: point.clone(), ..step });
+    }
+    steps
+}
+
+/// Makes the step at `position` the trigger of `step`.
+fn follow(step: &mut ScriptStep, steps: &mut [ScriptStep], position: usize, after: Duration) {
+    let name = format!("crash-{}", position + 1);
+    steps[position].name = Some(name.clone());
+    (step.at, step.once_after, step.after) = (None, vec![name], after);
+}
