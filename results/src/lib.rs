@@ -18,6 +18,8 @@ mod crash_points;
 mod describe;
 pub mod disruption;
 mod faults;
+mod headline;
+pub mod logs;
 pub mod measurement;
 mod plan;
 pub mod untested;
@@ -30,6 +32,7 @@ pub mod terminal;
 
 pub use crash_points::{CrashCoverage, Tries};
 pub use describe::counted;
+pub use headline::headline;
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, LinkReport, Network, NodeReport, RunFolder, Schedule, ScheduleEntry,

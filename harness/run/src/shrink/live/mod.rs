@@ -17,7 +17,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::plan::Plan;
-pub use original::Original;
+pub use original::{Original, history};
 use search::LiveShrinker;
 pub use sentence::sentence;
 
