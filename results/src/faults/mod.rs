@@ -104,6 +104,7 @@ pub(crate) fn spans(entries: &[ScheduleEntry], known: impl IntoIterator<Item = N
             span.resolved = disruption::resolved(disruption, &mentioned);
             span.nodes = targets(disruption, &nodes);
         }
+        span.resolved.extend(entry.point.iter().map(|point| format!(" at {point}")));
         if let Some(impact) = &entry.impact {
             span.impact = Some(impact.clone());
         }

@@ -8,6 +8,7 @@ mod book;
 mod check;
 mod commands;
 mod compare;
+mod crash_points;
 mod events;
 mod formats;
 mod health;

@@ -1,0 +1,97 @@
+//! Crashes at file operations. On a machine without FUSE, the tests check that such a plan is refused.
+
+use std::fs::read_to_string;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::support::store::{self, Outcome, list};
+use crate::support::{command, run};
+
+const TEST: &str = "test store.toml --plan plan.json";
+
+fn folder(overrides: &str, nemesis: &Value) -> TempDir {
+    store::folder(overrides, &json!({"version": 1, "time-limit": "2s", "nemesis": nemesis}).to_string())
+}
+
+fn test(folder: &TempDir, flags: &str) -> Option<Outcome> {
+    let outcome = store::run(&mut command(folder, &format!("{TEST} {flags}")));
+    let doctor: Vec<Value> = run(folder, "doctor --json").json();
+    if doctor.iter().find(|row| row["check"] == "FUSECHECK").unwrap()["status"] == "ok" {
+        return Some(outcome);
+    }
+    outcome.ended.exits(254).logs("crash points are not possible");
+    None
+}
+
+fn kill_at(operation: &str, during: &str) -> Value {
+    json!({"point": {"operation": operation, "during": during}, "do": {"fault": "kill"}})
+}
+
+/// The points of the crashes of the latest run.
+fn points(folder: &TempDir) -> Vec<Value> {
+    let schedule = read_to_string(folder.path().join("runs/latest/schedule.jsonl")).unwrap();
+    schedule.lines().filter_map(|line| line.parse::<Value>().unwrap().get("point").cloned()).collect()
+}
+
+#[test]
+fn a_script_crashes_in_each_phase_and_a_replay_repeats_the_points() {
+    let script = json!({"script": [
+        kill_at("rename new", "first-start"),
+        {"name": "a", "at": "300ms", "point": {"operation": "write log", "after": ["fsync log"]},
+         "do": {"fault": "power-off"}, "for": "50ms"},
+        {"once-after": ["a"], "point": {"operation": "fsync log", "during": "recovery"},
+         "do": {"fault": "kill"}, "for": "50ms"},
+    ]});
+    let folder = folder("cluster.setup = \"sh -c 'echo once >>setups'\"", &script);
+    let Some(outcome) = test(&folder, "") else { return };
+    outcome.ended.exits(0);
+    assert_eq!(read_to_string(folder.path().join("setups")).unwrap(), "once\n");
+    let original = points(&folder);
+    let operations: Vec<&Value> = original.iter().map(|point| &point["operation"]).collect();
+    assert_eq!(operations, ["rename new", "write log", "fsync log"]);
+    run(&folder, "test --replay runs/latest").exits(0);
+    assert_eq!(points(&folder), original);
+}
+
+#[test]
+fn a_search_counts_its_points_and_reports_no_correct_store() {
+    let folder = folder("", &json!({"kinds": ["kill"], "closed-loop": true, "crash-points": true}));
+    let Some(Outcome { ended, verdicts }) = test(&folder, "--time-limit 6s") else { return };
+    ended.exits(0).prints("crash points seen");
+    let coverage = &verdicts[0]["crash_points"];
+    assert!(list(&coverage["points"]).any(|row| row["kills"] != 0), "{coverage}");
+    assert_eq!(coverage["crashes"], points(&folder).len());
+}
+
+#[test]
+fn a_failure_after_the_first_start_is_a_violation_only_if_the_crash_caused_it() {
+    for (usual, after_crash, code, text) in [
+        ("correct", "cannot-start", 1, "corrupt log"),
+        ("correct", "unavailable", 1, "does not serve after a crash"),
+        ("unavailable", "unavailable", 254, "no request succeeded"),
+    ] {
+        let overrides = format!(
+            "recovery-timeout = '2s'\nnode.command = \"sh -c 'cd {{dir}}; [ -d a ] || mkdir a b; mode={usual}; \
+             [ -d b ] || mode={after_crash}; exec test-store $mode {{node}} {{ip}} {{dir}} {{first}}'\""
+        );
+        let folder = folder(&overrides, &json!({"script": [kill_at("mkdir b", "first-start")]}));
+        let Some(outcome) = test(&folder, "") else { return };
+        let screen = outcome.ended.exits(code).screen();
+        assert!(screen.contains(text), "{screen}");
+    }
+}
+
+#[test]
+fn a_point_that_never_comes_proves_nothing() {
+    let folder = folder("", &json!({"script": [kill_at("rename old", "first-start")]}));
+    let Some(Outcome { ended, verdicts }) = test(&folder, "") else { return };
+    ended.exits(2);
+    assert!(verdicts[0]["problems"].to_string().contains("rename new"), "it lists the operations that came");
+}
+
+#[test]
+fn a_reference_system_has_no_crash_points() {
+    let folder = folder("", &json!({"script": [kill_at("write log", "serving")]}));
+    run(&folder, "sim raft --plan plan.json").exits(254).logs("only the disk of a program has them");
+}
