@@ -26,6 +26,7 @@ use crate::plan::{Nemesis, ProbeMatch};
 pub use closed_loop::{ClosedLoop, Reached, Timeouts};
 pub(crate) use crashes::{Attempt, CrashSearch, Moment, planned};
 pub use learned::{Learned, Reaction};
+pub(crate) use outage::hit;
 use random::RandomFaults;
 pub(crate) use random::{REACTION, up_to};
 use recorded::RecordedFaults;
