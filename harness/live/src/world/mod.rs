@@ -2,6 +2,7 @@
 
 mod backend;
 mod crash_points;
+mod disks;
 mod faults;
 mod node;
 mod processes;
@@ -44,7 +45,6 @@ use crate::notice::{Notice, Notices};
 use crate::output::excerpt;
 use crate::presence::Presence;
 use crate::program::context::NodeContext;
-use crate::program::disk::{Disk, own_mounts};
 use crate::program::redactor::Redactor;
 use crate::tun::MachineCounters;
 use node::{NodeState, ProcessState};
@@ -91,6 +91,8 @@ pub struct LiveWorld {
     threads: Vec<JoinHandle<()>>,
     states: BTreeMap<NodeId, NodeState>,
     faults: FaultRecord,
+    /// The fault that was injected last.
+    latest_fault: FaultId,
     /// The number of the next order to a node.
     next_order: u64,
     ips: NodeAddresses,
@@ -149,17 +151,16 @@ impl LiveWorld {
             return Err(doing("starting the cluster")(io::Error::other(limit)));
         }
         let mut world = LiveWorld::prepare(config)?;
-        if world.config.own_disks {
-            world.create_disks()?;
+        if let Some(kind) = world.config.disk {
+            world.create_disks(kind)?;
         }
         if let Some(program) = &world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
-        world.await_ready(interrupted)?;
-        if !world.config.defers_setup {
-            world.run_setup(interrupted)?;
-        }
+let mut started = world.await_ready(interrupted);
+if !world.config.defers_setup { started = started.and_then(|()| world.run_setup(interrupted)); }
+world.check_disks().and(started)?;
         Ok(world)
     }
 
@@ -247,6 +248,7 @@ impl LiveWorld {
             unstarted: nodes.clone(),
             threads: Vec::new(),
             faults: FaultRecord::default(),
+latest_fault: FaultId(0),
             next_order: 1,
             operational: operational::OperationalFaults::default(),
             commands: commands::Commands::default(),
@@ -269,20 +271,6 @@ impl LiveWorld {
             fabric,
             states,
         })
-    }
-
-    /// Gives each node a disk of its own, which the clients see as well.
-    fn create_disks(&mut self) -> Result<(), WorldError> {
-        self.clients_machine.run(own_mounts).map_err(doing("preparing the mounts of the clients"))?;
-        for (node, state) in &mut self.states {
-            let (data, clients) = (state.dir.join("data"), Arc::clone(&self.clients_machine));
-            let disk = state.machine.run(move || {
-                let mut disk = Disk::create(&data)?;
-                disk.share_with(clients).map(|()| disk)
-            });
-            state.storage.attach(disk.map_err(doing(format!("preparing the disk of {node}")))?);
-        }
-        Ok(())
     }
 
     /// The process id of each node that has a process.
@@ -419,6 +407,7 @@ impl World for LiveWorld {
             let reason = format!("messages on {link} do not pass the relay");
             return Err(WorldError::Node { node: link.from.max(link.to), reason });
         }
+self.latest_fault = id;
         FaultRecord::inject(self, id, disruption)
     }
 
