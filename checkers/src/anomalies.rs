@@ -68,15 +68,26 @@ pub(crate) fn invalid(checker: &str, anomaly: Anomaly) -> Verdict {
 /// The anomalies of a history: how many there are of each name, with a description of the first ones.
 #[derive(Debug, Default)]
 pub(crate) struct Anomalies {
+    /// Replaces [`MAX_DESCRIBED`].
+    limit: Option<usize>,
     by_name: BTreeMap<&'static str, (usize, Vec<Anomaly>)>,
 }
 
 impl Anomalies {
+    /// Describes as many anomalies as the budget allows.
+    pub(crate) fn within(budget: &Budget<'_>) -> Anomalies {
+        Anomalies::describing(Some(budget.described))
+    }
+
+    pub(crate) fn describing(limit: Option<usize>) -> Anomalies {
+        Anomalies { limit, ..Anomalies::default() }
+    }
+
     /// Counts an anomaly. Calls `describe` only if there are few of its name.
     pub(crate) fn add(&mut self, name: &'static str, describe: impl FnOnce() -> Anomaly) {
         let (count, described) = self.by_name.entry(name).or_default();
         *count += 1;
-        if described.len() < MAX_DESCRIBED {
+        if described.len() < self.limit.unwrap_or(MAX_DESCRIBED) {
             described.push(describe());
         }
     }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use rashomon_histories::stream::{SingleThread, Workers};
 
+use crate::anomalies::MAX_DESCRIBED;
 use crate::undecided::Undecided;
 
 /// What a checker may use: memory that it counts itself, time that its caller measures, and workers.
@@ -19,12 +20,14 @@ pub struct Budget<'a> {
     pub expired: &'a dyn Fn() -> bool,
     /// Run jobs that do not depend on each other.
     pub workers: &'a dyn Workers,
+    /// How many anomalies of one name a verdict should describe. The others are only counted.
+    pub described: usize,
 }
 
 impl<'a> Budget<'a> {
     /// At most `bytes` of memory, until `expired`, on one thread.
     pub fn new(bytes: usize, expired: &'a dyn Fn() -> bool) -> Budget<'a> {
-        Budget { bytes, expired, workers: &SingleThread }
+        Budget { bytes, expired, workers: &SingleThread, described: MAX_DESCRIBED }
     }
 
     /// The same budget with these workers.

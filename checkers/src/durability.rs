@@ -169,7 +169,7 @@ impl Durability {
         archive.for_each(&mut |pair| observe(&mut states, pair)).map_err(unreadable)?;
         budget.check(0, 0)?;
 
-        let (mut anomalies, mut writes) = (Anomalies::default(), 0);
+        let (mut anomalies, mut writes) = (Anomalies::within(budget), 0);
         let mut check = |pair: &Pair<'_>| {
             let (begin, end) = (pair.invoke.index, completed(pair));
             if pair.outcome() != Kind::Ok || end >= self.final_reads.start {

@@ -23,7 +23,7 @@ impl Decide for Echo {
     }
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let mut replies = 0_usize;
         for pair in history.pairs() {
             if pair.invoke.f != "echo" {

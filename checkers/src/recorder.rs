@@ -207,10 +207,17 @@ pub(crate) struct Finding {
 /// The anomalies of a recorded history.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
+    /// Replaces [`MAX_DESCRIBED`].
+    limit: Option<usize>,
     by_name: BTreeMap<&'static str, (usize, Vec<Finding>)>,
 }
 
 impl Findings {
+    /// Describes as many anomalies as the budget allows.
+    pub(crate) fn within(budget: &Budget<'_>) -> Findings {
+        Findings { limit: Some(budget.described), ..Findings::default() }
+    }
+
     /// Counts an anomaly that these operations show, given by the indices of their invocations.
     pub(crate) fn report(&mut self, name: &'static str, calls: &[u64], because: impl FnOnce() -> String) {
         let calls = calls.iter().map(|call| *call as u32);
@@ -226,7 +233,7 @@ impl Findings {
     pub(crate) fn add(&mut self, name: &'static str, describe: impl FnOnce() -> Finding) {
         let (count, described) = self.by_name.entry(name).or_default();
         *count += 1;
-        if described.len() < MAX_DESCRIBED {
+        if described.len() < self.limit.unwrap_or(MAX_DESCRIBED) {
             described.push(describe());
         }
     }
@@ -236,7 +243,7 @@ impl Findings {
         let findings = self.by_name.values().flat_map(|(_, findings)| findings);
         let excerpt = Excerpt::new(archive, findings.flat_map(|finding| finding.calls.iter().copied()))
             .map_err(|error| format!("cannot read the operations of an anomaly again: {error}"))?;
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::describing(self.limit);
         for (name, (count, findings)) in self.by_name {
             let mut described = findings.into_iter().map(|Finding { because, calls, key, details }| {
                 let ops = calls.into_iter().map(|call| excerpt.pair(call)).collect();

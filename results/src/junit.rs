@@ -1,8 +1,8 @@
 //! Results as `JUnit` XML, which continuous integration shows.
 //!
 //! The file of a run has a test case per checker, one for fault coverage and one for the run itself. The file
-//! of a [`Suite`] has a test case per case. Invalid maps to a failure, unknown to an error, and vacuous to
-//! skipped. Every test case names the command that repeats it.
+//! of a [`Suite`] has a test case per case. Invalid maps to a failure, unknown to an error, and vacuous and
+//! known to skipped. Every test case names the command that repeats it.
 
 use std::fmt::Write as _;
 
@@ -10,7 +10,9 @@ use maud::{Markup, PreEscaped, html};
 use rashomon_core::{Validity, Verdict};
 
 use crate::store::document;
-use crate::{Case, RunFolder, RunInfo, RunVerdict, StoreError, Suite, UntestedFault, untested};
+use crate::{
+    Case, RunFinding, RunFolder, RunInfo, RunVerdict, Status, StoreError, Suite, UntestedFault, untested,
+};
 
 impl RunFolder {
     /// Writes the verdict, for continuous integration.
@@ -54,8 +56,12 @@ struct Problem {
 
 /// The XML for the run called `id`.
 pub fn render(id: &str, verdict: &RunVerdict) -> String {
+    let outcome = |row: &Verdict| {
+        let own = verdict.findings.iter().filter(|finding| finding.checkers.contains(&row.checker));
+        if verdict.status_of(row) == Status::Known { known(own) } else { checked(row) }
+    };
     let mut cases: Vec<TestCase> =
-        verdict.checkers.iter().map(|checker| case(&checker.checker, checked(checker))).collect();
+        verdict.checkers.iter().map(|row| case(&row.checker, outcome(row))).collect();
     cases.push(case("fault coverage", coverage(verdict)));
     cases.extend(untested_faults(&verdict.untested_faults));
     let notes = verdict.notes.iter().flat_map(|note| [&note.text].into_iter().chain(&note.excerpt)).cloned();
@@ -69,6 +75,7 @@ pub fn render(id: &str, verdict: &RunVerdict) -> String {
         ("summary", verdict.summary.clone()),
         ("ended", verdict.ended.to_string()),
     ];
+    all.extend(status(verdict.status, verdict.valid));
     all.extend(verdict.class.map(|class| ("class", class.to_string())));
     all.extend(properties(&verdict.info));
     let seconds = verdict.totals.duration.0 as f64 / 1e9;
@@ -78,6 +85,7 @@ pub fn render(id: &str, verdict: &RunVerdict) -> String {
 /// The XML for several cases.
 pub fn render_suite(suite: &Suite) -> String {
     let mut all = vec![("valid", suite.valid.to_string()), ("summary", suite.summary.clone())];
+    all.extend(status(suite.status, suite.valid));
     all.extend(properties(&suite.info));
     let mut cases: Vec<TestCase> = suite.cases.iter().map(of_suite).collect();
     cases.extend(untested_faults(&suite.untested_faults));
@@ -85,6 +93,18 @@ pub fn render_suite(suite: &Suite) -> String {
         cases.push(case("all cases ran", problems(&suite.problems)));
     }
     file(&TestSuite { name: &suite.name, seconds: suite.info.seconds, properties: all, cases })
+}
+
+/// The property `status`, if `[[known]]` entries have changed the result.
+fn status(status: Status, valid: Validity) -> Option<(&'static str, String)> {
+    (status != valid.into()).then(|| ("status", status.to_string()))
+}
+
+fn known<'a>(findings: impl Iterator<Item = &'a RunFinding>) -> Outcome {
+    let entries = findings.flat_map(|finding| &finding.known);
+    let lines: Vec<_> =
+        entries.map(|entry| format!("known: {}: {}", entry.signature, entry.reason)).collect();
+    Outcome::Skipped(lines.join("; "))
 }
 
 /// A skipped case that names the faults that were not tested, if there are any.
@@ -184,11 +204,12 @@ fn properties(info: &RunInfo) -> Properties {
 fn of_suite(result: &Case) -> TestCase {
     let command = result.info.command.as_ref().map(|command| format!("repeat it with: {command}\n"));
     let text = format!("{}\n{}", result.summary, command.as_deref().unwrap_or_default());
-    let outcome = match result.valid {
-        Validity::Valid => Outcome::Success,
-        Validity::Unknown if result.vacuous => Outcome::Skipped(result.summary.clone()),
-        Validity::Unknown => Outcome::Error(problem("unknown", &result.summary, &text)),
-        Validity::Invalid => Outcome::Failure(problem("invalid", &result.summary, &text)),
+    let outcome = match result.status {
+        Status::Valid => Outcome::Success,
+        Status::Known => known(result.findings.iter()),
+        Status::Unknown if result.vacuous => Outcome::Skipped(result.summary.clone()),
+        Status::Unknown => Outcome::Error(problem("unknown", &result.summary, &text)),
+        Status::Invalid => Outcome::Failure(problem("invalid", &result.summary, &text)),
     };
     let class: Vec<&str> =
         [&result.info.system, &result.info.workload].into_iter().flatten().map(String::as_str).collect();

@@ -8,6 +8,7 @@
 //! Nothing here checks a history. Verdicts come from the checkers, and are only combined, shown and stored.
 
 pub mod store;
+mod findings;
 mod suite;
 pub mod verdict;
 
@@ -28,11 +29,12 @@ pub mod report;
 pub mod terminal;
 
 pub use describe::counted;
+pub use findings::{EntryInfo, FindingGroup, RunFinding, Status};
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, LinkReport, Network, NodeReport, RunFolder, Schedule, ScheduleEntry,
     ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
 };
-pub use suite::{Case, Shard, Signature, Suite};
+pub use suite::{Case, SearchSpace, Shard, Suite};
 pub use untested::{CaseFaults, UntestedFault};
 pub use verdict::{Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeenControl, Totals, UsedExcuse};

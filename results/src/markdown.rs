@@ -5,18 +5,19 @@ use std::time::Duration;
 
 use rashomon_core::Validity;
 
-use crate::{Case, Suite, assertions, describe, untested};
+use crate::{Case, Status, Suite, assertions, describe, untested};
 
 /// Maximum number of cases listed: a job page has little room, and the worst come first.
 const CASES: usize = 100;
 
 /// The verdict, and a table of cases with the command that repeats each.
 pub fn render(suite: &Suite) -> String {
-    let mut page = format!("## {}: {}\n\n{}", word(suite.valid), text(&suite.name), text(&suite.summary));
+    let mut page = format!("## {}: {}\n\n{}", word(suite.status), text(&suite.name), text(&suite.summary));
     let _ = writeln!(page, ", in {}", describe::span(Duration::from_secs_f64(suite.info.seconds)));
     for problem in &suite.problems {
         let _ = writeln!(page, "\n**{}**", text(problem));
     }
+    findings(suite, &mut page);
     for (label, line) in untested::listed(&suite.untested_faults) {
         let _ = writeln!(page, "\n**{}** {}", label.trim_end(), text(&line));
     }
@@ -55,15 +56,34 @@ pub fn render(suite: &Suite) -> String {
     page
 }
 
-fn word(valid: Validity) -> String {
-    valid.to_string().to_uppercase()
+/// Lists each finding with its reason, or with the entry that would accept it.
+fn findings(suite: &Suite, page: &mut String) {
+    for group in suite.findings().iter().take(CASES) {
+        let (finding, frequency) = (group.finding, group.frequency());
+        let (label, signature, sentence) =
+            (finding.label(), text(&finding.signature), text(&finding.sentence));
+        let _ = writeln!(page, "\n**{label}: {signature}**, in {frequency}: {sentence}");
+        if let Some(entry) = &finding.known {
+            let _ = writeln!(page, "\nReason: {}", text(&entry.reason_line()));
+        }
+        if let Some(entry) = &finding.entry {
+            let _ = writeln!(page, "\nTo accept it, add this to the system file:\n\n```toml\n{entry}```");
+        }
+    }
+    for entry in &suite.unused_known {
+        let _ = writeln!(page, "\n{}", text(&entry.unused_line()));
+    }
+}
+
+fn word(status: Status) -> String {
+    status.to_string().to_uppercase()
 }
 
 fn result(case: &Case) -> String {
-    match case.valid {
-        Validity::Valid => "valid".to_owned(),
-        Validity::Unknown if case.vacuous => "proved nothing".to_owned(),
-        Validity::Unknown | Validity::Invalid => format!("**{}**", word(case.valid)),
+    match case.status {
+        Status::Valid | Status::Known => case.status.to_string(),
+        Status::Unknown if case.vacuous => "proved nothing".to_owned(),
+        Status::Unknown | Status::Invalid => format!("**{}**", word(case.status)),
     }
 }
 
@@ -87,28 +107,19 @@ fn code(command: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::Map;
-
     use super::*;
     use crate::RunInfo;
 
     #[test]
     fn the_worst_cases_come_first_and_nothing_breaks_the_table() {
-        let case = |seed: u64, valid, summary: &str| Case {
-            name: format!("seed {seed}"),
-            valid,
-            summary: summary.to_owned(),
-            info: RunInfo {
+        let case = |seed: u64, valid, summary: &str| {
+            let info = RunInfo {
                 system: Some("raft".into()),
                 command: Some(format!("rashomon test raft --seed {seed}")),
                 seconds: 15.25,
                 ..RunInfo::default()
-            },
-            vacuous: false,
-            finding: None,
-            assertions: Vec::new(),
-            faults: crate::CaseFaults::default(),
-            details: Map::new(),
+            };
+            Case::plain(format!("seed {seed}"), valid, summary.to_owned(), info)
         };
         let cases = vec![case(1, Validity::Valid, "fine"), case(2, Validity::Invalid, "stale | <b>read</b>")];
         let info = RunInfo { seconds: 31.0, ..RunInfo::default() };

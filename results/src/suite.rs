@@ -11,12 +11,13 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::SystemTime;
 
-use rashomon_core::{Assertion, Cause, Class, Map, Validity, Value, Verdict};
+use rashomon_core::{Assertion, FaultKind, Map, Validity, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::store::document::{self, VERSION};
 use crate::{
-    CaseFaults, RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, assertions, describe, untested,
+    CaseFaults, EntryInfo, FindingGroup, RunFinding, RunFolder, RunInfo, RunVerdict, Status, StoreError,
+    UntestedFault, assertions, describe, findings, untested,
 };
 
 /// One of several parts of the same work, such as `2/4`. Each item belongs to exactly one shard.
@@ -82,65 +83,26 @@ impl From<Shard> for String {
     }
 }
 
-/// The checkers whose findings come first: an invariant is nearer to the cause than an anomaly in the
-/// history.
-const INVARIANTS: [&str; 2] = ["invariants", assertions::CHECK];
-
-/// The seed-independent description of a failure. Cases with the same finding probably have the same cause.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Signature {
-    /// The first violated invariant, or else the anomaly, with the number of history events that show it.
-    /// Without either, the first problem.
-    pub finding: String,
-    /// Number of events before the failure. Fewer events mean a simpler case.
-    pub events: u64,
-}
-
-impl Signature {
-    /// The signature of a run that is invalid or has a problem.
-    fn new(verdict: &RunVerdict) -> Option<Signature> {
-        Signature::of_anomaly(verdict).or_else(|| {
-            let problem = verdict.problems.iter().find(|problem| problem.cause != Cause::Vacuous)?;
-            Some(Signature { finding: pattern(&problem.text), events: verdict.totals.ops })
-        })
-    }
-
-    fn of_anomaly(verdict: &RunVerdict) -> Option<Signature> {
-        let found = |checker: &Verdict| {
-            Some((checker.checker.clone(), checker.class, checker.anomalies.first()?.clone()))
-        };
-        let invariants =
-            verdict.checkers.iter().filter(|checker| INVARIANTS.contains(&checker.checker.as_str()));
-        let (checker, class, anomaly) = invariants.chain(&verdict.checkers).find_map(found)?;
-        let finding = match anomaly.events.len() {
-            // Nodes crash for many reasons, so include the reason.
-            _ if class == Class::Crash => format!("{checker}: {}", pattern(&anomaly.because)),
-            0 => format!("{checker}: {}", anomaly.name),
-            events => format!("{checker}: {} of {events} events", anomaly.name),
-        };
-        Some(Signature {
-            finding,
-            events: anomaly.events.iter().max().copied().unwrap_or(verdict.totals.ops),
-        })
-    }
-}
-
-/// The first line of a message without nodes, keys and times, which differ from seed to seed.
-fn pattern(text: &str) -> String {
-    let words = text.lines().next().unwrap_or_default().split(' ');
-    let mut words: Vec<&str> =
-        words.map(|word| if word.contains(char::is_numeric) { "*" } else { word }).collect();
-    words.dedup();
-    format!("\"{}\"", words.join(" "))
+/// The workloads and faults from which a search draws. Those that no case has are its gaps.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchSpace {
+    /// The name of the system.
+    pub system: String,
+    /// The names of the workloads.
+    pub workloads: BTreeSet<String>,
+    /// The kinds of fault.
+    pub faults: BTreeSet<FaultKind>,
 }
 
 /// The result of one case.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Case {
     /// The name within the suite: `seed 7`.
     pub name: String,
     /// The verdict.
     pub valid: Validity,
+    /// The verdict after `[[known]]` entries.
+    pub status: Status,
     /// The verdict in one line.
     pub summary: String,
     /// Where the run is stored, and how to repeat it.
@@ -150,9 +112,12 @@ pub struct Case {
     /// operation never succeeded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub vacuous: bool,
-    /// The signature of the failure, if the run failed.
-    #[serde(flatten, default, skip_serializing_if = "Option::is_none")]
-    pub finding: Option<Signature>,
+    /// The failures, grouped by signature.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<RunFinding>,
+    /// The `[[known]]` entries that matched nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_known: Vec<EntryInfo>,
     /// The result of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
@@ -168,16 +133,18 @@ impl Case {
     /// The case of a run.
     pub fn new(name: impl Into<String>, verdict: &RunVerdict) -> Case {
         Case {
-            name: name.into(),
-            valid: verdict.valid,
-            summary: verdict.summary.clone(),
-            info: verdict.info.clone(),
-            vacuous: false,
-            finding: Signature::new(verdict),
+            status: verdict.status,
+            findings: RunFinding::of(verdict),
+            unused_known: verdict.unused_known.clone(),
             assertions: verdict.assertions.clone(),
             faults: CaseFaults::new(verdict),
-            details: Map::new(),
+            ..Case::plain(name.into(), verdict.valid, verdict.summary.clone(), verdict.info.clone())
         }
+    }
+
+    /// A case that has only a result.
+    pub fn plain(name: String, valid: Validity, summary: String, info: RunInfo) -> Case {
+        Case { name, valid, status: valid.into(), summary, info, ..Case::default() }
     }
 }
 
@@ -190,6 +157,8 @@ pub struct Suite {
     pub name: String,
     /// The worst verdict of the cases, and no better than `unknown` if there are problems.
     pub valid: Validity,
+    /// The same after `[[known]]` entries.
+    pub status: Status,
     /// A one-line summary.
     pub summary: String,
     /// Metadata common to all cases. `seed` is the first seed, and `command` runs all shards.
@@ -210,6 +179,12 @@ pub struct Suite {
     /// The assertions of programs that should have been true in some case, and were in none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub never_held: Vec<Assertion>,
+    /// The `[[known]]` entries that matched nothing in any case.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_known: Vec<EntryInfo>,
+    /// What the searches could have drawn.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spaces: Vec<SearchSpace>,
     /// The cases.
     pub cases: Vec<Case>,
 }
@@ -263,14 +238,20 @@ impl Suite {
             cases.iter().filter(|case| !case.vacuous).map(|case| case.valid).max().unwrap_or_default();
         let valid = if problems.is_empty() { worst } else { worst.max(Validity::Unknown) };
 
-        let of = |valid| count(&|case| case.valid == valid && !case.vacuous);
+        let counted = cases.iter().filter(|case| !case.vacuous).map(|case| case.status);
+        let status = counted.chain(problems.first().map(|_| Status::Unknown)).max().unwrap_or_default();
+
+        let of = |status| count(&|case| case.status == status && !case.vacuous);
         let mut summary = format!(
             "{}: {} valid, {} invalid, {} unknown",
             describe::counted(ran, "case", "cases"),
-            of(Validity::Valid),
-            of(Validity::Invalid),
-            of(Validity::Unknown)
+            of(Status::Valid),
+            of(Status::Invalid),
+            of(Status::Unknown)
         );
+        if of(Status::Known) > 0 {
+            let _ = write!(summary, ", {} known", of(Status::Known));
+        }
         if vacuous > 0 {
             let _ = write!(summary, ", {vacuous} proved nothing");
         }
@@ -280,6 +261,9 @@ impl Suite {
             valid,
             summary,
             info,
+            status,
+            unused_known: findings::unused(&cases),
+            spaces: Vec::new(),
             shard: None,
             never_held: assertions::never_held(&cases),
             untested_faults: untested::of_cases(&cases),
@@ -293,29 +277,14 @@ impl Suite {
     /// The cases, the worst first.
     pub(crate) fn worst_first(&self) -> Vec<&Case> {
         let mut cases: Vec<&Case> = self.cases.iter().collect();
-        cases.sort_by_key(|case| std::cmp::Reverse(if case.vacuous { Validity::Valid } else { case.valid }));
+        cases.sort_by_key(|case| std::cmp::Reverse(if case.vacuous { Status::Valid } else { case.status }));
         cases
     }
 
     /// Groups the failed cases by finding, the worst and most frequent first. Each group begins with its
     /// simplest case.
-    pub fn findings(&self) -> Vec<(&str, Vec<&Case>)> {
-        let mut groups: Vec<(&str, Vec<&Case>)> = Vec::new();
-        for case in self.cases.iter().filter(|case| case.valid != Validity::Valid) {
-            let Some(Signature { finding, .. }) = &case.finding else { continue };
-            let same = groups
-                .iter_mut()
-                .find(|(other, cases)| other == finding && cases[0].info.system == case.info.system);
-            match same {
-                Some((_, cases)) => cases.push(case),
-                None => groups.push((finding, vec![case])),
-            }
-        }
-        for (_, cases) in &mut groups {
-            cases.sort_by_key(|case| case.finding.as_ref().map(|signature| signature.events));
-        }
-        groups.sort_by_key(|(_, cases)| std::cmp::Reverse((cases[0].valid, cases.len())));
-        groups
+    pub fn findings(&self) -> Vec<FindingGroup<'_>> {
+        FindingGroup::all(&self.cases)
     }
 
     /// Joins the results of shards, or of different commands. A shard that is missing is a problem.
@@ -348,6 +317,8 @@ impl Suite {
         let name =
             common(&suites, |suite| suite.name.clone()).unwrap_or_else(|| "several commands".to_owned());
         let expected = suites.iter().map(|suite| suite.expected).sum();
+        let mut spaces: Vec<_> = suites.iter().flat_map(|suite| suite.spaces.clone()).collect();
+        spaces.dedup();
         let mut commands: BTreeMap<_, Vec<Case>> = BTreeMap::new();
         for suite in suites {
             problems.extend(suite.errors);
@@ -362,7 +333,7 @@ impl Suite {
             let key = |case: &Case| (case.info.system.clone(), case.info.workload.clone(), case.info.seed);
             key(one).cmp(&key(other)).then_with(|| one.name.cmp(&other.name))
         });
-        Suite::new(name, info, expected, cases, problems)
+        Suite { spaces, ..Suite::new(name, info, expected, cases, problems) }
     }
 
     /// Writes the suite beside the runs of a folder, as `suite-<name>-<time>.json`.
@@ -432,22 +403,13 @@ fn common<T: PartialEq>(suites: &[Suite], of: impl Fn(&Suite) -> T) -> Option<T>
 #[cfg(test)]
 mod tests {
     use Validity::{Invalid, Unknown, Valid};
+    use rashomon_core::Cause;
 
     use super::*;
 
     fn case(seed: u64, valid: Validity) -> Case {
         let info = RunInfo { system: Some("raft".into()), seed: Some(seed), ..RunInfo::default() };
-        Case {
-            name: format!("seed {seed}"),
-            valid,
-            summary: String::new(),
-            info,
-            vacuous: false,
-            finding: None,
-            assertions: Vec::new(),
-            faults: CaseFaults::default(),
-            details: Map::new(),
-        }
+        Case::plain(format!("seed {seed}"), valid, String::new(), info)
     }
 
     fn suite(shard: &str, cases: Vec<Case>) -> Suite {
@@ -505,14 +467,14 @@ mod tests {
     #[test]
     fn invalid_cases_are_grouped_by_what_is_wrong_and_the_simplest_comes_first() {
         let found = |seed, finding: &str, events| Case {
-            finding: Some(Signature { finding: finding.to_owned(), events }),
+            findings: vec![RunFinding { signature: finding.to_owned(), events, ..RunFinding::default() }],
             ..case(seed, Invalid)
         };
         let cases = vec![found(1, "b", 9), found(2, "a", 7), found(3, "b", 4), case(4, Valid)];
         let suite = Suite::new("x", RunInfo::default(), 4, cases, vec![]);
         let seeds = |cases: &[&Case]| cases.iter().filter_map(|case| case.info.seed).collect::<Vec<_>>();
         let groups: Vec<_> =
-            suite.findings().iter().map(|(finding, cases)| (*finding, seeds(cases))).collect();
+            suite.findings().iter().map(|group| (&*group.finding.signature, seeds(&group.cases))).collect();
         assert_eq!(groups, [("b", vec![3, 1]), ("a", vec![2])]);
         let text = serde_json::to_string(&suite).unwrap();
         assert_eq!(serde_json::from_str::<Suite>(&text).unwrap(), suite);
@@ -566,7 +528,8 @@ mod tests {
             Case::new("", &RunVerdict::new(Vec::new(), Vec::new(), problems, totals, crate::Ended::TimeLimit))
         });
         let suite = Suite::new("sim", RunInfo::default(), 4, cases.to_vec(), Vec::new());
-        let found: Vec<_> = suite.findings().iter().map(|(finding, cases)| (*finding, cases.len())).collect();
+        let found: Vec<_> =
+            suite.findings().iter().map(|group| (&*group.finding.signature, group.cases.len())).collect();
         assert_eq!(found, [("\"not recovered after * s: *\"", 2), ("\"* crashed: no\"", 1)]);
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{FaultKind, Validity};
+use rashomon_core::FaultKind;
 use serde::{Deserialize, Serialize};
 
-use crate::{Case, Coverage, RunVerdict, describe};
+use crate::{Case, Coverage, RunVerdict, Status, describe};
 
 /// A kind of fault that was requested but never took effect.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ impl CaseFaults {
 /// The faults that are `known` to be untested, and those that had no effect in a run.
 pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFault> {
     // A violation ends a run before every fault is injected.
-    let is_missing = |fault: &&Coverage| fault.took_effect == 0 && verdict.valid != Validity::Invalid;
+    let is_missing = |fault: &&Coverage| fault.took_effect == 0 && verdict.status != Status::Invalid;
     let missing = verdict.coverage.iter().filter(is_missing).map(|fault| {
         let reason = match (fault.injected, fault.idle) {
             (0, _) => "never injected; try a longer --time-limit",

@@ -122,7 +122,12 @@ fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<[S
 /// expects.
 fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<String> {
     let system = field(finding, "test")?.split(' ').next().unwrap_or_default();
-    let mut words = vec![system.to_owned(), format!("--budget={budget}"), format!("--seed={seed}")];
+    let mut words = vec![
+        system.to_owned(),
+        "--no-known".to_owned(),
+        format!("--budget={budget}"),
+        format!("--seed={seed}"),
+    ];
     words.extend(finding["isolation"].as_str().map(|level| format!("--isolation={level}")));
     let run = runs::command(binary, "explore", &words, Path::new("runs"))?;
     eprint!("{}", run.log);
@@ -157,7 +162,7 @@ fn several(
     let run = |seed: u64| {
         let out = tempfile::tempdir()?;
         let mut words: Vec<String> = test.split(' ').map(str::to_owned).collect();
-        words.extend(["--full-length".to_owned(), "--seed".to_owned(), seed.to_string()]);
+        words.extend(["--full-length", "--no-known", "--seed", &seed.to_string()].map(str::to_owned));
         let run = runs::test(binary, &words, out.path())?;
         eprintln!(
             "{test} --seed {seed}: exit {}, {}, {}",

@@ -57,7 +57,7 @@ impl Decide for AtomicCommitment {
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let mut banks = by_key(history, budget, |bank: &mut Bank<'_>, pair| bank.add(pair))?;
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let (mut count, mut shown, mut resolved) = (0, 0, 0);
         for bank in &mut banks {
             bank.add_reads(budget)?;

@@ -51,7 +51,7 @@ impl Decide for Consensus {
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let mut values = ValueTable::default();
         let mut keys = by_key(history, budget, |key: &mut Decision<'_>, pair| key.add(pair, &mut values))?;
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         for decision in &mut keys {
             decision.answers.order_by(|(_, answer)| completed(answer));
             decision.check_agreement(&values, &mut anomalies);

@@ -98,7 +98,7 @@ impl Decide for LookupAgreement {
             answers.extend(Answer::new(pair)?);
             budget.check(pair.invoke.index, answers.len() * size_of::<Answer<'_>>())?;
         }
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         check_positions(&answers, &mut anomalies);
         let finals: Vec<&Answer<'_>> = answers.iter().filter(|answer| answer.is_final()).collect();
         let asked: BTreeSet<&str> = history

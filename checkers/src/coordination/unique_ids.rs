@@ -29,7 +29,7 @@ impl Decide for UniqueIds {
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let mut values = ValueTable::default();
         let mut first: BTreeMap<(Option<&str>, ValueId), Pair<'_>> = BTreeMap::new();
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let (mut requested, mut generated) = (0, 0);
         for pair in history.pairs() {
             if pair.invoke.f != "generate" {

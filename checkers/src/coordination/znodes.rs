@@ -414,7 +414,7 @@ impl Decide for Znodes {
                 calls.len() * (size_of::<Call<'_>>() + size_of::<State<'_, '_>>()),
             )?;
         }
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         check_order(&calls, &mut anomalies);
         let mut facts = Facts::new(&calls);
         let reads: Vec<&Call<'_>> = calls.iter().filter(|call| call.pair.invoke.f == "get").collect();

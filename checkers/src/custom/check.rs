@@ -7,22 +7,23 @@ use rashomon_core::{Anomaly, History, Kind, Value, Verdict};
 use serde_json::json;
 
 use super::ProtocolError;
-use crate::anomalies::{MAX_DESCRIBED, anomaly};
+use crate::anomalies::anomaly;
 
 /// The name of the verdict of a check.
 pub const CHECK: &str = "check";
 /// The most anomalies, and the most operations of each, that a verdict describes.
 const MAX_SHOWN: usize = 100;
 
-/// The verdict of a check that has printed `output`. An error says what is wrong with that.
-pub fn verdict_of_check(output: &str, history: &History) -> Result<Verdict, ProtocolError> {
+/// The verdict of a check that has printed `output`, with up to `described` anomalies of each name. An error
+/// says what is wrong with the output.
+pub fn verdict_of_check(output: &str, history: &History, described: usize) -> Result<Verdict, ProtocolError> {
     let (mut counts, mut anomalies) = (BTreeMap::<String, usize>::new(), Vec::new());
     for line in output.lines().filter(|line| !line.trim().is_empty()) {
         let anomaly = parse(line, history)
             .map_err(|reason| ProtocolError(format!("printed `{line:.200}`: {reason}")))?;
         let count = counts.entry(anomaly.name.clone()).or_default();
         *count += 1;
-        if *count <= MAX_DESCRIBED && anomalies.len() < MAX_SHOWN {
+        if *count <= described && anomalies.len() < MAX_SHOWN.max(described) {
             anomalies.push(anomaly);
         }
     }

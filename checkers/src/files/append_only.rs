@@ -206,7 +206,7 @@ impl Decide for AppendOnly {
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let mut files = by_key(history, budget, File::add)?;
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let (mut flushed, mut reads, mut compared) = (0, 0, 0);
         for file in &mut files {
             file.flushed.order_by(|flushed| completed(&flushed.pair));

@@ -250,7 +250,7 @@ impl Decide for Files {
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let files = by_key(history, budget, File::add)?;
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let (mut acknowledged, mut shown, mut undefined) = (0, 0, 0);
         for (step, file) in (0..).zip(&files) {
             budget.check(step, 0)?;

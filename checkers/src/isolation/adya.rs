@@ -60,7 +60,7 @@ impl Decide for Adya {
             succeeded.extend((pair.outcome() == Kind::Ok).then_some(pair));
             budget.check(pair.invoke.index, place * size_of::<(String, usize, Vec<Pair<'_>>)>())?;
         }
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         for (key, (_, succeeded)) in &keys {
             let [first, second, ..] = succeeded[..] else { continue };
             anomalies.add("G2", || {

@@ -157,7 +157,7 @@ impl Decide for Causal {
             pairs.push(pair);
             Ok(size_of::<(Pair<'_>, Value)>() * 2)
         })?;
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let mut reads = 0;
         for (step, pairs) in (0..).zip(&keys) {
             budget.check(step, 0)?;

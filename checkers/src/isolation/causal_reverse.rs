@@ -102,7 +102,7 @@ impl Decide for CausalReverse {
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let mut values = ValueTable::default();
         let keys = by_key(history, budget, |key: &mut KeyHistory<'_>, pair| key.add(pair, &mut values))?;
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         // How many reads had to show one value because they show another, and how many values have no write.
         let (mut compared, mut unexplained) = (0, 0);
         for key in &keys {

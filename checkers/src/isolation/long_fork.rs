@@ -196,7 +196,7 @@ impl Decide for LongFork {
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let mut groups = by_key(history, budget, |group: &mut KeyGroup<'_>, pair| group.add(pair))?;
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         for group in &mut groups {
             group.check_reads(&mut anomalies, budget)?;
             for cycle in group.cycles() {

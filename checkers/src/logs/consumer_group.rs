@@ -213,7 +213,7 @@ impl Decide for ConsumerGroup {
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let facts = Facts::new(history, budget)?;
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let mut processed = 0;
         for (name, log) in &facts.logs {
             if let Some(furthest) = log.find_repeated(name, &mut anomalies) {

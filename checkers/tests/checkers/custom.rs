@@ -58,13 +58,13 @@ fn a_model_may_have_several_next_states() {
 fn nonsense_is_no_verdict() {
     for line in ["ok", "{}", "[]", r#"{"states": 1}"#, r#"{"anomaly": "a", "ops": [99]}"#] {
         assert!(check(Box::new(move |_| Ok(line.to_owned())), &history(STALE)).is_err(), "{line}");
-        assert!(verdict_of_check(line, &history(STALE)).is_err(), "{line}");
+        assert!(verdict_of_check(line, &history(STALE), 8).is_err(), "{line}");
     }
 }
 
 #[test]
 fn a_check_may_name_invocations_or_completions() {
-    let verdict = verdict_of_check(r#"{"anomaly": "a", "ops": [2, 7]}"#, &history(STALE)).unwrap();
+    let verdict = verdict_of_check(r#"{"anomaly": "a", "ops": [2, 7]}"#, &history(STALE), 8).unwrap();
     assert_eq!(verdict.anomalies[0].events, [2, 3, 6, 7]);
 }
 

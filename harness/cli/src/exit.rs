@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use rashomon_core::Validity;
+use rashomon_results::Status;
 use rashomon_run::{PlanError, RunError};
 
 /// How the program ends, from good to bad: of several runs the worst decides.
@@ -23,12 +23,12 @@ pub(crate) enum Exit {
     Harness,
 }
 
-impl From<Validity> for Exit {
-    fn from(validity: Validity) -> Exit {
-        match validity {
-            Validity::Valid => Exit::Valid,
-            Validity::Invalid => Exit::Invalid,
-            Validity::Unknown => Exit::Unknown,
+impl From<Status> for Exit {
+    fn from(status: Status) -> Exit {
+        match status {
+            Status::Valid | Status::Known => Exit::Valid,
+            Status::Invalid => Exit::Invalid,
+            Status::Unknown => Exit::Unknown,
         }
     }
 }

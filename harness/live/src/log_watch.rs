@@ -48,6 +48,8 @@ impl LogMatches {
 pub struct LogFindings {
     /// Lines that match the `fatal-log` of the system file.
     pub fatal: LogMatches,
+    /// That pattern, with the placeholders of the node filled in.
+    pub fatal_pattern: Option<String>,
     /// Other lines that report a panic, a data race, or an error that a sanitizer found.
     pub suspicious: LogMatches,
     /// The findings reported by the node's Antithesis SDK.
@@ -110,7 +112,8 @@ impl LogWatch {
     }
 
     pub(crate) fn findings(&self) -> LogFindings {
-        self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        let findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        LogFindings { fatal_pattern: self.fatal.as_ref().map(ToString::to_string), ..findings }
     }
 }
 

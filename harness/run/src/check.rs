@@ -30,11 +30,18 @@ pub struct Limits {
     pub bytes: usize,
     /// Maximum file size in bytes of a history that is checked in memory. Longer histories are streamed.
     pub in_memory: u64,
+    /// How many anomalies of one name a checker describes, for a history in memory.
+    pub described: usize,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { time: Duration::from_mins(1), bytes: 2 << 30, in_memory: 64 << 20 }
+        Limits {
+            time: Duration::from_mins(1),
+            bytes: 2 << 30,
+            in_memory: 64 << 20,
+            described: Budget::unlimited().described,
+        }
     }
 }
 
@@ -45,7 +52,8 @@ pub fn ask(names: &[&str], isolation: Option<Level>, history: &History, limits: 
     let end = Instant::now() + limits.time;
     let expired = || Instant::now() >= end;
     let threads = Threads;
-    let budget = Budget::new(limits.bytes, &expired).with_workers(&threads);
+    let budget =
+        Budget { described: limits.described, ..Budget::new(limits.bytes, &expired).with_workers(&threads) };
     names
         .iter()
         .map(|name| match crate::registry::checker(name, isolation) {
@@ -85,7 +93,7 @@ pub(crate) fn ask_run(
 ) -> Vec<Verdict> {
     let mut verdicts = ask(names, plan.isolation, history, limits);
     // The durability check takes linear time, so it also runs if a search has used up the limit.
-    let budget = Budget::new(limits.bytes, &|| false);
+    let budget = Budget { described: limits.described, ..Budget::new(limits.bytes, &|| false) };
     verdicts.extend(durability(names, plan, record).map(|checker| ask_one(&checker, history, &budget)));
     verdicts
 }

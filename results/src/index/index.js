@@ -1,9 +1,9 @@
 // Shows the rows that the filters choose, and their results and durations over time.
 "use strict";
-const rows = [...document.querySelectorAll("tbody tr")];
+const rows = [...document.querySelectorAll("#runs tbody tr")];
 const form = document.querySelector("form");
 const trend = document.getElementById("trend");
-const RESULTS = ["valid", "unknown", "invalid", "no verdict"];
+const RESULTS = ["valid", "known", "unknown", "invalid", "no verdict"];
 const BARS = 80, BAR_HEIGHT = 44, LINE_TOP = 56, LINE_HEIGHT = 24;
 
 function add(name, attributes, text) {

@@ -1,8 +1,11 @@
-//! `index.html`: all runs of a folder on one page that works offline.
+//! `index.html`: the findings, the tested faults and the runs of a folder, on one page that works offline.
 //!
 //! The page is made from the files of the folder, after each run. Runs may end at the same moment, in one
 //! process or in several. So a lock is held from before the files are read until the page is written, and the
 //! last page has every run.
+
+mod findings;
+mod tested;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -10,12 +13,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use rashomon_core::Validity;
 use serde::Deserialize;
 
 use crate::plan::PlanView;
 use crate::store::document;
-use crate::{RunFolder, RunInfo, StoreError, Suite, UntestedFault, assertions, describe, untested};
+use crate::{
+    Case, RunFolder, RunInfo, SearchSpace, Status, StoreError, Suite, UntestedFault, assertions, describe,
+    untested,
+};
 
 pub(crate) const STYLE: &str = include_str!("index.css");
 const SCRIPT: &str = include_str!("index.js");
@@ -27,7 +32,7 @@ pub(crate) const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; 
 #[derive(Debug, Deserialize)]
 struct Row {
     /// `None` for a run that is in progress or was killed.
-    valid: Option<Validity>,
+    status: Option<Status>,
     summary: String,
     #[serde(flatten)]
     info: RunInfo,
@@ -47,18 +52,47 @@ pub fn write(out: &Path) -> Result<PathBuf, StoreError> {
     let held = File::create(&lock).map_err(StoreError::io(&lock, "making the lock of the index"))?;
     held.lock().map_err(StoreError::io(&lock, "waiting for the lock of the index"))?;
     let file = out.join("index.html");
-    document::write_whole(&file, render(&rows(out)?).as_bytes())?;
+    document::write_whole(&file, render(&read(out)?).as_bytes())?;
     Ok(file)
 }
 
-/// The rows, newest first.
-fn rows(out: &Path) -> Result<Vec<Row>, StoreError> {
-    let mut rows: Vec<Row> = RunFolder::all(out)?.iter().map(of_run).collect();
+/// The results in a folder.
+#[derive(Default)]
+struct Contents {
+    /// The rows, newest first.
+    rows: Vec<Row>,
+    /// Each run once, with the name of its folder if it has a report.
+    cases: Vec<Case>,
+    spaces: Vec<SearchSpace>,
+}
+
+fn read(out: &Path) -> Result<Contents, StoreError> {
+    let mut all = Contents::default();
     // A damaged file does not hide the others.
     let suites = Suite::files(out)?.into_iter().filter_map(|file| Suite::read(&file).ok().flatten());
-    rows.extend(suites.filter_map(of_suite));
-    rows.sort_by(|one, other| (&other.info.started, &other.name).cmp(&(&one.info.started, &one.name)));
-    Ok(rows)
+    let mut listed = BTreeSet::new();
+    for mut suite in suites {
+        all.rows.extend(of_suite(&suite));
+        all.spaces.append(&mut suite.spaces);
+        for mut case in suite.cases {
+            let name = case.info.run.and_then(|run| Some(Path::new(&run).file_name()?.to_str()?.to_owned()));
+            listed.extend(name.clone());
+            case.info.run = name.filter(|name| out.join(name).join("report.html").exists());
+            all.cases.push(case);
+        }
+    }
+    for run in RunFolder::all(out)? {
+        all.rows.push(of_run(&run));
+        if !listed.contains(&run.id())
+            && let Ok(Some(mut verdict)) = run.verdict()
+        {
+            verdict.info.run = run.report_file().exists().then(|| run.id());
+            let name = verdict.info.seed.map_or_else(|| run.id(), |seed| format!("seed {seed}"));
+            all.cases.push(Case::new(name, &verdict));
+        }
+    }
+    all.rows.sort_by(|one, other| (&other.info.started, &other.name).cmp(&(&one.info.started, &one.name)));
+    Ok(all)
 }
 
 fn of_run(run: &RunFolder) -> Row {
@@ -67,7 +101,7 @@ fn of_run(run: &RunFolder) -> Row {
         .map_err(|error| error.to_string())
         .and_then(|row| row.ok_or_else(|| "no verdict: the run is in progress, or was killed".to_owned()));
     let mut row = row.unwrap_or_else(|summary| Row {
-        valid: None,
+        status: None,
         summary,
         info: RunInfo::default(),
         name: String::new(),
@@ -90,20 +124,20 @@ fn of_run(run: &RunFolder) -> Row {
 
 /// A suite gets a row if some assertions never held, or if some case has no folder and thus no row of its
 /// own.
-fn of_suite(suite: Suite) -> Option<Row> {
+fn of_suite(suite: &Suite) -> Option<Row> {
     let has_own_row = suite.cases.iter().all(|case| case.info.run.is_some());
-    (!has_own_row || !suite.never_held.is_empty()).then_some(Row {
-        valid: Some(suite.valid),
-        summary: suite.summary,
-        info: suite.info,
-        name: suite.name,
+    (!has_own_row || !suite.never_held.is_empty()).then(|| Row {
+        status: Some(suite.status),
+        summary: suite.summary.clone(),
+        info: suite.info.clone(),
+        name: suite.name.clone(),
         never_held: assertions::listed(&suite.never_held),
-        untested_faults: suite.untested_faults,
+        untested_faults: suite.untested_faults.clone(),
         has_report: false,
     })
 }
 
-fn render(rows: &[Row]) -> String {
+fn render(Contents { rows, cases, spaces }: &Contents) -> String {
     let options = |of: fn(&Row) -> Option<String>| rows.iter().filter_map(of).collect::<BTreeSet<_>>();
     let page = html! {
         (DOCTYPE)
@@ -113,20 +147,23 @@ fn render(rows: &[Row]) -> String {
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
-                title { "Runs - Rashomon" }
+                title { "Results - Rashomon" }
                 style { (PreEscaped(STYLE)) }
             }
             body {
-                h1 { "Runs" }
+                h1 { "Results" }
+                (findings::section(cases))
+                (tested::section(cases, spaces))
+                h2 { "All runs" }
                 form {
-                    (choice("valid", "result", &options(|row| Some(word(row).to_owned()))))
+                    (choice("valid", "result", &options(|row| Some(word(row)))))
                     (choice("system", "system", &options(|row| row.info.system.clone())))
                     (choice("version", "version", &options(|row| row.info.system_version.clone())))
                     label { "search " input type="search" name="text"; }
                     output {}
                 }
                 svg id="trend" role="img" aria-label="results and durations over time" {}
-                table {
+                table #runs {
                     thead { tr {
                         th { "result" } th { "system" } th { "workload" } th.number { "seed" } th { "version" }
                         th { "started" } th.number { "duration" } th { "what was found" } th { "run" }
@@ -141,13 +178,8 @@ fn render(rows: &[Row]) -> String {
     page.into_string()
 }
 
-fn word(row: &Row) -> &'static str {
-    match row.valid {
-        Some(Validity::Valid) => "valid",
-        Some(Validity::Unknown) => "unknown",
-        Some(Validity::Invalid) => "invalid",
-        None => "no verdict",
-    }
+fn word(row: &Row) -> String {
+    row.status.map_or_else(|| "no verdict".to_owned(), |status| status.to_string())
 }
 
 /// A filter that selects one of `values`.
@@ -204,7 +236,7 @@ mod tests {
     use rashomon_core::Verdict;
 
     use super::*;
-    use crate::{Case, Ended, RunVerdict, Totals};
+    use crate::{Ended, RunVerdict, Totals};
 
     fn finish(out: &Path, seed: u64) {
         let run = RunFolder::create_fresh(out, "raft").unwrap();
@@ -237,15 +269,8 @@ mod tests {
         let run = RunFolder::create(out.path(), "raft-1").unwrap();
         run.write_plan(&serde_json::json!({"version": 1, "system": "<raft>", "seed": 5})).unwrap();
         let case = |run: Option<&str>| Case {
-            name: "seed 1".into(),
-            valid: Validity::Valid,
-            summary: String::new(),
             info: RunInfo { run: run.map(str::to_owned), ..RunInfo::default() },
-            vacuous: false,
-            finding: None,
-            assertions: Vec::new(),
-            faults: crate::CaseFaults::default(),
-            details: rashomon_core::Map::new(),
+            ..Case::default()
         };
         for (name, run) in [("sim lock", None), ("test lock", Some("runs/lock-1"))] {
             let suite = Suite::new(name, RunInfo::default(), 1, vec![case(run)], vec![]);

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use rashomon_core::{History, Time, Validity};
+use rashomon_core::{History, Time};
 
 use super::data::{self, Data, Operations};
 use super::parts::Loaded;
@@ -12,7 +12,7 @@ use super::{Parts, anomaly, availability, charts, levels, network, spacetime, st
 use crate::measurement::Metric;
 use crate::plan::PlanView;
 use crate::store::{RunFolder, StoreError, document};
-use crate::{RunVerdict, SeenControl, Totals, describe, faults};
+use crate::{RunVerdict, SeenControl, Status, Totals, describe, faults};
 
 pub(crate) const STYLE: &str = include_str!("page.css");
 const SCRIPTS: [&str; 7] = [
@@ -138,11 +138,13 @@ fn search() -> Markup {
 }
 
 fn word(parts: &Parts<'_>) -> String {
-    parts.verdict.map_or_else(|| "NOT CHECKED".to_owned(), |verdict| verdict.valid.to_string().to_uppercase())
+    parts
+        .verdict
+        .map_or_else(|| "NOT CHECKED".to_owned(), |verdict| verdict.status.to_string().to_uppercase())
 }
 
 fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
-    let class = parts.verdict.map_or("unknown".to_owned(), |verdict| verdict.valid.to_string());
+    let class = parts.verdict.map_or("unknown".to_owned(), |verdict| verdict.status.to_string());
     html! {
         section #verdict class={ "verdict " (class) } aria-label="Verdict" {
             div.banner {
@@ -175,6 +177,7 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
             }
             (missing(parts, operations))
             @if let Some(verdict) = parts.verdict {
+                (findings(verdict))
                 (notes(verdict))
                 (checkers(verdict))
                 (errors(verdict))
@@ -183,6 +186,21 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
                 (statistics(&Totals::of(parts.history), None))
             }
         }
+    }
+}
+
+fn findings(verdict: &RunVerdict) -> Markup {
+    html! {
+        @for finding in &verdict.findings {
+            div.note {
+                h3 { (finding.label()) ": " (describe::clean(&finding.signature, 300)) }
+                @if let Some(entry) = &finding.known { p { (entry.reason_line()) } }
+                @if let Some(entry) = &finding.entry {
+                    details { summary { "To accept it, add this to the system file" } pre { (entry) } }
+                }
+            }
+        }
+        @for entry in &verdict.unused_known { div.note { (entry.unused_line()) } }
     }
 }
 
@@ -280,7 +298,7 @@ fn checkers(verdict: &RunVerdict) -> Markup {
         ul.checkers {
             @for checker in verdict.checkers.iter().take(LINES) {
                 li {
-                    (mark(checker.valid))
+                    (mark(verdict.status_of(checker)))
                     span.name { (describe::clean(&checker.checker, 60)) }
                     span.summary-line {
                         (describe::short_summary(checker))
@@ -295,8 +313,8 @@ fn checkers(verdict: &RunVerdict) -> Markup {
 }
 
 /// A verdict in its colour.
-fn mark(valid: Validity) -> Markup {
-    html! { span class={ "mark " (valid) } { (valid) } }
+fn mark(status: Status) -> Markup {
+    html! { span class={ "mark " (status) } { (status) } }
 }
 
 fn statistics(totals: &Totals, ended: Option<&str>) -> Markup {

@@ -1,6 +1,6 @@
 //! Terminal colours. No information depends on colour alone.
 
-use rashomon_core::Validity;
+use crate::Status;
 
 /// Adds colour if it is on.
 #[derive(Clone, Copy, Debug)]
@@ -14,21 +14,23 @@ impl Paint {
     }
 
     /// The verdict, on a coloured background.
-    pub(crate) fn banner(self, valid: Validity, text: &str) -> String {
-        let code = match valid {
-            Validity::Valid => "1;30;42",
-            Validity::Unknown => "1;30;43",
-            Validity::Invalid => "1;97;41",
+    pub(crate) fn banner(self, status: Status, text: &str) -> String {
+        let code = match status {
+            Status::Valid => "1;30;42",
+            Status::Known => "1;30;46",
+            Status::Unknown => "1;30;43",
+            Status::Invalid => "1;97;41",
         };
         // A coloured background needs a margin.
         if self.on { self.wrap(code, &format!(" {text} ")) } else { text.to_owned() }
     }
 
-    pub(crate) fn validity(self, valid: Validity, text: &str) -> String {
-        let code = match valid {
-            Validity::Valid => "32",
-            Validity::Unknown => "33",
-            Validity::Invalid => "1;31",
+    pub(crate) fn validity(self, status: impl Into<Status>, text: &str) -> String {
+        let code = match status.into() {
+            Status::Valid => "32",
+            Status::Known => "36",
+            Status::Unknown => "33",
+            Status::Invalid => "1;31",
         };
         self.wrap(code, text)
     }

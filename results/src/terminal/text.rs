@@ -80,6 +80,7 @@ pub fn render(shown: &Shown<'_>) -> String {
     }
     page.blank();
     page.totals(&verdict.totals, &verdict.ended.to_string());
+    page.findings(verdict);
     page.places(shown);
     page.blank();
     page.lines.join("\n")
@@ -138,8 +139,8 @@ impl Page {
 
     fn headline(&mut self, shown: &Shown<'_>) {
         let (verdict, paint) = (shown.verdict, self.paint);
-        let word = verdict.valid.to_string().to_uppercase();
-        self.line(format!("{}  {}", paint.banner(verdict.valid, &word), subject(shown)));
+        let word = verdict.status.to_string().to_uppercase();
+        self.line(format!("{}  {}", paint.banner(verdict.status, &word), subject(shown)));
         // If the verdict follows from problems, they replace the summary, which repeats them.
         let problems = verdict.shown_problems();
         let (first, others) = match (problems.split_first(), verdict.class) {
@@ -176,6 +177,17 @@ impl Page {
         }
     }
 
+    fn findings(&mut self, verdict: &RunVerdict) {
+        for finding in &verdict.findings {
+            self.blank();
+            self.bullet(&format!("{}: ", finding.label()), &finding.signature);
+            self.lines.extend(finding.advice());
+        }
+        for entry in &verdict.unused_known {
+            self.bullet("unused: ", &entry.unused_line());
+        }
+    }
+
     fn errors(&mut self, errors: &[ErrorCount]) {
         let mut table = Table::new(&[
             ("count", Align::Right),
@@ -196,7 +208,8 @@ impl Page {
             let name = describe::clean(&checker.checker, 40);
             let indent = 2 + 9 + widest.min(40) + 2;
             let mut lines = self.wrapped(&describe::short_summary(checker), indent).into_iter();
-            let word = self.paint.validity(checker.valid, &format!("{:<7}", checker.valid));
+            let status = verdict.status_of(checker);
+            let word = self.paint.validity(status, &format!("{status:<7}"));
             let first = lines.next().unwrap_or_default();
             self.line(format!("  {word}  {name:<widest$}  {}", first.trim_start()));
             self.lines.extend(lines);

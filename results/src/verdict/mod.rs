@@ -11,7 +11,7 @@ use rashomon_core::{
 use serde::{Deserialize, Serialize};
 
 use crate::measurement::Measurement;
-use crate::{ErrorCount, UntestedFault, describe};
+use crate::{EntryInfo, ErrorCount, RunFinding, Status, UntestedFault, describe};
 pub use coverage::Coverage;
 pub use totals::Totals;
 
@@ -23,6 +23,14 @@ pub struct RunVerdict {
     pub version: u64,
     /// The overall verdict.
     pub valid: Validity,
+    /// The same as `valid`, unless `[[known]]` entries accept all violations.
+    pub status: Status,
+    /// The violations of a program, grouped by signature. New ones come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<RunFinding>,
+    /// The `[[known]]` entries that matched nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_known: Vec<EntryInfo>,
     /// The class of the violation, if the run is invalid. Each checker has its own class as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<Class>,
@@ -255,6 +263,9 @@ impl RunVerdict {
         RunVerdict {
             version: 1,
             valid,
+            status: valid.into(),
+            findings: Vec::new(),
+            unused_known: Vec::new(),
             class: invalid.map(|verdict| verdict.class).min(),
             excuses: Vec::new(),
             notes: Vec::new(),
@@ -271,6 +282,15 @@ impl RunVerdict {
             ended,
             info: RunInfo::default(),
         }
+    }
+
+    /// The status of one checker.
+    pub fn status_of(&self, row: &Verdict) -> Status {
+        let own = self.findings.iter().filter(|finding| finding.checkers.contains(&row.checker));
+        own.map(RunFinding::status)
+            .max()
+            .filter(|_| row.valid == Validity::Invalid)
+            .unwrap_or(row.valid.into())
     }
 
     /// The problems to display. Low coverage is omitted if the run found a violation.

@@ -40,7 +40,7 @@ impl Decide for Counter {
     }
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let (mut reads, mut adds) = (0, 0);
         for counter in by_key(history, budget, Operations::add)? {
             reads += counter.reads.len();
@@ -97,7 +97,7 @@ impl Decide for EventualCounter {
     }
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let (mut reads, mut final_reads, mut adds) = (0, 0, 0);
         for (counter, step) in by_key(history, budget, Operations::add)?.into_iter().zip(0..) {
             budget.check(step, 0)?;

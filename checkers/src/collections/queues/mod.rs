@@ -42,7 +42,7 @@ impl Decide for UnorderedQueue {
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let queues = queues(history, false, budget)?;
         let elements = || queues.iter().flat_map(|queue| queue.elements.values());
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         for element in elements() {
             for (fault, dequeue) in element.faults() {
                 anomalies.add(fault.name(), || element.anomaly(fault, dequeue));
@@ -138,7 +138,7 @@ impl Decide for TotalQueue {
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let queues = queues(history, self.has_acks, budget)?;
         let elements = || queues.iter().flat_map(|queue| queue.elements.values());
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let mut duplicated = 0;
         for element in elements() {
             for (fault, dequeue) in element.faults() {

@@ -110,7 +110,7 @@ impl Decide for EventualSet {
             pair.invoke.f == "read" && pair.invoke.value == "final" && pair.outcome() == Kind::Ok
         };
         let final_reads = history.pairs().filter(is_final).count();
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         for element in &elements {
             if let Some(read) = element.finals.lost {
                 anomalies.add("lost-element", || lost(element, read));

@@ -55,7 +55,7 @@ impl Decide for Set {
             return Err(Undecided::vacuous("no read succeeded"));
         }
         let with = |state: State| elements.iter().filter(move |element| element.is(state));
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         for element in &elements {
             for (state, name) in ANOMALIES {
                 if element.is(state) && (state != State::Stale || self.linearizable) {

@@ -66,7 +66,7 @@ impl Decide for CriticalSections {
         if locks.iter().all(|lock| lock.answers.is_empty()) {
             return Err(Undecided::vacuous("no critical section was acknowledged"));
         }
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         let mut confirmed = 0;
         for lock in &locks {
             budget.check(0, 0)?;

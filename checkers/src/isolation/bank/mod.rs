@@ -139,7 +139,7 @@ impl Decide for Bank {
         if matches!(self.first, FirstBalances::FirstRead) && reads < 2 {
             return Err(Undecided::vacuous("there is only one read, and nothing to compare it with"));
         }
-        let mut anomalies = Anomalies::default();
+        let mut anomalies = Anomalies::within(budget);
         for bank in &banks {
             for ((read, balances), step) in bank.reads.iter().zip(0..) {
                 budget.check(step, 0)?;

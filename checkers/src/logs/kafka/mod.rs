@@ -98,7 +98,7 @@ impl Recorder for KafkaRecorder {
         let KafkaRecorder(transactions) = *self;
         let logs = Logs::new(&transactions);
         budget.check(0, transactions.bytes())?;
-        let mut findings = Findings::default();
+        let mut findings = Findings::within(budget);
         logs.check_messages(&transactions, &mut findings);
         let skipped = offsets::check(&transactions, &logs, &mut findings, budget)?;
         let possibly_lost = logs.find_lost(&transactions, &skipped, &mut findings);

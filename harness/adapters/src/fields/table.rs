@@ -147,7 +147,8 @@ impl Table {
     }
 }
 
-/// Overrides the fields of the table at `path`. `false` removes a string, a list or a table.
+/// Overrides the fields of the table at `path`. `false` removes a string, a list or a table. Entries of
+/// `[[known]]` add up.
 fn merge(base: &mut Vec<Field>, over: Vec<Field>, path: &[&str]) {
     base.retain(|old| {
         !over.iter().any(|new| new.name != old.name && are_alternatives(path, &old.name, &new.name))
@@ -161,6 +162,9 @@ fn merge(base: &mut Vec<Field>, over: Vec<Field>, path: &[&str]) {
         match (&mut base[position].content, new.content) {
             (Content::Table(old), Content::Table(fields)) => {
                 merge(old, fields, &[path, &[&new.name]].concat());
+            }
+            (Content::List(old), Content::List(entries)) if path.is_empty() && new.name == "known" => {
+                old.extend(entries);
             }
             (Content::Text(_) | Content::List(_) | Content::Table(_), Content::Scalar(value))
                 if value == false && !is_data =>

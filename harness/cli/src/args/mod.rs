@@ -152,6 +152,9 @@ pub(crate) struct TestArguments {
     /// Continue each run until its time limit, also after a violation.
     #[arg(long)]
     pub(crate) full_length: bool,
+    /// Ignore the `[[known]]` entries of the system file.
+    #[arg(long)]
+    pub(crate) no_known: bool,
     /// Confirm a fix with this confidence, such as `99%`. Stops early if the bug appears.
     #[arg(long, value_name = "SURE", requires = "failed", conflicts_with_all = ["seeds", "times"], value_parser = sureness)]
     pub(crate) until_sure: Option<f64>,

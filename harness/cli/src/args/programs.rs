@@ -101,6 +101,9 @@ pub(crate) struct ExploreArguments {
     /// Go on with other seeds after a violation.
     #[arg(long)]
     pub(crate) keep_going: bool,
+    /// Ignore the `[[known]]` entries of the system file.
+    #[arg(long)]
+    pub(crate) no_known: bool,
     /// Runs at a time. Each has processes of its own, and they compete for the cores.
     #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: u16,

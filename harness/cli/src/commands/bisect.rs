@@ -177,7 +177,7 @@ impl WorkTree {
         flags.fields.seed = Some(seed);
         let system = format!("{}{}", self.path.join(&self.system).display(), self.variant);
         let output = Command::new("/proc/self/exe")
-            .args(["test", &system, "--json", "--out"])
+            .args(["test", &system, "--no-known", "--json", "--out"])
             .arg(&arguments.out)
             .args(flags.words())
             .output()?;

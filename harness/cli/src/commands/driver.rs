@@ -57,6 +57,7 @@ impl Driver {
             system_version: env!("CARGO_PKG_VERSION").to_owned(),
             keep_packets: false,
             full_length: false,
+            use_known: false,
             limits: Limits::default(),
             afterwards: Afterwards::default(),
         };
@@ -107,7 +108,19 @@ impl Driver {
 
     /// The settings of the run that `command` repeats.
     pub(super) fn settings(&self, plan: &Plan, command: &str) -> Settings {
-        Settings { command: command.to_owned(), system_version: self.version(plan), ..self.shared.clone() }
+        Settings {
+            command: self.repeating(plan, command),
+            system_version: self.version(plan),
+            ..self.shared.clone()
+        }
+    }
+
+    /// Adds `--no-known` to a command if these runs ignore entries that the command would use.
+    pub(super) fn repeating(&self, plan: &Plan, command: &str) -> String {
+        let has_entries = plan.system.kind.program().is_some_and(|program| !program.known.is_empty());
+        let has_flag = matches!(command.split(' ').nth(1), Some("test" | "explore"));
+        let flag = if has_entries && has_flag && !self.shared.use_known { " --no-known" } else { "" };
+        format!("{command}{flag}")
     }
 
     /// Runs one plan, and writes its folder.
@@ -144,7 +157,7 @@ impl Driver {
     pub(super) fn suite_info(&self, first: &Plan, command: String) -> RunInfo {
         RunInfo {
             run: Some(self.shared.out.display().to_string()),
-            command: Some(command),
+            command: Some(self.repeating(first, &command)),
             system_version: Some(self.version(first)),
             ..rashomon_run::info(first).timed(self.elapsed())
         }

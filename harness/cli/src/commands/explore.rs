@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use rashomon_core::{FaultKind, Validity};
-use rashomon_results::{Case, RunVerdict, Suite, counted};
+use rashomon_core::FaultKind;
+use rashomon_results::{Case, RunVerdict, SearchSpace, Status, Suite, counted};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::sweep::{describe, not_run};
@@ -41,8 +41,9 @@ struct Results {
 pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
     let first = request.drawn(request.seed().unwrap_or(0))?;
-    let driver =
+    let mut driver =
         Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(arguments.jobs.into());
+    driver.shared.use_known = !arguments.no_known;
     let budget = humantime::format_duration(arguments.budget).to_string().replace(' ', "");
     let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
     let limits = if is_limited { " (without network faults)" } else { "" };
@@ -63,7 +64,18 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
         stop_if(results.error.is_some() || results.has_violation && !arguments.keep_going)
     });
     search.bar.finish_and_clear();
-    Ok(search.conclude(results, &first, &budget))
+    Ok(search.conclude(results, space(&request, &first), &first, &budget))
+}
+
+/// The workloads and faults that a long search would draw.
+fn space(request: &PlanRequest, first: &Plan) -> SearchSpace {
+    const SAMPLES: u64 = 100;
+    let mut space = SearchSpace { system: first.system.name.clone(), ..SearchSpace::default() };
+    for plan in (0..SAMPLES).flat_map(|seed| request.drawn(seed)) {
+        space.faults.extend(plan.kinds());
+        space.workloads.insert(plan.workload);
+    }
+    space
 }
 
 impl Exploration<'_> {
@@ -92,12 +104,12 @@ impl Exploration<'_> {
     /// Adds a run to the results, and prints it if it is the first with a violation.
     fn record(&self, plan: &Plan, outcome: Result<&FinishedRun, &RunError>, results: &mut Results) {
         let verdict = results.add(plan, outcome, self.driver.is_interrupted());
-        let text = match verdict.valid {
-            Validity::Valid => "valid".to_owned(),
+        let text = match verdict.status {
+            Status::Valid => "valid".to_owned(),
             other => format!("{other}: {}", verdict.summary.lines().next().unwrap_or_default()),
         };
         self.log(plan, &text);
-        if let (Ok(outcome), Validity::Invalid) = (outcome, verdict.valid) {
+        if let (Ok(outcome), Status::Invalid) = (outcome, verdict.status) {
             if !results.has_violation && !self.arguments.output.json {
                 self.bar.suspend(|| {
                     print(outcome);
@@ -109,7 +121,7 @@ impl Exploration<'_> {
         self.bar.inc(1);
     }
 
-    fn conclude(&self, results: Results, first: &Plan, budget: &str) -> Exit {
+    fn conclude(&self, results: Results, space: SearchSpace, first: &Plan, budget: &str) -> Exit {
         let Results { mut cases, error, failovers, restarts, kinds, .. } = results;
         let ExploreArguments { output, plan: flags, seeds, shard, .. } = self.arguments;
         let failed = error.as_ref().map_or(Exit::Valid, |(exit, text)| fail(*exit, text));
@@ -126,7 +138,11 @@ impl Exploration<'_> {
         let mut info = self.driver.suite_info(first, command);
         info.workload.clone_from(&flags.fields.workload);
         let (name, count) = (format!("explore {}", first.system.name), cases.len().max(1) as u64);
-        let suite = Suite { shard: shard.part(), ..Suite::new(name, info, count, cases, problems) };
+        let suite = Suite {
+            shard: shard.part(),
+            spaces: vec![space],
+            ..Suite::new(name, info, count, cases, problems)
+        };
         let exit = conclude_suite(&suite, output);
         if !output.json {
             let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();
@@ -141,8 +157,8 @@ impl Exploration<'_> {
             );
             outln!("  report  {}", output.out.join("index.html").display());
             let violations =
-                suite.findings().into_iter().filter(|(_, cases)| cases[0].valid == Validity::Invalid);
-            for run in violations.filter_map(|(_, cases)| cases[0].info.run.as_ref()) {
+                suite.findings().into_iter().filter(|group| group.finding.status() == Status::Invalid);
+            for run in violations.filter_map(|group| group.cases[0].info.run.as_ref()) {
                 outln!("  next    {} shrink {}", plan::program(), plan::quoted(run));
             }
         }

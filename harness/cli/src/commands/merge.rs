@@ -60,7 +60,7 @@ pub(crate) fn run(arguments: &MergeArguments) -> Exit {
         print_suite(&merged);
         outln!("\n  index   {}", arguments.out.join("index.html").display());
     }
-    Exit::from(merged.valid).max(write_files(&merged, &arguments.files))
+    Exit::from(merged.status).max(write_files(&merged, &arguments.files))
 }
 
 /// Reads the results of a folder of runs, or of a single run. Run paths are updated to their current

@@ -50,7 +50,7 @@ pub(super) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, outpu
     let written = write_files(&Suite::new(name, info, 1, vec![case], Vec::new()), &output.files);
     let exit = match outcome.failure {
         Some(error) => fail(Exit::Harness, &error),
-        None => outcome.verdict.valid.into(),
+        None => outcome.verdict.status.into(),
     };
     exit.max(written)
 }
@@ -76,7 +76,7 @@ pub(super) fn conclude_suite(suite: &Suite, output: &OutputArguments) -> Exit {
     } else {
         print_suite(suite);
     }
-    Exit::from(suite.valid).max(kept).max(write_files(suite, &output.files))
+    Exit::from(suite.status).max(kept).max(write_files(suite, &output.files))
 }
 
 /// Prints `text` wrapped to the terminal width, with `mark` before the first line.
@@ -92,7 +92,7 @@ pub(super) fn print_paragraph(mark: &str, text: &str) {
 /// Prints a suite for people: the verdict, and the cases that are not valid.
 pub(super) fn print_suite(suite: &Suite) {
     let seconds = suite.info.seconds;
-    outln!("{}  {}", suite.valid.to_string().to_uppercase(), suite.name);
+    outln!("{}  {}", suite.status.to_string().to_uppercase(), suite.name);
     print_paragraph("", &format!("{}, in {seconds:.1} s", suite.summary));
     for problem in &suite.problems {
         print_paragraph("also: ", problem);
@@ -101,15 +101,21 @@ pub(super) fn print_suite(suite: &Suite) {
         print_paragraph(label, &text);
     }
     let findings = suite.findings();
-    for (finding, cases) in findings.iter().take(FAILURES) {
-        let runs = if cases.len() == 1 { "run" } else { "runs" };
-        print_paragraph("", &format!("{} {runs} with {finding}, the simplest:", cases.len()));
-        print_case(cases[0]);
+    for group in findings.iter().take(FAILURES) {
+        let text = format!("{}, in {}; the simplest:", group.finding.signature, group.frequency());
+        print_paragraph(&format!("{}: ", group.finding.label()), &text);
+        print_case(group.cases[0], &group.finding.sentence);
+        for line in group.finding.advice() {
+            outln!("{line}");
+        }
+    }
+    for entry in &suite.unused_known {
+        print_paragraph("unused: ", &entry.unused_line());
     }
     let failed = suite.cases.iter().filter(|case| case.valid != Validity::Valid && !case.vacuous);
-    let mut others: Vec<&Case> = failed.filter(|case| case.finding.is_none()).collect();
+    let mut others: Vec<&Case> = failed.filter(|case| case.findings.is_empty()).collect();
     others.sort_by_key(|case| std::cmp::Reverse(case.valid));
-    others.iter().take(FAILURES).for_each(|case| print_case(case));
+    others.iter().take(FAILURES).for_each(|case| print_case(case, &case.summary));
     match findings.len().saturating_sub(FAILURES) + others.len().saturating_sub(FAILURES) {
         0 => {}
         more => outln!("  and {more} more"),
@@ -122,8 +128,8 @@ pub(super) fn print_suite(suite: &Suite) {
     }
 }
 
-fn print_case(case: &Case) {
-    print_paragraph("", &format!("{}: {}", case.name, case.summary));
+fn print_case(case: &Case, text: &str) {
+    print_paragraph("", &format!("{}: {text}", case.name));
     if let Some(command) = &case.info.command {
         outln!("  again   {command}");
     }

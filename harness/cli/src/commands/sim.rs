@@ -1,7 +1,7 @@
 //! `rashomon sim`: runs a plan in virtual time, for one seed or for many.
 
 use rashomon_core::Validity;
-use rashomon_results::Suite;
+use rashomon_results::{Status, Suite};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::sweep::{check, describe};
@@ -106,8 +106,8 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
     let mut suite = Suite::new(format!("sim {}", plan.system.name), info, expected, cases, Vec::new());
     suite.shard = shard.part();
     // One run of each violation is kept.
-    let violations = suite.findings().into_iter().filter(|(_, cases)| cases[0].valid == Validity::Invalid);
-    let simplest = violations.take(KEPT).filter_map(|(_, cases)| cases[0].info.seed);
+    let violations = suite.findings().into_iter().filter(|group| group.finding.status() == Status::Invalid);
+    let simplest = violations.take(KEPT).filter_map(|group| group.cases[0].info.seed);
     let mut kept = Vec::new();
     for seed in simplest.collect::<Vec<_>>() {
         match keep(arguments, request, seed, driver) {

@@ -49,6 +49,8 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     driver.shared.keep_packets = arguments.pcap;
     driver.shared.afterwards = arguments.after.choice();
     driver.shared.full_length = arguments.full_length;
+    // An entry must not make a bug look fixed.
+    driver.shared.use_known = !arguments.no_known && arguments.until_sure.is_none();
     if let ([run], None, None) = (&work.runs[..], arguments.seeds, arguments.until_sure) {
         return Ok(run_once(run, arguments, &driver));
     }

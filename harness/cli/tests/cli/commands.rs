@@ -418,14 +418,19 @@ fn a_sweep_lists_each_finding_once_and_keeps_its_simplest_run() {
     let few = FAILING.replace("200", "30");
     let report: Value = run(&folder, &format!("{few} --no-shrink --json --keep-going")).json();
     let cases = report["cases"].as_array().unwrap();
-    let invalid: Vec<&Value> = cases.iter().filter(|case| case["finding"].is_string()).collect();
+    let invalid: Vec<&Value> =
+        cases.iter().filter(|case| case["findings"][0]["signature"].is_string()).collect();
     let findings: std::collections::BTreeSet<&str> =
-        invalid.iter().filter_map(|case| case["finding"].as_str()).collect();
+        invalid.iter().filter_map(|case| case["findings"][0]["signature"].as_str()).collect();
     let kept: Vec<&&Value> = invalid.iter().filter(|case| case["run"].is_string()).collect();
     assert!(!kept.is_empty() && kept.len() == findings.len().min(5), "{report}");
     for run in kept {
-        let same = invalid.iter().filter(|case| case["finding"] == run["finding"]);
-        assert_eq!(same.filter_map(|case| case["events"].as_u64()).min(), run["events"].as_u64());
+        let same =
+            invalid.iter().filter(|case| case["findings"][0]["signature"] == run["findings"][0]["signature"]);
+        assert_eq!(
+            same.filter_map(|case| case["findings"][0]["events"].as_u64()).min(),
+            run["findings"][0]["events"].as_u64()
+        );
     }
 }
 

@@ -12,6 +12,7 @@ mod events;
 mod formats;
 mod health;
 mod jepsen;
+mod known;
 mod machines;
 mod maelstrom;
 mod operations;

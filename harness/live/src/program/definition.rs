@@ -64,6 +64,8 @@ pub struct Program {
     pub timeout: Duration,
     /// The workloads that the file defines.
     pub custom_workloads: Vec<CustomWorkload>,
+    /// The accepted findings.
+    pub known: Vec<super::KnownEntry>,
     /// Default values for plan fields.
     pub defaults: Vec<PlanDefault>,
     /// The variant and the settings that were asked for.

@@ -53,6 +53,7 @@ mod vdso;
 pub use definition::{PlanDefault, Program, WorkloadRequests};
 pub use faults::{check_clocks, check_own_disks, check_slow_disks};
 pub use file::commands::CommandTemplate;
+pub use file::known::KnownEntry;
 pub use file::launch::BackendCapabilities;
 pub use file::workload::{CustomOperation, CustomWorkload, Domain};
 pub use file::{Folder, Selection};

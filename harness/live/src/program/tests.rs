@@ -329,6 +329,7 @@ fn the_schema_has_the_keys_of_the_parser() {
         (&schema, file::KEYS.to_vec()),
         (&schema["definitions"]["role"], [&file::roles::KEYS[..], &file::launch::PROCESS_KEYS].concat()),
         (&schema["definitions"]["fault"], file::commands::CustomFault::KEYS.to_vec()),
+        (&schema["definitions"]["known"], super::KnownEntry::KEYS.to_vec()),
         (&schema["definitions"]["workload"], CustomWorkload::KEYS.to_vec()),
     ] {
         keys.sort_unstable();

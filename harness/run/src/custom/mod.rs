@@ -89,19 +89,23 @@ impl CustomTest {
                 .run_check(task, history, self.workload.timeout.unwrap_or(limits.time))
                 .map_err(|error| error.to_string());
             let verdict = output.and_then(|output| {
-                custom::verdict_of_check(&output, history)
+                custom::verdict_of_check(&output, history, limits.described)
                     .map_err(|reason| format!("{} {reason}", task.place))
             });
             verdict.unwrap_or_else(|reason| failed(CHECK, &reason))
         });
-        let model = self.model.as_ref().map(|task| {
+        [generator, check, self.model_verdict(history, limits)].into_iter().flatten().collect()
+    }
+
+    /// The verdict of the model, if the workload has one.
+    pub(crate) fn model_verdict(&self, history: &History, limits: Limits) -> Option<Verdict> {
+        self.model.as_ref().map(|task| {
             let start = Instant::now();
             let expired = || start.elapsed() >= limits.time;
             let timeout = self.workload.timeout.unwrap_or(ANSWER_TIMEOUT);
             let budget = Budget::new(limits.bytes, &expired);
             check_redacted(task, timeout, &self.workload.reads, history, &budget, self.redactions.clone())
-        });
-        [generator, check, model].into_iter().flatten().collect()
+        })
     }
 }
 

@@ -109,7 +109,7 @@ impl Faults {
         self.disturbed = self.disturbed.max(Some(until));
     }
 
-    /// Keeps a fault for the verdict, if it may excuse a failure.
+    /// Keeps a fault for the verdict.
     fn record_injection(&self, id: FaultId, disruption: &Disruption, from: Time, record: &mut Record) {
         let kind = disruption.kind();
         let mut fault = InjectedFault {
@@ -121,7 +121,6 @@ impl Faults {
             sets_back: Duration::ZERO,
         };
         match disruption {
-            _ if kind.spec().excuses.is_empty() => return,
             Disruption::Clock { skew: Skew::Ahead(by) | Skew::Strobe { by, .. }, .. } => {
                 fault.sets_back = *by;
             }

@@ -108,7 +108,8 @@ impl Interpreter<'_> {
             return;
         }
         let text = format!("{}: {}", anomaly.name, anomaly.because);
-        if self.record.add_anomaly(check, class, anomaly) {
+        let goes_on = class != Class::Crash && self.may_be_known(&anomaly.name);
+        if self.record.add_anomaly(check, class, anomaly) && !goes_on {
             self.observer.event(&Event::Violation(&text));
         }
     }
@@ -120,16 +121,17 @@ impl Interpreter<'_> {
         Late { deadline, from: until - period, until, delay, damaged: self.world.damaged() }
     }
 
-    /// Records an observation. Returns whether the verdict will have an excuse for it, so that the run can go
-    /// on.
+    /// Records an observation. Returns whether the run can go on, because the failure has an excuse or may be known.
     fn observe(&mut self, check: &str, symptom: Symptom, anomaly: Anomaly) -> bool {
         let excuse_for = |symptom: &Symptom| {
             excuse(symptom, Guarantees::of(self.plan), &self.record.faults).map(|used| (used.excuse, used.id))
         };
         let (used, text) = (excuse_for(&symptom), format!("{}: {}", anomaly.name, anomaly.because));
-        // A program may exit several times a second.
+        let may_be_known = used.is_none() && self.goes_on_after(&anomaly.name, &symptom);
+        // A program may exit several times a second. Entries are matched with each violation, though.
+        let may_merge = used.is_some() || self.known.is_empty();
         let is_same = |other: &&mut Observation| {
-            other.anomaly.because == anomaly.because && excuse_for(&other.symptom) == used
+            may_merge && other.anomaly.because == anomaly.because && excuse_for(&other.symptom) == used
         };
         if let Some(same) = self.record.observations.iter_mut().rev().take(self.nodes.len() * 2).find(is_same)
         {
@@ -140,19 +142,21 @@ impl Interpreter<'_> {
         self.record.observations.push(Observation { check: check.to_owned(), symptom, anomaly, count: 1 });
         if used.is_none_or(|(excuse, _)| !excuse.spec().allows) {
             self.record.has_failed = true;
-            self.observer.event(&if used.is_some() {
+            self.observer.event(&if used.is_some() || may_be_known {
                 Event::Problem(&text)
             } else {
                 Event::Violation(&text)
             });
         }
-        used.is_some()
+        used.is_some() || may_be_known
     }
 
     pub(super) fn report_exit(&mut self, exit: &ProcessExit, report: &str) {
         let node = exit.node;
         let mut anomaly = Failure::new(Class::Crash, "crash", &format!("{node} {report}")).anomaly;
         anomaly.details.insert("time".to_owned(), exit.at.0.into());
+        anomaly.details.insert("started".to_owned(), exit.started.0.into());
+        anomaly.details.insert("node".to_owned(), node.to_string().into());
         if !self.observe("nodes", Symptom::Exit(exit.clone()), anomaly.clone()) {
             self.crashed.insert(node);
         } else if self.world.revive(node) {

@@ -22,6 +22,7 @@ mod observation;
 mod ending;
 mod final_reads;
 mod health;
+mod known;
 mod writes;
 mod recovery;
 
@@ -65,7 +66,7 @@ use writes::Writes;
 /// The interval at which the interpreter flushes the history and checks for an interruption.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
 /// Maximum number of violations kept per check.
-const MAX_KEPT: usize = 20;
+pub(crate) const MAX_KEPT: usize = 20;
 
 /// Why a run could not go on.
 #[derive(Debug, Error)]
@@ -114,6 +115,8 @@ pub struct Interpreter<'a> {
     monitor: Option<Monitor>,
     /// Observes requests and faults, while the run is measured.
     meter: Option<measure::Meter>,
+    /// The `[[known]]` entries that apply.
+    pub(crate) known: &'a [rashomon_live::program::KnownEntry],
     pub(crate) scenario: ScenarioState,
     pub(crate) record: Record,
 }
@@ -166,6 +169,7 @@ impl<'a> Interpreter<'a> {
             last_ok: None,
             monitor: None,
             meter: None,
+            known: &[],
             scenario: ScenarioState::default(),
             record: Record::new(plan.kinds()),
             world,
@@ -424,6 +428,8 @@ impl<'a> Interpreter<'a> {
             WorldEvent::Sync { node, .. } if self.plan.system.kind.is_reference_as_black_box() => {
                 self.observe_event(self.world.now(), node, &AnyProbe::event(ProbeKind::SYNC.record()));
             }
+            // The assertion may be a known one. The verdict reads it from the node's output in any case.
+            WorldEvent::Assertion { .. } if !self.known.is_empty() => {}
             WorldEvent::Assertion { node, report } => {
                 self.observer.event(&Event::Violation(&format!("{report} on {node}")));
             }

@@ -99,7 +99,9 @@ pub struct Record {
     pub(crate) observations: Vec<Observation>,
     /// Whether one of the observations rules out a valid verdict.
     pub(crate) has_failed: bool,
-    /// The faults that may excuse an observation.
+    /// Maximum number of anomalies in each of the `checks`.
+    pub(crate) max_anomalies: usize,
+    /// The faults, in the order of their injection.
     pub(crate) faults: Vec<InjectedFault>,
     /// The circumstances of the workload's closing phase, for a missed timeout and for a single late
     /// operation.
@@ -153,6 +155,7 @@ impl Record {
             probes: 0,
             observations: Vec::new(),
             has_failed: false,
+            max_anomalies: MAX_KEPT,
             faults: Vec::new(),
             closing: None,
             operations: Work::default(),
@@ -199,7 +202,7 @@ impl Record {
         let kept = verdict.anomalies.iter().filter(|other| other.name == anomaly.name).count() as u64;
         let count = &mut verdict.stats.entry("anomalies").or_insert(Value::Null)[&anomaly.name];
         *count = (count.as_u64().unwrap_or(kept) + 1).into();
-        if verdict.anomalies.len() < MAX_KEPT {
+        if verdict.anomalies.len() < self.max_anomalies {
             verdict.anomalies.push(anomaly);
         }
         false

@@ -23,6 +23,8 @@ pub(super) struct RecoveryWatch {
     timeout: Duration,
     /// The position of the first slow recovery among the observations.
     reported: Option<usize>,
+    /// When the last slow recovery was reported.
+    reported_at: Time,
     /// Describes the first recovery that was too slow while another fault was active.
     under_fault: Option<String>,
     reads: Progress,
@@ -124,7 +126,10 @@ impl Interpreter<'_> {
         let is_late = own.is_late(since, timeout, open.invoked..op.time, succeeded)
             && own.failures >= MIN_FAILURES
             && crate::custom::of(self.plan).is_none();
-        if (all_are_late || is_late) && self.recovery.reported.is_none() && self.crashed.is_empty() {
+        // After a known slow recovery, another one counts if the system has served clients in between.
+        let is_another = self.recovery.reported_at < since && own.succeeded > Some(self.recovery.reported_at);
+        let is_new = self.recovery.reported.is_none() || is_another && !self.known.is_empty();
+        if (all_are_late || is_late) && is_new && self.crashed.is_empty() {
             let text = format!(
                 "the system did not recover within {timeout:?}{}: no {} succeeded from the last fault at {since} until {}{}",
                 self.timeout_key(),
@@ -139,6 +144,7 @@ impl Interpreter<'_> {
                     .get_or_insert_with(|| format!("inconclusive: `{fault}` was still active, and {reason}"));
                 return;
             }
+            self.recovery.reported_at = op.time;
             self.recovery.reported = Some(self.record.observations.len());
             self.report(RECOVERY_CHECK, Failure::liveness("slow-recovery", op.time.since(since), &text));
         }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Excuse, Fault, Target, Time, Validity};
-use rashomon_results::{Ended, RunFolder, RunVerdict, ScheduleEntry, StoreError};
+use rashomon_core::{Disruption, Excuse, Fault, Target, Time};
+use rashomon_results::{Ended, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 
 use super::Settings;
 use crate::plan::{Nemesis, Plan};
@@ -29,7 +29,7 @@ pub(super) fn run(
         verdict.excuses.iter().map(|used| used.excuse).filter(|excuse| !excuse.spec().allows).collect();
     if repeats == 0
         || suspects.is_empty()
-        || verdict.valid != Validity::Unknown
+        || verdict.status != Status::Unknown
         || matches!(verdict.ended, Ended::Interrupted | Ended::Failed)
     {
         return Ok(None);

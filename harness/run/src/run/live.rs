@@ -47,7 +47,11 @@ pub(super) fn run(
     let observer = if settings.full_length {
         observer
     } else {
-        follower = Follower::new(observer, subject.checkers, plan.isolation);
+        // Only the whole history shows whether an anomaly is known, and a known one must not end the run.
+        let may_match =
+            |entry: &program::KnownEntry| entry.fault.is_none_or(|fault| plan.kinds().contains(&fault));
+        let checkers = if settings.known(plan).iter().any(may_match) { &[] } else { subject.checkers };
+        follower = Follower::new(observer, checkers, plan.isolation);
         &mut follower
     };
     let outcome = execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |folder| {

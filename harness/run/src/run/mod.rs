@@ -1,6 +1,7 @@
 //! One run, from creating its folder to writing its report, against processes or simulated.
 
 mod assertions;
+mod evidence;
 mod experiment;
 mod live;
 mod maelstrom;
@@ -18,6 +19,7 @@ use std::time::Instant;
 use rashomon_core::{
     AnyProbe, Cause, FaultKind, History, Invariant, Problem, Roles, Setup, Value, Verdict, WorldError,
 };
+use rashomon_live::program::KnownEntry;
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, index};
 use rashomon_workloads::Workload;
 use thiserror::Error;
@@ -29,7 +31,7 @@ use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
 use crate::schedule::Schedule;
 use crate::starvation::Monitor;
-use crate::verdict::{Guarantees, decide};
+use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide};
 use crate::world::{Finished, RunWorld};
 use crate::{SystemKind, registry};
 pub use live::live;
@@ -52,10 +54,28 @@ pub struct Settings {
     pub keep_packets: bool,
     /// Whether a run against real processes goes on after its first violation.
     pub full_length: bool,
+    /// Whether the `[[known]]` entries of a system file apply.
+    pub use_known: bool,
     /// Limits on the checkers' time and memory.
     pub limits: Limits,
     /// How real nodes are cleaned up after the verdict.
     pub afterwards: Afterwards,
+}
+
+impl Settings {
+    /// The `[[known]]` entries that apply to a run.
+    fn known<'a>(&self, plan: &'a Plan) -> &'a [KnownEntry] {
+        plan.system.kind.program().filter(|_| self.use_known).map_or(&[], |program| &program.known)
+    }
+
+    /// The limits of the checkers. Every anomaly must be described to be matched with an entry.
+    fn limits(&self, plan: &Plan) -> Limits {
+        if self.known(plan).is_empty() {
+            self.limits
+        } else {
+            Limits { described: MAX_MATCHED, ..self.limits }
+        }
+    }
 }
 
 /// How real nodes are cleaned up after the verdict.
@@ -270,7 +290,9 @@ fn execute(
         observer,
         interrupted,
     );
-    let (mut record, failure) = source.with_clients(interpreter).with_monitor(monitor).run();
+    let (entries, limits) = (settings.known(&plan), settings.limits(&plan));
+    let (mut record, failure) =
+        source.with_clients(interpreter).with_monitor(monitor).with_known(entries).run();
     let state = std::mem::take(&mut sink.state).finish();
     drop(sink);
     if !state.is_empty() {
@@ -295,12 +317,12 @@ fn execute(
     let logs = world.logs();
     let held = is_held.then_some(world);
     assertions::check(&logs, &mut record);
-    notes::logs(logs, &mut record);
+    notes::logs(logs.clone(), &mut record);
     let server_messages = record_end(finished, &roles, &folder, &mut record)?;
 
     observer.event(&Event::Phase(Phase::Checking));
     let (mut verdicts, history, is_excerpt) =
-        check_history(&folder, &plan, &record, checkers, rules.as_ref(), settings.limits)?;
+        check_history(&folder, &plan, &record, checkers, rules.as_ref(), limits)?;
     verdicts
         .extend(server_messages.map(|messages| notes::efficiency(messages, record.totals.ops, &verdicts)));
     if record.violations.is_empty()
@@ -311,12 +333,24 @@ fn execute(
     }
     verdicts.splice(..0, (!names.is_empty()).then(|| check::invariants(&names, &record)));
     let guarantees = Guarantees { availability, ..Guarantees::of(&plan) };
-    let mut verdict = decide(verdicts.clone(), record.clone(), guarantees, None);
+    let evidence = &evidence::RunEvidence::new(
+        folder.path(),
+        &plan,
+        rules.as_ref(),
+        &logs,
+        (!is_excerpt).then_some(limits),
+    );
+    let triage = Triage { entries, faults: &record.faults, history: &history, nodes: plan.nodes, evidence };
+    let conclude = |experiment: Option<&RunVerdict>| {
+        let verdict = decide(verdicts.clone(), record.clone(), guarantees, experiment);
+        if plan.system.kind.is_program() { triage.apply(verdict, experiment) } else { verdict }
+    };
+    let mut verdict = conclude(None);
     if !is_held
         && let Some(second) =
             experiment::run(&plan, repeats, &verdict, &folder, settings, observer, interrupted)?
     {
-        verdict = decide(verdicts, record, guarantees, Some(&second));
+        verdict = conclude(Some(&second));
     }
     let info = RunInfo {
         run: Some(folder.path().display().to_string()),

@@ -191,6 +191,7 @@ mod tests {
             system_version: String::new(),
             keep_packets: false,
             full_length: true,
+            use_known: false,
             limits: Limits { in_memory, ..Limits::default() },
         };
         let outcome = simulated(&plan, &settings, &mut NoObserver, &AtomicBool::new(false)).unwrap();

@@ -135,10 +135,10 @@ pub(crate) struct ScenarioState {
 pub(crate) fn run(run: &mut Interpreter<'_>, now: Stage) -> Step {
     for scenario in run.plan.scenarios.iter().copied().filter(|scenario| stage(*scenario) == now) {
         let (name, record) = (scenario.name(), &run.record);
-        if record.ended == Ended::TimeLimit
-            && !record.has_failed
-            && record.checks.iter().all(|check| check.valid == Validity::Valid)
-        {
+        let has_passed =
+            !record.has_failed && record.checks.iter().all(|check| check.valid == Validity::Valid);
+        let may_be_known = !run.known.is_empty() && run.crashed.is_empty() && !run.observer.has_violation();
+        if record.ended == Ended::TimeLimit && (has_passed || may_be_known) {
             run.observer.event(&Event::Phase(Phase::Scenario(name)));
             run_one(run, scenario)?;
         }

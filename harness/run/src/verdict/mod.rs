@@ -13,19 +13,24 @@ mod observation;
 
 mod excuses;
 mod gaps;
+mod known;
 
 #[cfg(test)]
 mod tests;
 
 use rashomon_checkers::registry::find;
-use rashomon_core::{Anomaly, Cause, Excuse, Problem, Validity, Verdict};
-use rashomon_results::{Note, NoteKind, RunVerdict, UsedExcuse, counted};
+use rashomon_core::{Anomaly, Cause, Excuse, FaultKind, Problem, Validity, Verdict};
+use rashomon_results::{Note, NoteKind, RunVerdict, Status, UsedExcuse, counted};
 
 use crate::check;
 use crate::interpreter::Record;
 use crate::plan::Plan;
 pub(crate) use excuses::excuse;
+pub(crate) use known::{Evidence, MAX_MATCHED, Triage};
 pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
+
+/// The row for the violations that only the repetition of a run has shown.
+const EXPERIMENT: &str = "experiment";
 
 /// What a system promises, apart from its deadlines and its consistency model.
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,7 +79,8 @@ pub(crate) fn decide(
                 continue;
             }
             Some(used) => {
-                let Some(finding) = experiment.and_then(|experiment| settle(&used, &symptom, experiment))
+                let Some((finding, needed)) =
+                    experiment.and_then(|experiment| settle(&used, &symptom, experiment))
                 else {
                     record.problems.push(inconclusive(&used, &symptom, &anomaly));
                     record.checks.retain(|row| row.checker != check || row.valid != Validity::Valid);
@@ -82,6 +88,7 @@ pub(crate) fn decide(
                     continue;
                 };
                 anomaly.because = format!("{}. {finding}", anomaly.because);
+                anomaly.details.extend(needed.map(|fault| ("needs_fault".to_owned(), fault.name().into())));
             }
             None => anomaly
                 .evidence
@@ -133,18 +140,24 @@ fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarante
     });
 }
 
-/// Returns a sentence for the report if the experiment shows that an inconclusive failure is a violation.
-fn settle(used: &UsedExcuse, symptom: &Symptom, experiment: &RunVerdict) -> Option<String> {
+/// Returns a sentence for the report if the experiment shows that an inconclusive failure is a violation. Also
+/// returns the fault, if the system fails only with it.
+fn settle(
+    used: &UsedExcuse,
+    symptom: &Symptom,
+    experiment: &RunVerdict,
+) -> Option<(String, Option<FaultKind>)> {
     let fails_again =
         experiment.checkers.iter().any(|row| row.valid == Validity::Invalid && row.class == symptom.class());
-    let passes = experiment.valid == Validity::Valid || crate::sweep::is_vacuous(experiment);
+    let passes = experiment.status <= Status::Known || crate::sweep::is_vacuous(experiment);
     let hangs = matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), .. }));
     match used.fault {
-        Some(fault) if fails_again => Some(format!("It also fails without `{fault}`")),
-        None if fails_again => Some("It also fails when the machine is not starved".to_owned()),
+        Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),
+        None if fails_again => Some(("It also fails when the machine is not starved".to_owned(), None)),
         // Refusing to serve from a damaged file is correct, so that case stays unknown.
-        Some(fault) if passes && (hangs || used.excuse != Excuse::DamagedFile) => Some(format!(
-            "The system does not recover from `{fault}`: the same run passes without that fault"
+        Some(fault) if passes && (hangs || used.excuse != Excuse::DamagedFile) => Some((
+            format!("The system does not recover from `{fault}`: the same run passes without that fault"),
+            Some(fault),
         )),
         Some(_) | None => None,
     }
@@ -176,7 +189,7 @@ fn report_experiment(experiment: &RunVerdict, record: &mut Record) {
     let folder = experiment.info.run.as_ref().unwrap_or(&experiment.summary);
     let text = format!(
         "the run was repeated without the suspected cause of its failure, and was {}: {folder}",
-        experiment.valid
+        experiment.status
     );
     record.notes.push(Note::new(NoteKind::Experiment, text));
     for row in experiment.checkers.iter().filter(|row| row.valid == Validity::Invalid) {
@@ -187,7 +200,7 @@ fn report_experiment(experiment: &RunVerdict, record: &mut Record) {
                 details: rashomon_core::Map::new(),
                 ..row.anomalies[0].clone()
             };
-            record.add_anomaly("experiment", row.class, anomaly);
+            record.add_anomaly(EXPERIMENT, row.class, anomaly);
         }
     }
 }

@@ -90,7 +90,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Exit {
         let mut report = None;
         match &result {
             Ok(checked) => {
-                exit = exit.max(checked.verdict.valid.into());
+                exit = exit.max(checked.verdict.status.into());
                 let mut written = |file: Result<PathBuf, InputFailure>| match file {
                     Ok(path) => Some(path),
                     Err(failure) => {

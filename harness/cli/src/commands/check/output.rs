@@ -59,17 +59,7 @@ impl<'a> Output<'a> {
                 let info = super::info(source, self.arguments);
                 let (name, summary) =
                     (source.to_string(), format!("cannot be read: {}", failure.message(source)));
-                Case {
-                    name,
-                    valid: Validity::Unknown,
-                    summary,
-                    info,
-                    vacuous: false,
-                    finding: None,
-                    assertions: Vec::new(),
-                    faults: rashomon_results::CaseFaults::default(),
-                    details: Map::new(),
-                }
+                Case::plain(name, Validity::Unknown, summary, info)
             }
         });
     }

@@ -25,8 +25,9 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let system = &original.plan.system;
     let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
     let file = out.join("shrunk-plan.json");
-    let driver =
+    let mut driver =
         Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
+    driver.shared.use_known = original.use_known;
     let budget = Budget {
         time: arguments.budget,
         jobs: driver.jobs(),

@@ -124,7 +124,7 @@ fn conclude(arguments: &ZooArguments, effort: &Effort, suite: &Suite, examinatio
             print_paragraph("", problem);
         }
     }
-    Exit::from(suite.valid).max(kept).max(write_files(suite, &arguments.output.files))
+    Exit::from(suite.status).max(kept).max(write_files(suite, &arguments.output.files))
 }
 
 fn suite(
@@ -164,17 +164,7 @@ fn suite(
             Ok(_) | Err(_) => Map::new(),
         };
         let name = format!("{system}, {}", table::name(examination));
-        Case {
-            name,
-            valid: outcome.valid(),
-            summary: table::explain(examination),
-            info,
-            vacuous: false,
-            finding: None,
-            assertions: Vec::new(),
-            faults: rashomon_results::CaseFaults::default(),
-            details,
-        }
+        Case { details, ..Case::plain(name, outcome.valid(), table::explain(examination), info) }
     });
     let cases: Vec<Case> = cases.collect();
     let not_run: Vec<String> = examined

@@ -1,6 +1,7 @@
 //! Reads a system file.
 
 pub(crate) mod commands;
+pub(super) mod known;
 pub(crate) mod launch;
 mod layers;
 pub(crate) mod roles;
@@ -21,8 +22,9 @@ use layers::Selected;
 pub use layers::{Folder, Selection};
 use workload::CustomWorkload;
 
-pub(super) const KEYS: [&str; 24] = [
+pub(super) const KEYS: [&str; 25] = [
     "name",
+    "known",
     "summary",
     "install",
     "version",
@@ -116,8 +118,9 @@ fn parse_variant(
         Ok(PlanDefault { name: field.name.clone(), value: plan_value(field)?, place: field.error("") })
     };
     let former_isolation = file.read("promised", public)?;
-    let program = Program {
+    let mut program = Program {
         name,
+        known: Vec::new(),
         summary: file
             .read("summary", public)?
             .unwrap_or_else(|| "a program that a system file describes".to_owned()),
@@ -149,6 +152,8 @@ fn parse_variant(
         setup_timeout,
         client,
     };
+    let read_known = |field: &Field| known::KnownEntry::read_all(field, &program.custom_faults());
+    program.known = file.read("known", read_known)?.unwrap_or_default();
     templates::try_out(&program)?;
     let upgrade = file.take("upgrade-to");
     file.end(&[])?;

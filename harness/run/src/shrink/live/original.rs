@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rashomon_core::{History, Time, Validity};
-use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, StoreError};
+use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 
 use super::Trial;
 use super::candidate::{Candidate, TimedFault};
@@ -29,6 +29,8 @@ pub struct Original {
     pub finding: Finding,
     /// For how long its clients ran.
     pub duration: Duration,
+    /// Whether its finding is new, and other runs must not confuse it with a known one.
+    pub use_known: bool,
     pub(super) whole: Candidate,
 }
 
@@ -109,6 +111,9 @@ impl Original {
             whole: Candidate { faults, end, clients: plan.concurrency },
             plan,
             finding,
+            use_known: verdict.status == Status::Invalid
+                && (!verdict.unused_known.is_empty()
+                    || verdict.findings.iter().any(|one| one.known.is_some())),
             duration,
         })
     }
@@ -120,10 +125,10 @@ impl Original {
 
     /// Compares the verdict of another run with the original failure.
     pub fn compare(&self, verdict: &RunVerdict) -> Trial {
-        match verdict.valid {
-            Validity::Valid => Trial::Valid,
-            Validity::Invalid if self.finding.among(&verdict.checkers).next().is_some() => Trial::Failed,
-            Validity::Invalid | Validity::Unknown => Trial::Other,
+        match verdict.status {
+            Status::Valid | Status::Known => Trial::Valid,
+            Status::Invalid if self.finding.among(&verdict.checkers).next().is_some() => Trial::Failed,
+            Status::Invalid | Status::Unknown => Trial::Other,
         }
     }
 }

@@ -1,0 +1,84 @@
+//! `[[known]]`: the findings that a user has accepted.
+
+use rashomon_adapters::fields::{Field, ProgramError};
+use rashomon_core::{FaultKind, unknown};
+use regex_lite::Regex;
+
+/// An accepted finding. A failure matches if it meets all conditions.
+#[derive(Clone, Debug)]
+pub struct KnownEntry {
+    /// The names that the anomaly may have.
+    pub anomalies: Vec<String>,
+    /// The fault that must come before the anomaly.
+    pub fault: Option<FaultKind>,
+    /// The pattern that a line of an affected node must match.
+    pub log: Option<Regex>,
+    /// Why the finding is accepted.
+    pub reason: String,
+    /// The file and the line of the entry.
+    pub place: String,
+}
+
+impl KnownEntry {
+    pub(in crate::program) const KEYS: [&str; 4] = ["anomaly", "fault", "log", "reason"];
+
+    /// Whether the entry is about anomalies of this name.
+    pub fn names(&self, anomaly: &str) -> bool {
+        self.anomalies.iter().any(|name| name == anomaly)
+    }
+
+    /// Reads all entries. `custom` lists the faults that the file defines.
+    pub(super) fn read_all(field: &Field, custom: &[FaultKind]) -> Result<Vec<KnownEntry>, ProgramError> {
+        if field.scalar()? == false {
+            return Ok(Vec::new());
+        }
+        let entries = field.list().map_err(|_| field.error("write each entry as a table [[known]]"))?;
+        entries.iter().map(|entry| KnownEntry::read(entry, custom)).collect()
+    }
+
+    fn read(field: &Field, custom: &[FaultKind]) -> Result<KnownEntry, ProgramError> {
+        let mut table = field.table("[[known]]")?;
+        if let Some(other) = table.clone().rest().find(|field| !Self::KEYS.contains(&field.name.as_str())) {
+            return Err(other.unknown("field of [[known]]", &Self::KEYS));
+        }
+        let ProgramError { origin, line, .. } = table.error("");
+        Ok(KnownEntry {
+            anomalies: read_anomalies(&table.need("anomaly")?)?,
+            fault: table.read("fault", |field| read_fault(field, custom))?,
+            log: table.read("log", read_log)?,
+            reason: read_words(&table.need("reason")?, "a link or a sentence")?,
+            place: format!("{origin}:{}", line.unwrap_or(1)),
+        })
+    }
+}
+
+fn read_words(field: &Field, expected: &str) -> Result<String, ProgramError> {
+    let text = field.raw()?;
+    if !text.contains(char::is_alphanumeric) {
+        return Err(field.error(format!("\"{text}\" is not {expected}")));
+    }
+    Ok(text.to_owned())
+}
+
+fn read_anomalies(field: &Field) -> Result<Vec<String>, ProgramError> {
+    let names = field.list().unwrap_or_else(|_| vec![field.clone()]);
+    if names.is_empty() {
+        return Err(field.error("it is empty"));
+    }
+    names.iter().map(|name| read_words(name, "the name of an anomaly, such as \"stale-read\"")).collect()
+}
+
+fn read_fault(field: &Field, custom: &[FaultKind]) -> Result<FaultKind, ProgramError> {
+    let name = field.raw()?;
+    let kinds: Vec<FaultKind> = FaultKind::builtin().chain(custom.iter().copied()).collect();
+    let found = kinds.iter().find(|kind| kind.name() == name).copied();
+    found.ok_or_else(|| field.error(unknown("fault", name, kinds.iter().map(FaultKind::name))))
+}
+
+fn read_log(field: &Field) -> Result<Regex, ProgramError> {
+    let pattern = Regex::new(field.raw()?).map_err(|error| field.error(error))?;
+    if ["q", "7"].iter().all(|line| pattern.is_match(line)) {
+        return Err(field.error("this pattern matches almost any line"));
+    }
+    Ok(pattern)
+}

@@ -1,0 +1,163 @@
+//! Groups the violations of a program into findings, and matches them with its `[[known]]` entries.
+//!
+//! An entry must never hide another violation. So a run is `known` only if *every* anomaly matches an entry,
+//! including those that a checker did not report at first ([`remainder`]). If that cannot be established, the
+//! run is `unknown`. The verdicts of the checkers stay `invalid` in any case.
+
+mod occurrence;
+mod remainder;
+mod signature;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use rashomon_core::{Anomaly, Cause, History, NodeId, Problem, Time, Validity, Verdict};
+use rashomon_live::program::KnownEntry;
+use rashomon_results::{Ended, EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status};
+use regex_lite::Regex;
+
+use super::{EXPERIMENT, InjectedFault};
+use crate::interpreter::MAX_KEPT;
+use occurrence::Occurrence;
+use signature::Signature;
+
+/// The most anomalies of one checker and name that are matched one by one.
+pub(crate) const MAX_MATCHED: usize = 10_000;
+/// The name of every failure that an experiment has attributed to one fault.
+const NO_RECOVERY: &str = "no-recovery";
+
+/// Access to the files and the checkers of a finished run.
+pub(crate) trait Evidence {
+    /// Whether a node printed a matching line in this span of time.
+    fn has_line(&self, node: NodeId, pattern: &Regex, span: RangeInclusive<Time>) -> bool;
+    /// The first [`MAX_MATCHED`] lines that match `fatal-log`, in the output of all nodes. `None` if there
+    /// are more.
+    fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>>;
+    /// Runs a checker on a changed history.
+    fn check(&self, checker: &str, history: &History) -> Verdict;
+}
+
+/// The facts from which the findings of a run follow.
+pub(crate) struct Triage<'a> {
+    pub(crate) entries: &'a [KnownEntry],
+    /// All faults, in the order of their injection.
+    pub(crate) faults: &'a [InjectedFault],
+    pub(crate) history: &'a History,
+    pub(crate) nodes: u16,
+    pub(crate) evidence: &'a dyn Evidence,
+}
+
+impl Triage<'_> {
+    /// Adds the findings, the unused entries and the status to a verdict.
+    pub(crate) fn apply(&self, mut verdict: RunVerdict, experiment: Option<&RunVerdict>) -> RunVerdict {
+        let mut all = Vec::new();
+        let invalid = verdict.checkers.iter_mut().filter(|row| row.valid == Validity::Invalid);
+        for row in invalid.filter(|row| row.checker != EXPERIMENT) {
+            let mut found = Vec::new();
+            if let Err(reason) = self.collect(row, &mut found) {
+                let text = format!("a known finding may hide another violation of {}: {reason}", row.checker);
+                verdict.problems.push(Problem::new(Cause::Budget, text));
+            }
+            if !self.entries.is_empty() {
+                show_new_first(row, &found);
+            }
+            all.extend(found);
+        }
+        verdict.findings = self.findings(&all);
+        for finding in experiment.iter().flat_map(|experiment| &experiment.findings) {
+            add(
+                &mut verdict.findings,
+                RunFinding { checkers: [EXPERIMENT.into()].into(), ..finding.clone() },
+            );
+        }
+        verdict.findings.sort_by_key(|finding| finding.known.is_some());
+        let used: Vec<_> = verdict.findings.iter().flat_map(|finding| &finding.known).collect();
+        verdict.unused_known = self.entries.iter().map(info).filter(|entry| !used.contains(&entry)).collect();
+        if !used.is_empty() && verdict.valid == Validity::Invalid {
+            conclude(&mut verdict);
+        }
+        verdict
+    }
+
+    fn findings(&self, all: &[Occurrence]) -> Vec<RunFinding> {
+        let mut findings = Vec::new();
+        for (found, suggested) in all.iter().zip(signature::suggest(all)) {
+            let known = found.entry.map(|position| info(&self.entries[position]));
+            let finding = RunFinding {
+                signature: known
+                    .as_ref()
+                    .map_or_else(|| suggested.to_string(), |entry| entry.signature.clone()),
+                sentence: signature::sentence(&found.anomaly),
+                checkers: [found.checker.clone()].into(),
+                events: found.events,
+                entry: known.is_none().then(|| suggested.entry()),
+                known,
+            };
+            add(&mut findings, finding);
+        }
+        findings
+    }
+}
+
+fn info(entry: &KnownEntry) -> EntryInfo {
+    let signature = Signature::of(entry).to_string();
+    EntryInfo { place: entry.place.clone(), signature, reason: entry.reason.clone() }
+}
+
+fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
+    let has_room = |all: &[RunFinding]| all.iter().filter(|old| old.known.is_none()).count() < MAX_KEPT;
+    if let Some(old) =
+        findings.iter_mut().find(|old| old.signature == new.signature && old.known == new.known)
+    {
+        old.checkers.extend(new.checkers);
+        old.events = old.events.min(new.events);
+    } else if new.known.is_some() || has_room(findings) {
+        findings.push(new);
+    }
+}
+
+/// Keeps a few anomalies of a checker. Reports and `shrink` use the first, so new ones come before known ones.
+fn show_new_first(row: &mut Verdict, found: &[Occurrence]) {
+    let (new, known): (Vec<_>, Vec<_>) = found.iter().partition(|found| found.entry.is_none());
+    let kept: Vec<Anomaly> = new.iter().chain(&known).take(MAX_KEPT).map(|one| one.anomaly.clone()).collect();
+    if kept[0] != row.anomalies[0] {
+        row.summary = format!("{}: {}", kept[0].name, kept[0].because);
+    }
+    let mut counts = BTreeMap::<&str, u64>::new();
+    for one in found {
+        *counts.entry(&one.anomaly.name).or_default() += 1;
+    }
+    row.stats.entry("anomalies").or_insert_with(|| serde_json::json!(counts));
+    row.anomalies = kept;
+}
+
+/// Decides the status of a run that has a known finding.
+fn conclude(verdict: &mut RunVerdict) {
+    let mut rows = std::mem::take(&mut verdict.checkers);
+    rows.sort_by_key(|row| verdict.status_of(row) != Status::Invalid);
+    let new: Vec<_> = rows.iter().filter(|row| verdict.status_of(row) == Status::Invalid).cloned().collect();
+    verdict.checkers = rows;
+    // A run that has shown a violation is not vacuous.
+    let problems = verdict.problems.iter().filter(|problem| problem.cause != Cause::Vacuous);
+    let is_undecided = |row: &&Verdict| row.valid == Validity::Unknown && row.cause != Some(Cause::Vacuous);
+    let undecided = verdict.checkers.iter().filter(is_undecided).map(|row| row.summary.as_str());
+    let doubts: Vec<&str> = problems.map(|problem| problem.text.as_str()).chain(undecided).collect();
+    (verdict.status, verdict.class, verdict.summary) = if !new.is_empty() {
+        let new = RunVerdict::new(new, Vec::new(), Vec::new(), verdict.totals, verdict.ended);
+        (Status::Invalid, new.class, new.summary)
+    } else if verdict.findings[0].known.is_none() {
+        (Status::Invalid, verdict.class, verdict.findings[0].sentence.clone())
+    } else if doubts.is_empty() {
+        let signatures: Vec<&str> = verdict.findings.iter().map(|finding| &*finding.signature).collect();
+        (Status::Known, verdict.class, signatures.join("; "))
+    } else {
+        (Status::Unknown, None, doubts.join("; "))
+    };
+    if verdict.status == Status::Known && matches!(verdict.ended, Ended::Violation | Ended::Crashed) {
+        let text = "not reached: the rest of the plan, since the known failure ended the run";
+        verdict.notes.push(Note::new(NoteKind::NotReached, text.to_owned()));
+    }
+}

@@ -1,0 +1,153 @@
+//! When and where an anomaly occurred, and which entry it matches.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_core::{Anomaly, FaultKind, History, Kind, NodeId, Op, Time, Value};
+use rashomon_live::program::KnownEntry;
+use regex_lite::Regex;
+
+use super::{NO_RECOVERY, Triage};
+use crate::verdict::InjectedFault;
+
+/// A node may log a request this long after it has replied.
+const LOG_DELAY: Duration = Duration::from_secs(1);
+
+/// One anomaly with its circumstances.
+pub(super) struct Occurrence {
+    pub(super) checker: String,
+    pub(super) anomaly: Anomaly,
+    /// The faults that meet the condition `fault`.
+    pub(super) faults: BTreeSet<FaultKind>,
+    /// Whether an experiment has shown that the failure needs its fault.
+    pub(super) needs_fault: bool,
+    /// The length of the history up to the anomaly.
+    pub(super) events: u64,
+    /// The position of the first entry that matches.
+    pub(super) entry: Option<usize>,
+}
+
+impl Triage<'_> {
+    /// Matches an anomaly that a checker has found in `history`.
+    pub(super) fn occurrence(&self, checker: &str, anomaly: Anomaly, history: &History) -> Occurrence {
+        let span = span(checker, &anomaly, history);
+        let before = span.map(|span| faults_at(self.faults, span)).unwrap_or_default();
+        let needed: Option<FaultKind> = detail(&anomaly, "needs_fault");
+        let faults: BTreeSet<_> =
+            needed.map_or_else(|| before.iter().map(|fault| fault.kind).collect(), |kind| [kind].into());
+        let at = span.map_or(Time::MAX, |(_, end)| end);
+        let matches = |entry: &KnownEntry| {
+            (entry.names(&anomaly.name) || needed.is_some() && entry.names(NO_RECOVERY))
+                && entry.fault.is_none_or(|fault| faults.contains(&fault))
+                && entry.log.as_ref().is_none_or(|pattern| self.is_logged(pattern, &anomaly, &before, at))
+        };
+        let entry = self.entries.iter().position(matches);
+        let ops = self.history.ops();
+        let events = ops[..ops.partition_point(|op| op.time <= at)].last().map_or(0, |op| op.index);
+        Occurrence {
+            checker: checker.to_owned(),
+            anomaly,
+            faults,
+            needs_fault: needed.is_some(),
+            events,
+            entry,
+        }
+    }
+
+    fn is_logged(&self, pattern: &Regex, anomaly: &Anomaly, faults: &[&InjectedFault], at: Time) -> bool {
+        let is_in_evidence = anomaly.evidence.iter().any(|line| pattern.is_match(line.trim()));
+        let node = anomaly.details.get("node").and_then(|node| node.as_str()?.parse::<NodeId>().ok());
+        match anomaly.name.as_str() {
+            "fatal-log" => is_in_evidence,
+            // The message of an earlier crash must not match, so only the output of this process counts.
+            "crash" => {
+                let has_line = |(node, started)| self.evidence.has_line(node, pattern, Time(started)..=at);
+                is_in_evidence
+                    || pattern.is_match(&anomaly.because)
+                    || node.zip(detail(anomaly, "started")).is_some_and(has_line)
+            }
+            _ => {
+                let ops = anomaly.events.iter().filter_map(|index| self.history.op(*index));
+                let mut nodes: BTreeSet<_> =
+                    ops.filter_map(|op| op.node.as_ref()?.parse().ok()).chain(node).collect();
+                if nodes.is_empty() {
+                    nodes.extend(NodeId::first(self.nodes));
+                } else if node.is_none() {
+                    nodes.extend(faults.iter().flat_map(|fault| &fault.nodes));
+                }
+                let end = at.min(Time::MAX - LOG_DELAY) + LOG_DELAY;
+                nodes.into_iter().any(|node| self.evidence.has_line(node, pattern, Time::ZERO..=end))
+            }
+        }
+    }
+}
+
+fn detail<T: serde::de::DeserializeOwned>(anomaly: &Anomaly, name: &str) -> Option<T> {
+    T::deserialize(anomaly.details.get(name)?).ok()
+}
+
+fn completion(history: &History, index: u64) -> Option<&Op> {
+    let op = history.op(index)?;
+    if op.kind == Kind::Invoke { history.partner_of(op) } else { Some(op) }
+}
+
+/// The completions of the operations that show an anomaly.
+fn completions<'h>(anomaly: &Anomaly, history: &'h History) -> impl Iterator<Item = &'h Op> {
+    anomaly.events.iter().filter_map(|index| completion(history, *index))
+}
+
+/// The completion of the operation whose result is impossible, or else of the last one.
+pub(super) fn impossible<'h>(anomaly: &Anomaly, history: &'h History) -> Option<&'h Op> {
+    let named = anomaly.details.get("illegal").and_then(Value::as_u64);
+    let last = || completions(anomaly, history).max_by_key(|op| (op.kind != Kind::Info, op.index));
+    named.and_then(|index| completion(history, index)).or_else(last)
+}
+
+/// The time in which an anomaly arose: from the last correct result to the first wrong one.
+///
+/// A final read can show a loss long after its cause, so the time of that read alone says little.
+fn span(checker: &str, anomaly: &Anomaly, history: &History) -> Option<(Time, Time)> {
+    if let Some(at) = detail(anomaly, "time").map(Time) {
+        return Some((at, at));
+    }
+    let wrong = impossible(anomaly, history)?;
+    let invoked = history.partner_of(wrong).unwrap_or(wrong);
+    let earlier = completions(anomaly, history).filter(|op| op.index < wrong.index);
+    let witness = earlier.max_by_key(|op| op.index).unwrap_or(invoked);
+    let position = |event: &Op| history.ops().partition_point(|op| op.index < event.index);
+    let is_register = checker == super::remainder::REGISTER;
+    let mut between = history.ops()[position(witness)..position(wrong)]
+        .iter()
+        .filter(|op| op.kind == Kind::Ok && op.key == wrong.key && (is_register || op.f == wrong.f));
+    let (right, wrong) = if anomaly.name == "lost-element" {
+        // Every read that began after the witness lacks the element.
+        let began_later = |op: &&Op| history.partner_of(op).is_some_and(|call| call.index > witness.index);
+        (witness, between.find(began_later).unwrap_or(wrong))
+    } else if is_register || wrong.key.is_some() && !anomaly.name.starts_with("lost") {
+        (between.rfind(|op| op.index < invoked.index).unwrap_or(witness), wrong)
+    } else {
+        (witness, wrong)
+    };
+    Some((right.time.min(invoked.time), wrong.time))
+}
+
+/// The faults that were active in a span of time, or in the last cycle before its end.
+///
+/// That cycle consists of the last fault that began, and of all faults that overlap it. A crash or a disk error is a likelier cause than a milder fault that had ended before it, so that fault does not count.
+fn faults_at(faults: &[InjectedFault], (from, until): (Time, Time)) -> Vec<&InjectedFault> {
+    let begun = &faults[..faults.partition_point(|fault| fault.from <= until)];
+    let cycle = match begun {
+        // The restart that repairs a broken disk is part of that fault's cycle.
+        [.., broken, last] if last.kind == FaultKind::Restart && broken.kind.is_disk_error() => broken.from,
+        [.., last] => last.from,
+        [] => from,
+    };
+    let end = |fault: &InjectedFault| if fault.kind == FaultKind::Restart { fault.from } else { fault.until };
+    let is_harsh = |fault: &InjectedFault| fault.kind.ends_process() || fault.kind.is_disk_error();
+    let last_harsh = begun.iter().rfind(|fault| is_harsh(fault)).map_or(Time::ZERO, |fault| fault.from);
+    let counts = |fault: &&InjectedFault| {
+        let since = if is_harsh(fault) { from } else { from.max(last_harsh) };
+        fault.from >= cycle || end(fault) > since.min(cycle)
+    };
+    begun.iter().filter(counts).collect()
+}

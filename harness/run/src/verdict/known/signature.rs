@@ -1,0 +1,115 @@
+//! The signature of a finding, and the entry that accepts it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use rashomon_core::{Anomaly, FaultKind, Value};
+use rashomon_live::program::KnownEntry;
+use rashomon_results::{assertions, headline};
+
+use super::NO_RECOVERY;
+use super::occurrence::Occurrence;
+use super::remainder::REGISTER;
+
+/// The names for a register that returns an old value. Which one applies depends on the next operations.
+const OLD_VALUE: [&str; 3] = ["stale-read", "lost-write", "lost-update"];
+/// Maximum number of words of a log line in a pattern.
+const MAX_WORDS: usize = 12;
+
+/// The conditions of an entry.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Signature {
+    anomalies: Vec<String>,
+    fault: Option<FaultKind>,
+    log: Option<String>,
+}
+
+impl Signature {
+    pub(super) fn of(entry: &KnownEntry) -> Signature {
+        let log = entry.log.as_ref().map(ToString::to_string);
+        Signature { anomalies: entry.anomalies.clone(), fault: entry.fault, log }
+    }
+
+    fn without_fault(found: &Occurrence) -> Signature {
+        let name = found.anomaly.name.as_str();
+        let names = match name {
+            _ if found.needs_fault => &[NO_RECOVERY][..],
+            _ if found.checker == REGISTER && OLD_VALUE.contains(&name) => &OLD_VALUE,
+            _ => &[name],
+        };
+        // The reason of a crash begins with its node, and says how the process ended.
+        let exit = found.anomaly.because.split_once(' ').filter(|_| name == "crash");
+        let log = message(&found.anomaly).or(exit.map(|(_, how)| regex_lite::escape(how) + "$"));
+        Signature { anomalies: names.iter().map(ToString::to_string).collect(), fault: None, log }
+    }
+
+    /// The entry as TOML.
+    pub(super) fn entry(&self) -> String {
+        // A JSON string is also a TOML string.
+        let quoted = |text: &String| Value::from(text.as_str()).to_string();
+        let names = self.anomalies.iter().map(quoted).collect::<Vec<_>>().join(", ");
+        let names = if self.anomalies.len() == 1 { names } else { format!("[{names}]") };
+        let fault = self.fault.map(|fault| format!("fault = \"{fault}\"\n")).unwrap_or_default();
+        let log = self.log.as_ref().map(|log| format!("log = {}\n", quoted(log))).unwrap_or_default();
+        format!("[[known]]\nanomaly = {names}\n{fault}{log}reason = \"TODO: a link to the bug report\"\n")
+    }
+}
+
+impl fmt::Display for Signature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.anomalies.as_slice() {
+            [others @ .., last] if !others.is_empty() => write!(f, "{} or {last}", others.join(", "))?,
+            names => f.write_str(&names.concat())?,
+        }
+        self.fault.iter().try_for_each(|fault| write!(f, " after {fault}"))?;
+        self.log.iter().try_for_each(|log| write!(f, " with \"{log}\""))
+    }
+}
+
+/// A signature for each occurrence. Of its faults, it names the one that most similar occurrences share.
+pub(super) fn suggest(all: &[Occurrence]) -> Vec<Signature> {
+    let signatures: Vec<Signature> = all.iter().map(Signature::without_fault).collect();
+    let mut votes = BTreeMap::<_, usize>::new();
+    for (found, signature) in all.iter().zip(&signatures).filter(|(found, _)| found.entry.is_none()) {
+        for fault in found.faults.iter().map(Some).chain(found.faults.is_empty().then_some(None)) {
+            *votes.entry((signature, fault)).or_default() += 1;
+        }
+    }
+    let with_fault = |(found, signature): (&Occurrence, &Signature)| {
+        // A message or an assertion identifies a bug better than a fault does.
+        let is_specific = found.checker == assertions::CHECK || message(&found.anomaly).is_some();
+        let needs_fault = found.needs_fault || !is_specific && !votes.contains_key(&(signature, None));
+        let likeliest = found.faults.iter().max_by_key(|fault| {
+            let severity = (fault.is_disk_error(), fault.ends_process(), fault.is_outage());
+            (votes.get(&(signature, Some(*fault))).copied(), severity)
+        });
+        Signature { fault: likeliest.copied().filter(|_| needs_fault), ..signature.clone() }
+    };
+    all.iter().zip(&signatures).map(with_fault).collect()
+}
+
+/// One sentence about an anomaly.
+pub(super) fn sentence(anomaly: &Anomaly) -> String {
+    if message(anomaly).is_some() { headline(anomaly) } else { anomaly.because.clone() }
+}
+
+/// A pattern for the line in which a node says why it has failed. Words with digits differ between runs.
+fn message(anomaly: &Anomaly) -> Option<String> {
+    let line = match anomaly.name.as_str() {
+        "fatal-log" => anomaly.evidence.first()?.as_str(),
+        "crash" => rashomon_results::cause(anomaly)?,
+        _ => return None,
+    };
+    let varies = |word: &&str| word.contains(|c: char| c.is_numeric() || c.is_control() || c == '…');
+    let words: Vec<&str> = line.split(' ').collect();
+    // A timestamp may have the name of a month among its first words.
+    let is_time = |word: &&str| varies(word) && word.matches(':').count() == 2;
+    let start = words.iter().take(6).position(is_time).filter(|at| words[..*at].iter().any(varies));
+    let words = &words[start.unwrap_or(0)..];
+    let parts = words[..words.len().min(MAX_WORDS)].split(varies).map(|part| part.join(" "));
+    let parts: Vec<String> = parts
+        .filter(|part| part.contains(char::is_alphabetic))
+        .map(|part| regex_lite::escape(part.trim()))
+        .collect();
+    (!parts.is_empty()).then(|| parts.join(".*"))
+}

@@ -1,0 +1,174 @@
+use std::time::Duration;
+
+use rashomon_core::FaultKind::{self, FsyncError, Kill, Pause, Restart};
+use rashomon_core::{Class, FaultId, Value};
+use rashomon_results::Totals;
+use serde_json::json;
+
+use super::*;
+use crate::check::{Limits, ask};
+use crate::interpreter::Failure;
+
+fn time(seconds: u64) -> Time {
+    Duration::from_secs(seconds).into()
+}
+
+/// The output of n1, with the second of each line. Lines with `FATAL` match `fatal-log`.
+struct Log(&'static [(u64, &'static str)]);
+
+impl Evidence for Log {
+    fn has_line(&self, node: NodeId, pattern: &Regex, span: RangeInclusive<Time>) -> bool {
+        node == NodeId(1)
+            && self.0.iter().any(|(at, line)| span.contains(&time(*at)) && pattern.is_match(line))
+    }
+
+    fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>> {
+        let fatal = self.0.iter().filter(|(_, line)| line.contains("FATAL"));
+        Some(fatal.map(|(at, line)| (NodeId(1), time(*at), (*line).to_owned())).collect())
+    }
+
+    fn check(&self, checker: &str, history: &History) -> Verdict {
+        ask(&[checker], None, history, Limits { described: MAX_MATCHED, ..Limits::default() }).remove(0)
+    }
+}
+
+/// Successful operations, each written as `SECOND KEY F VALUE`.
+fn history(text: &str) -> History {
+    let events = text.split_terminator("; ").flat_map(|line| {
+        let words: Vec<&str> = line.split(' ').collect();
+        let (at, value) = (time(words[0].parse().unwrap()), words[3].parse::<Value>().unwrap());
+        ["invoke", "ok"].map(|kind| {
+            let op = json!({"index": 0, "time": at.0, "type": kind, "process": 0, "node": "n1",
+                "key": (words[1] != "-").then_some(words[1]), "f": words[2], "value": value});
+            serde_json::from_value(op).unwrap()
+        })
+    });
+    History::new(events.collect()).unwrap()
+}
+
+fn entry(anomalies: &str, fault: Option<FaultKind>, log: Option<&str>) -> KnownEntry {
+    let anomalies = anomalies.split(' ').map(str::to_owned).collect();
+    let log = log.map(|log| Regex::new(log).unwrap());
+    KnownEntry { anomalies, fault, log, reason: "reported".into(), place: "kv.toml:9".into() }
+}
+
+/// A run with a failed sync at 10 s, its repair at 14 s, a kill at 20 s and a pause at 30 s.
+fn triage(rows: Vec<Verdict>, history: &History, entry: &KnownEntry, log: &Log) -> RunVerdict {
+    let faults = [(FsyncError, 10), (Restart, 14), (Kill, 20), (Pause, 30)].map(|(kind, at)| InjectedFault {
+        id: FaultId(0),
+        kind,
+        nodes: vec![NodeId(1)],
+        from: time(at),
+        until: time(at + 1),
+        sets_back: Duration::ZERO,
+    });
+    let verdict = RunVerdict::new(rows, vec![], vec![], Totals::of(history), Ended::TimeLimit);
+    Triage { entries: std::slice::from_ref(entry), faults: &faults, history, nodes: 2, evidence: log }
+        .apply(verdict, None)
+}
+
+fn checked(checker: &str, text: &str, entry: &KnownEntry) -> RunVerdict {
+    let (history, log) = (history(text), Log(&[(10, "sync failed"), (40, "shutdown")]));
+    triage(vec![log.check(checker, &history)], &history, entry, &log)
+}
+
+fn failure(name: &str, text: &str, details: &Value) -> Verdict {
+    let mut anomaly = Failure::new(Class::Crash, name, text).anomaly;
+    anomaly.details = details.as_object().unwrap().clone();
+    Verdict::invalid(if name == "fatal-log" { "logs" } else { "nodes" }, "", vec![anomaly])
+}
+
+const STALE: &str = "1 a write 1; 13 a write 2; 13 a read 2; 16 a read 1; 17 a read 1";
+
+#[test]
+fn every_condition_must_match() {
+    for (entry, status) in [
+        (entry("stale-read", None, None), Status::Known),
+        (entry("stale-read", Some(FsyncError), Some("^sync")), Status::Known),
+        (entry("lost-update", None, None), Status::Invalid),
+        (entry("stale-read", Some(Kill), None), Status::Invalid),
+        (entry("stale-read", None, Some("shutdown")), Status::Invalid),
+    ] {
+        let verdict = checked(remainder::REGISTER, STALE, &entry);
+        assert_eq!((verdict.valid, verdict.status), (Validity::Invalid, status), "{entry:?}");
+        assert_eq!(verdict.unused_known.is_empty(), status == Status::Known);
+    }
+}
+
+#[test]
+fn the_first_anomaly_of_a_register_hides_no_other() {
+    let entry = entry("stale-read lost-update", Some(FsyncError), None);
+    for (more, status) in [
+        ("18 a cas [1,3]; 40 a read 3", Status::Known),
+        ("18 a read 77", Status::Invalid),
+        ("18 b read 77", Status::Invalid),
+        ("18 a write 3; 19 a read 3; 22 a read 2", Status::Invalid),
+        ("18 b write 3; 19 b read 3; 22 b read null", Status::Invalid),
+    ] {
+        let verdict = checked(remainder::REGISTER, &format!("{STALE}; {more}"), &entry);
+        assert_eq!((verdict.status, verdict.findings[0].status()), (status, status), "{more}");
+        let shows_the_new_one = verdict.checkers[0].anomalies[0].events.iter().any(|index| *index >= 10);
+        assert_eq!(shows_the_new_one, status == Status::Invalid, "{more}");
+    }
+}
+
+#[test]
+fn many_known_losses_do_not_hide_one_after_another_fault() {
+    let adds = (0..50).map(|element| format!("9 s add {element}")).collect::<Vec<_>>().join("; ");
+    let text = |last| format!("{adds}; 12 s read []; 18 s add 99; 22 s read {last}; 40 s read {last}");
+    let entry = entry("lost-element", Some(FsyncError), None);
+    assert_eq!(checked("set", &text("[99]"), &entry).status, Status::Known);
+    let verdict = checked("set", &text("[]"), &entry);
+    assert_eq!(
+        (verdict.status, &*verdict.findings[0].signature),
+        (Status::Invalid, "lost-element after kill")
+    );
+    let history = history(&text("[]"));
+    let capped = ask(&["set"], None, &history, Limits::default());
+    assert_eq!(triage(capped, &history, &entry, &Log(&[])).status, Status::Unknown);
+}
+
+#[test]
+fn a_known_cycle_hides_no_later_one() {
+    let first = r#"9 - txn [["append",0,1]]; 12 - txn [["r",0,[]]]; 13 - txn [["r",0,[1]]]"#;
+    let name = checked("list-append", first, &entry("", None, None)).checkers[0].anomalies[0].name.clone();
+    let entry = entry(&name, Some(FsyncError), None);
+    assert_eq!(checked("list-append", first, &entry).status, Status::Known);
+    let both =
+        format!(r#"{first}; 18 - txn [["append",1,1]]; 22 - txn [["r",1,[]]]; 23 - txn [["r",1,[1]]]"#);
+    assert_eq!(checked("list-append", &both, &entry).status, Status::Invalid);
+}
+
+#[test]
+fn a_pattern_matches_only_the_process_that_crashed_or_the_fatal_line() {
+    let log = Log(&[(5, "FATAL torn record"), (9, "FATAL bad index")]);
+    let status = |row, pattern| {
+        triage(vec![row], &history(""), &entry("crash fatal-log", None, Some(pattern)), &log).status
+    };
+    let crash = |node, started| {
+        failure("crash", "it exited", &json!({"node": node, "started": time(started).0, "time": time(9).0}))
+    };
+    assert_eq!(status(crash("n1", 0), "torn"), Status::Known);
+    assert_eq!(status(crash("n1", 6), "torn"), Status::Invalid);
+    assert_eq!(status(crash("n2", 0), "torn"), Status::Invalid);
+    let fatal = || failure("fatal-log", "twice\nFATAL torn record", &json!({}));
+    assert_eq!([status(fatal(), "torn"), status(fatal(), "torn|index")], [Status::Invalid, Status::Known]);
+}
+
+#[test]
+fn only_a_failure_that_needs_its_fault_is_no_recovery_and_unknown_wins() {
+    let entry = entry("no-recovery", Some(Kill), None);
+    let status = |rows| triage(rows, &history(""), &entry, &Log(&[])).status;
+    let late = |at, fault| failure("unreadable", "", &json!({"time": time(at).0, "needs_fault": fault}));
+    assert_eq!(status(vec![late(40, Some(Kill))]), Status::Known);
+    assert_eq!(status(vec![late(22, None)]), Status::Invalid);
+    assert_eq!(status(vec![late(40, Some(Kill)), Verdict::unknown("set", "out of time")]), Status::Unknown);
+}
+
+#[test]
+fn the_suggested_pattern_has_no_timestamp_or_number() {
+    let log = Log(&[(22, "7:M 28 Dec 2026 12:00:01.5 FATAL block 17 is torn (crc)")]);
+    let verdict =
+        triage(vec![failure("fatal-log", "", &json!({}))], &history(""), &entry("", None, None), &log);
+    assert_eq!(verdict.findings[0].signature, r#"fatal-log with "FATAL block.*is torn \(crc\)""#);
+}
