@@ -10,6 +10,7 @@ use rashomon_run::{Plan, Schedule, System, registry, schedule};
 use crate::args::PlanArguments;
 
 /// The flags and the plan file, before validation.
+#[derive(Clone)]
 pub(super) struct PlanRequest {
     flags: PlanFile,
     file: Option<(PlanFile, String, String)>,
@@ -84,12 +85,23 @@ impl PlanRequest {
     /// The plan of a seed in a sweep: its profile fills in the fields that the flags and the file leave
     /// unset.
     pub(super) fn drawn(&self, seed: u64) -> Result<Plan, PlanError> {
+        self.with_profile(seed)
+    }
+
+    /// Like [`PlanRequest::drawn`], but draws no settings, and so does not read the system file again.
+    pub(super) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
         let drawn = rashomon_run::sweep::draw_for(
             &self.plan(None, seed)?,
             self.faults.environment,
             self.time_limit(),
         );
         self.plan(Some(drawn), seed)
+    }
+
+    /// Like [`PlanRequest::drawn`], but draws no workload.
+    pub(super) fn drawn_with_default_workload(&self, seed: u64) -> Result<Plan, PlanError> {
+        let flags = PlanFile { workload: Some(self.plan(None, seed)?.workload), ..self.flags.clone() };
+        PlanRequest { flags, ..self.clone() }.drawn(seed)
     }
 
     /// The seed that the flags or the file give.
