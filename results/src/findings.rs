@@ -143,7 +143,7 @@ impl RunFinding {
         };
         Some(RunFinding {
             signature,
-            sentence: describe::clean(&anomaly.because, 400),
+            sentence: crate::headline(anomaly),
             checkers: [checker.clone()].into(),
             events: anomaly.events.iter().max().copied().unwrap_or(verdict.totals.ops),
             ..RunFinding::default()

@@ -18,6 +18,8 @@ pub mod comparison;
 mod describe;
 pub mod disruption;
 mod faults;
+mod headline;
+pub mod logs;
 pub mod measurement;
 mod plan;
 pub mod untested;
@@ -30,6 +32,7 @@ pub mod terminal;
 
 pub use describe::counted;
 pub use findings::{EntryInfo, FindingGroup, RunFinding, Status};
+pub use headline::{cause, headline};
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, LinkReport, Network, NodeReport, RunFolder, Schedule, ScheduleEntry,

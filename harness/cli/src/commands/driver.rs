@@ -116,7 +116,7 @@ impl Driver {
     }
 
     /// Adds `--no-known` to a command if these runs ignore entries that the command would use.
-    pub(super) fn repeating(&self, plan: &Plan, command: &str) -> String {
+    fn repeating(&self, plan: &Plan, command: &str) -> String {
         let has_entries = plan.system.kind.program().is_some_and(|program| !program.known.is_empty());
         let has_flag = matches!(command.split(' ').nth(1), Some("test" | "explore"));
         let flag = if has_entries && has_flag && !self.shared.use_known { " --no-known" } else { "" };
@@ -154,10 +154,10 @@ impl Driver {
     }
 
     /// Describes all runs so far. `command` repeats them.
-    pub(super) fn suite_info(&self, first: &Plan, command: String) -> RunInfo {
+    pub(super) fn suite_info(&self, first: &Plan, command: &str) -> RunInfo {
         RunInfo {
             run: Some(self.shared.out.display().to_string()),
-            command: Some(self.repeating(first, &command)),
+            command: Some(self.repeating(first, command)),
             system_version: Some(self.version(first)),
             ..rashomon_run::info(first).timed(self.elapsed())
         }

@@ -142,7 +142,7 @@ impl Exploration<'_> {
         // Shards are merged by their command, and each may have chosen another first seed.
         let command = if shard.part().is_some() { plan::command_as_given } else { plan::command };
         let command = format!("{} --budget {budget}{seeds}", command("explore", first, flags));
-        let mut info = self.driver.suite_info(first, command);
+        let mut info = self.driver.suite_info(first, &command);
         info.workload.clone_from(&flags.fields.workload);
         let (name, count) = (format!("explore {}", first.system.name), cases.len().max(1) as u64);
         let suite = Suite {

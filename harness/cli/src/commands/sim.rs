@@ -102,7 +102,7 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
     // A sweep that ends with its first failure or with its budget is complete.
     let expected = if is_done { cases.len() as u64 } else { expected };
     let info =
-        driver.suite_info(plan, format!("{} --seeds {count}", plan::command("sim", plan, &arguments.plan)));
+        driver.suite_info(plan, &format!("{} --seeds {count}", plan::command("sim", plan, &arguments.plan)));
     let mut suite = Suite::new(format!("sim {}", plan.system.name), info, expected, cases, Vec::new());
     suite.shard = shard.part();
     // One run of each violation is kept.

@@ -112,7 +112,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     let failed = if problems.is_empty() { Exit::Valid } else { Exit::Harness };
     // A search for a fixed bug ends early.
     let expected = if needed.is_some() { cases.len() } else { work.runs.len() };
-    let info = driver.suite_info(&work.plan, work.command);
+    let info = driver.suite_info(&work.plan, &work.command);
     let mut suite =
         Suite::new(format!("test {}", work.plan.system.name), info, expected as u64, cases, problems);
     suite.shard = arguments.shard.shard.part();

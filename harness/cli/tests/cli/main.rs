@@ -17,6 +17,7 @@ mod machines;
 mod maelstrom;
 mod operations;
 mod parsers;
+mod portable;
 mod results;
 mod scripted;
 mod word_count;

@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 
 use rashomon_core::{Anomaly, Cause, History, NodeId, Problem, Time, Validity, Verdict};
 use rashomon_live::program::KnownEntry;
-use rashomon_results::{Ended, EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status};
+use rashomon_results::{Ended, EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
 use regex_lite::Regex;
 
 use super::{EXPERIMENT, InjectedFault};
@@ -90,7 +90,7 @@ impl Triage<'_> {
                 signature: known
                     .as_ref()
                     .map_or_else(|| suggested.to_string(), |entry| entry.signature.clone()),
-                sentence: signature::sentence(&found.anomaly),
+                sentence: headline(&found.anomaly),
                 checkers: [found.checker.clone()].into(),
                 events: found.events,
                 entry: known.is_none().then(|| suggested.entry()),

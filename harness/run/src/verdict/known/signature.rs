@@ -5,7 +5,7 @@ use std::fmt;
 
 use rashomon_core::{Anomaly, FaultKind, Value};
 use rashomon_live::program::KnownEntry;
-use rashomon_results::{assertions, headline};
+use rashomon_results::{assertions, cause};
 
 use super::NO_RECOVERY;
 use super::occurrence::Occurrence;
@@ -88,18 +88,9 @@ pub(super) fn suggest(all: &[Occurrence]) -> Vec<Signature> {
     all.iter().zip(&signatures).map(with_fault).collect()
 }
 
-/// One sentence about an anomaly.
-pub(super) fn sentence(anomaly: &Anomaly) -> String {
-    if message(anomaly).is_some() { headline(anomaly) } else { anomaly.because.clone() }
-}
-
 /// A pattern for the line in which a node says why it has failed. Words with digits differ between runs.
 fn message(anomaly: &Anomaly) -> Option<String> {
-    let line = match anomaly.name.as_str() {
-        "fatal-log" => anomaly.evidence.first()?.as_str(),
-        "crash" => rashomon_results::cause(anomaly)?,
-        _ => return None,
-    };
+    let line = cause(anomaly)?;
     let varies = |word: &&str| word.contains(|c: char| c.is_numeric() || c.is_control() || c == '…');
     let words: Vec<&str> = line.split(' ').collect();
     // A timestamp may have the name of a month among its first words.
