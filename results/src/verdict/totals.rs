@@ -19,7 +19,8 @@ pub struct Totals {
     /// How often the leader changed, if the system has leaders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_changes: Option<u64>,
-    /// Number of times a leader or the owner of a shard was replaced after a fault targeted it. Counted only in a closed loop.
+    /// Number of times a leader or the owner of a shard was replaced after a fault targeted it. Counted only
+    /// in a closed loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failovers: Option<u64>,
     /// Number of times a node was started again. Counted for a black box, and in a closed loop.

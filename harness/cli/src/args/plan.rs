@@ -22,7 +22,8 @@ pub(crate) struct PlanArguments {
     /// The faults, such as partition,kill or all,-clock; see `rashomon list faults`.
     ///
     /// Also `none`, `default`, `packet` (all faults of single messages) and `all`. Default: those of
-    /// partition,kill,pause,power-off that fit into the time limit. Each run of `explore` draws some of the list.
+    /// partition,kill,pause,power-off that fit into the time limit. Each run of `explore` draws some of the
+    /// list.
     #[arg(long, value_name = "KINDS", help_heading = "Faults")]
     pub(crate) nemesis: Option<String>,
     /// The mean time between faults, such as `500ms`.

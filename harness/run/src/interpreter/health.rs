@@ -121,7 +121,8 @@ impl Interpreter<'_> {
         Late { deadline, from: until - period, until, delay, damaged: self.world.damaged() }
     }
 
-    /// Records an observation. Returns whether the run can go on, because the failure has an excuse or may be known.
+    /// Records an observation. Returns whether the run can go on, because the failure has an excuse or may be
+    /// known.
     fn observe(&mut self, check: &str, symptom: Symptom, anomaly: Anomaly) -> bool {
         let excuse_for = |symptom: &Symptom| {
             excuse(symptom, Guarantees::of(self.plan), &self.record.faults).map(|used| (used.excuse, used.id))

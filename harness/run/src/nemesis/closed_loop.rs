@@ -278,8 +278,8 @@ impl ClosedLoop {
             .clamp(CALM * 2, CALM * 6)
     }
 
-    /// This percentage of the pace. Nothing happens while a single node is unavailable, except that timers expire.
-    /// So only its longest outages keep their length.
+    /// This percentage of the pace. Nothing happens while a single node is unavailable, except that timers
+    /// expire. So only its longest outages keep their length.
     fn linger(&self, percent: u32, cluster: &Cluster<'_>) -> Duration {
         let is_idle = cluster.nodes.len() == 1 && !self.unavailable().is_empty();
         self.pace() * if is_idle && percent < 125 { 10 + percent / 5 } else { percent } / 100

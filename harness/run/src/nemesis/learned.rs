@@ -1,7 +1,7 @@
 //! What a search learns about a system in one run, and uses in the next.
 //!
-//! A run gets the sum of all earlier runs as part of its plan, so its `plan.json` still repeats it. It returns
-//! only its own observations, so runs can overlap.
+//! A run gets the sum of all earlier runs as part of its plan, so its `plan.json` still repeats it. It
+//! returns only its own observations, so runs can overlap.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -70,7 +70,8 @@ impl Learned {
         }
     }
 
-    /// The next timeout to try for `kind`. `None` if its reaction is known, or the longest timeout has expired.
+    /// The next timeout to try for `kind`. `None` if its reaction is known, or the longest timeout has
+    /// expired.
     pub(super) fn longer_wait(&self, kind: FaultKind, recovery: Duration) -> Option<Duration> {
         // Detecting a silent node takes longer than detecting a crash, but assume at most 8 times as long.
         let most = self

@@ -1,8 +1,9 @@
 //! Finds out from the writes of clients whether a system has reacted to a fault.
 //!
-//! Any successful write is not enough: it may belong to a shard that the fault did not affect. If each key has
-//! an *owner*, the one node that acknowledges its writes, the reaction is that another node takes over the
-//! keys of a failed owner. If any node accepts any write, the reaction is that a stalled key is written again.
+//! Any successful write is not enough: it may belong to a shard that the fault did not affect. If each key
+//! has an *owner*, the one node that acknowledges its writes, the reaction is that another node takes over
+//! the keys of a failed owner. If any node accepts any write, the reaction is that a stalled key is written
+//! again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

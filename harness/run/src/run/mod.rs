@@ -341,13 +341,8 @@ fn execute(
     }
     verdicts.splice(..0, (!names.is_empty()).then(|| check::invariants(&names, &record)));
     let guarantees = Guarantees { availability, ..Guarantees::of(&plan) };
-    let evidence = &evidence::RunEvidence::new(
-        folder.path(),
-        &plan,
-        rules.as_ref(),
-        &logs,
-        (!is_excerpt).then_some(limits),
-    );
+    let again = (!is_excerpt).then_some(limits);
+    let evidence = &evidence::RunEvidence::new(folder.path(), &plan, rules.as_ref(), &logs, again);
     let triage = Triage { entries, faults: &record.faults, history: &history, nodes: plan.nodes, evidence };
     let conclude = |experiment: Option<&RunVerdict>| {
         let verdict = decide(verdicts.clone(), record.clone(), guarantees, experiment);
@@ -370,15 +365,21 @@ fn execute(
     let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict };
 
     observer.event(&Event::Phase(Phase::Reporting));
-    folder.write_verdict(&verdict)?;
-    folder.write_junit(&verdict)?;
-    if is_excerpt {
-        folder.write_report_on(&history)?;
-    } else {
-        folder.write_report()?;
-    }
-    index::write(&settings.out)?;
+    write_results(&folder, &verdict, is_excerpt.then_some(&history), &settings.out)?;
     Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned, held })
+}
+
+/// Writes the verdict and the reports. `excerpt` replaces a history that is too long to draw.
+fn write_results(
+    folder: &RunFolder,
+    verdict: &RunVerdict,
+    excerpt: Option<&History>,
+    out: &Path,
+) -> Result<(), StoreError> {
+    folder.write_verdict(verdict)?;
+    folder.write_junit(verdict)?;
+    excerpt.map_or_else(|| folder.write_report(), |excerpt| folder.write_report_on(excerpt))?;
+    index::write(out).map(drop)
 }
 
 /// Runs the checkers. Returns their verdicts, the history, and whether that is only an excerpt of a long

@@ -140,8 +140,8 @@ fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarante
     });
 }
 
-/// Returns a sentence for the report if the experiment shows that an inconclusive failure is a violation. Also
-/// returns the fault, if the system fails only with it.
+/// Returns a sentence for the report if the experiment shows that an inconclusive failure is a violation.
+/// Also returns the fault, if the system fails only with it.
 fn settle(
     used: &UsedExcuse,
     symptom: &Symptom,

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::{Map, Validity};
+use rashomon_core::Validity;
 use rashomon_results::terminal::{Shown, render};
 use rashomon_results::{Case, RunInfo, Suite};
 use serde_json::{Value, json};

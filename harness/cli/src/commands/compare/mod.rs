@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 
 use rashomon_core::{Seed, Validity};
 use rashomon_results::RunVerdict;
+use rashomon_results::Status;
 use rashomon_results::comparison::{Comparison, Trial};
 use rashomon_results::measurement::Metric;
 use rashomon_run::progress::NoObserver;
@@ -34,7 +35,8 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
         planned: arguments.seeds * design.trials.len() as u64,
         trials: Vec::new(),
     };
-    let exit = run_trials(&design.trials, arguments, &mut comparison, &driver).max(comparison.valid().into());
+    let exit = run_trials(&design.trials, arguments, &mut comparison, &driver)
+        .max(Status::from(comparison.valid()).into());
     if driver.is_interrupted() {
         errln!("interrupted after {} of {} trials", comparison.trials.len(), comparison.planned);
     }

@@ -119,7 +119,8 @@ fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
     }
 }
 
-/// Keeps a few anomalies of a checker. Reports and `shrink` use the first, so new ones come before known ones.
+/// Keeps a few anomalies of a checker. Reports and `shrink` use the first, so new ones come before known
+/// ones.
 fn show_new_first(row: &mut Verdict, found: &[Occurrence]) {
     let (new, known): (Vec<_>, Vec<_>) = found.iter().partition(|found| found.entry.is_none());
     let kept: Vec<Anomaly> = new.iter().chain(&known).take(MAX_KEPT).map(|one| one.anomaly.clone()).collect();

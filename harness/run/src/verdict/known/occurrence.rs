@@ -133,7 +133,8 @@ fn span(checker: &str, anomaly: &Anomaly, history: &History) -> Option<(Time, Ti
 
 /// The faults that were active in a span of time, or in the last cycle before its end.
 ///
-/// That cycle consists of the last fault that began, and of all faults that overlap it. A crash or a disk error is a likelier cause than a milder fault that had ended before it, so that fault does not count.
+/// That cycle consists of the last fault that began, and of all faults that overlap it. A crash or a disk
+/// error is a likelier cause than a milder fault that had ended before it, so that fault does not count.
 fn faults_at(faults: &[InjectedFault], (from, until): (Time, Time)) -> Vec<&InjectedFault> {
     let begun = &faults[..faults.partition_point(|fault| fault.from <= until)];
     let cycle = match begun {
