@@ -202,11 +202,11 @@ pub(crate) fn unused(cases: &[Case]) -> Vec<EntryInfo> {
     // The place differs between machines, and after an edit of the file.
     let mut unused = BTreeMap::new();
     for case in cases {
-        unused.extend(case.unused_known.iter().map(|entry| ((&case.info.system, &entry.signature), entry)));
+        unused.extend(case.unused_known.iter().map(|entry| ((&entry.signature, &entry.reason), entry)));
     }
     for case in cases {
         for entry in case.findings.iter().flat_map(|finding| &finding.known) {
-            unused.remove(&(&case.info.system, &entry.signature));
+            unused.remove(&(&entry.signature, &entry.reason));
         }
     }
     unused.into_values().cloned().collect()

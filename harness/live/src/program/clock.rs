@@ -43,7 +43,8 @@ pub(super) struct ProgramClock {
 impl ProgramClock {
     /// Returns an error if the clocks of programs cannot be changed on this machine.
     pub(super) fn check() -> Result<(), String> {
-        Vdso::read().map(drop)
+        static RESULT: std::sync::OnceLock<Result<(), String>> = std::sync::OnceLock::new();
+        RESULT.get_or_init(|| Vdso::read().map(drop)).clone()
     }
 
     /// Creates an initially correct clock for the descendants of `root`. Clock errors are functions of the

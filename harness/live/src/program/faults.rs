@@ -16,7 +16,10 @@ use crate::node::NodeConfig;
 
 /// Checks that the syncs of programs can be delayed on this machine. The error says why not.
 pub fn check_slow_disks() -> Result<(), Unsupported> {
-    Syncs::check()
+    static RESULT: std::sync::OnceLock<Result<(), String>> = std::sync::OnceLock::new();
+    RESULT
+        .get_or_init(|| Syncs::check().map_err(|error| error.to_string()))
+        .clone()
         .map_err(|error| format!("system calls of programs cannot be filtered (seccomp): {error}"))
         .map_err(Unsupported::Seccomp)
 }
