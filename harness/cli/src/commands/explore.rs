@@ -72,7 +72,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
 
 /// The workloads and faults that a long search would draw.
 fn space(request: &PlanRequest, first: &Plan) -> SearchSpace {
-    const SAMPLES: u64 = 100;
+    const SAMPLES: u64 = 64;
     let mut space = SearchSpace { system: first.system.name.clone(), ..SearchSpace::default() };
     for plan in (0..SAMPLES).flat_map(|seed| request.with_profile(seed)) {
         space.faults.extend(plan.kinds());
