@@ -8,6 +8,7 @@
 //! Nothing here checks a history. Verdicts come from the checkers, and are only combined, shown and stored.
 
 pub mod store;
+mod findings;
 mod suite;
 pub mod verdict;
 
@@ -32,12 +33,13 @@ pub mod terminal;
 
 pub use crash_points::{CrashCoverage, Tries};
 pub use describe::counted;
-pub use headline::headline;
+pub use findings::{EntryInfo, FindingGroup, RunFinding, Status};
+pub use headline::{cause, headline};
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, LinkReport, Network, NodeReport, RunFolder, Schedule, ScheduleEntry,
     ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
 };
-pub use suite::{Case, Shard, Signature, Suite};
+pub use suite::{Case, SearchSpace, Shard, Suite};
 pub use untested::{CaseFaults, UntestedFault};
 pub use verdict::{Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeenControl, Totals, UsedExcuse};

@@ -11,7 +11,7 @@ use rashomon_core::{
 use serde::{Deserialize, Serialize};
 
 use crate::measurement::{Measurement, NodeReturn};
-use crate::{ErrorCount, UntestedFault, describe};
+use crate::{CrashCoverage, EntryInfo, ErrorCount, RunFinding, Status, UntestedFault, describe};
 pub use coverage::Coverage;
 pub use totals::Totals;
 
@@ -23,6 +23,14 @@ pub struct RunVerdict {
     pub version: u64,
     /// The overall verdict.
     pub valid: Validity,
+    /// The same as `valid`, unless `[[known]]` entries accept all violations.
+    pub status: Status,
+    /// The violations of a program, grouped by signature. New ones come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<RunFinding>,
+    /// The `[[known]]` entries that matched nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_known: Vec<EntryInfo>,
     /// The class of the violation, if the run is invalid. Each checker has its own class as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<Class>,
@@ -51,6 +59,9 @@ pub struct RunVerdict {
     /// The result of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
+    /// The crash points that were seen and tried.
+    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
+    pub crash_points: CrashCoverage,
     /// The kinds of fault that were not possible or had no effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untested_faults: Vec<UntestedFault>,
@@ -261,6 +272,9 @@ impl RunVerdict {
         RunVerdict {
             version: 1,
             valid,
+            status: valid.into(),
+            findings: Vec::new(),
+            unused_known: Vec::new(),
             class: invalid.map(|verdict| verdict.class).min(),
             excuses: Vec::new(),
             notes: Vec::new(),
@@ -271,6 +285,7 @@ impl RunVerdict {
             problems,
             controls: Vec::new(),
             assertions: Vec::new(),
+            crash_points: CrashCoverage::default(),
             untested_faults: Vec::new(),
             measurement: None,
             returns: Vec::new(),
@@ -279,6 +294,15 @@ impl RunVerdict {
             ended,
             info: RunInfo::default(),
         }
+    }
+
+    /// The status of one checker.
+    pub fn status_of(&self, row: &Verdict) -> Status {
+        let own = self.findings.iter().filter(|finding| finding.checkers.contains(&row.checker));
+        own.map(RunFinding::status)
+            .max()
+            .filter(|_| row.valid == Validity::Invalid)
+            .unwrap_or(row.valid.into())
     }
 
     /// The problems to display. Low coverage is omitted if the run found a violation.

@@ -93,6 +93,11 @@ impl PlanRequest {
     /// The plan of a seed in a sweep: its profile fills in the fields that the flags and the file leave
     /// unset.
     pub(super) fn drawn(&self, seed: u64) -> Result<Plan, PlanError> {
+        self.with_profile(seed)
+    }
+
+    /// Like [`PlanRequest::drawn`], but draws no settings, and so does not read the system file again.
+    pub(super) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
         let drawn = rashomon_run::sweep::draw_for(
             &self.plan(None, seed)?,
             self.faults.environment,

@@ -49,6 +49,8 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     driver.shared.keep_packets = arguments.pcap;
     driver.shared.afterwards = arguments.after.choice();
     driver.shared.full_length = arguments.full_length;
+    // An entry must not make a bug look fixed.
+    driver.shared.use_known = !arguments.no_known && arguments.until_sure.is_none();
     if let ([run], None, None) = (&work.runs[..], arguments.seeds, arguments.until_sure) {
         return Ok(run_once(run, arguments, &driver));
     }
@@ -110,7 +112,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     let failed = if problems.is_empty() { Exit::Valid } else { Exit::Harness };
     // A search for a fixed bug ends early.
     let expected = if needed.is_some() { cases.len() } else { work.runs.len() };
-    let info = driver.suite_info(&work.plan, work.command);
+    let info = driver.suite_info(&work.plan, &work.command);
     let mut suite =
         Suite::new(format!("test {}", work.plan.system.name), info, expected as u64, cases, problems);
     suite.shard = arguments.shard.shard.part();

@@ -17,7 +17,7 @@ fn folder(overrides: &str, nemesis: &Value) -> TempDir {
 fn test(folder: &TempDir, flags: &str) -> Option<Outcome> {
     let outcome = store::run(&mut command(folder, &format!("{TEST} {flags}")));
     let doctor: Vec<Value> = run(folder, "doctor --json").json();
-    if doctor.iter().find(|row| row["check"] == "FUSECHECK").unwrap()["status"] == "ok" {
+    if doctor.iter().find(|row| row["check"] == "disks of programs").unwrap()["status"] == "ok" {
         return Some(outcome);
     }
     outcome.ended.exits(254).logs("crash points are not possible");

@@ -13,6 +13,7 @@ mod events;
 mod formats;
 mod health;
 mod jepsen;
+mod known;
 mod machines;
 mod maelstrom;
 mod operations;

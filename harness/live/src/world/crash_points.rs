@@ -35,7 +35,7 @@ impl LiveWorld {
     }
 
     pub(super) fn disk_held(&mut self, node: NodeId, class: Class) {
-tracing::info!("{node} is held at `{}`", class.operation);
+        tracing::info!("{node} is held at `{}`", class.operation);
         self.events.push_back(Event::CrashPoint { node, point: Box::new(point(class)) });
     }
 

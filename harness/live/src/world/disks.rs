@@ -33,7 +33,11 @@ impl LiveWorld {
 
     /// The seed of what the node's next power failure loses. It stays the same if a plan drops earlier faults.
     fn loss_seed(&self, node: NodeId) -> Seed {
-        self.config.seed.split("power-off").split_number(node.0.into()).split_number(self.latest_fault.0.into())
+        self.config
+            .seed
+            .split("power-off")
+            .split_number(node.0.into())
+            .split_number(self.latest_fault.0.into())
     }
 
     /// Begins a power failure on ext4, before the node is killed. The program is stopped first, so that it cannot

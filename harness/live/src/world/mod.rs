@@ -158,9 +158,11 @@ impl LiveWorld {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
-let mut started = world.await_ready(interrupted);
-if !world.config.defers_setup { started = started.and_then(|()| world.run_setup(interrupted)); }
-world.check_disks().and(started)?;
+        let mut started = world.await_ready(interrupted);
+        if !world.config.defers_setup {
+            started = started.and_then(|()| world.run_setup(interrupted));
+        }
+        world.check_disks().and(started)?;
         Ok(world)
     }
 
@@ -248,7 +250,7 @@ world.check_disks().and(started)?;
             unstarted: nodes.clone(),
             threads: Vec::new(),
             faults: FaultRecord::default(),
-latest_fault: FaultId(0),
+            latest_fault: FaultId(0),
             next_order: 1,
             operational: operational::OperationalFaults::default(),
             commands: commands::Commands::default(),
@@ -407,7 +409,7 @@ impl World for LiveWorld {
             let reason = format!("messages on {link} do not pass the relay");
             return Err(WorldError::Node { node: link.from.max(link.to), reason });
         }
-self.latest_fault = id;
+        self.latest_fault = id;
         FaultRecord::inject(self, id, disruption)
     }
 

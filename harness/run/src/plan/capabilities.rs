@@ -64,7 +64,9 @@ impl Capabilities {
             world.space.clone_from(&world.power);
             world.crash_points = if disk == DiskKind::Ext4 {
                 Err("the disk `ext4` has none; the default disk needs FUSE, see `rashomon doctor`".into())
-            } else { world.power.clone() };
+            } else {
+                world.power.clone()
+            };
             world.disks = program::check_slow_disks().map_err(|error| error.to_string().into());
             world.clocks = program::check_clocks().map_err(|error| error.to_string().into());
         }
