@@ -64,7 +64,7 @@ impl Program {
 
     /// Why a correct program with this file might not survive a crash in its first start, if there is a reason.
     pub fn first_start_obstacle(&self, nodes: u16) -> Option<&'static str> {
-        self.roles.iter().find_map(|role| match role.process() {
+        self.roles.iter().find_map(|role| match role.launch.process() {
             None => Some("the first start of existing hosts cannot be repeated"),
             Some(process) if process.first_command.is_some() || process.restart_command.is_some() => Some(
                 "with `first-command` or `restart-command`, no command is known to continue a first start",
