@@ -9,8 +9,8 @@
 //! - Nothing that was synced is lost.
 //! - Names exist only in memory, and all data is in one unnamed file. So no path of a program reaches the
 //!   host's file system.
-//! - The server is a process of its own that never uses its mount. A process that is killed while it waits for
-//!   its own file system would hang forever.
+//! - The server is a process of its own that never uses its mount. A process that is killed while it waits
+//!   for its own file system would hang forever.
 
 mod model;
 

@@ -26,6 +26,8 @@ pub struct Config {
     pub crash_points: bool,
     /// Whether the caller runs `setup` itself, with [`World::set_up`](rashomon_core::World::set_up).
     pub defers_setup: bool,
+    /// Whether the files on such a disk are copied after each crash. That delays the restart.
+    pub copies_crashes: bool,
     /// How many nodes; at most 100.
     pub nodes: u16,
     /// The seed for all random choices of the world.
@@ -73,6 +75,7 @@ impl Config {
             parse_probe,
             program: None,
             disk: None,
+            copies_crashes: false,
             nodes,
             seed,
             run,

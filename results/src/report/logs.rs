@@ -43,7 +43,7 @@ pub(super) fn injected(parts: &Parts<'_>) -> Vec<FaultSpan> {
 }
 
 /// When an anomaly showed, if that is known.
-fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
+pub(super) fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
     anomaly.details.get("time").and_then(Value::as_u64).map(Time).or_else(|| {
         let mut core = describe::core(history, anomaly);
         let impossible = describe::impossible(anomaly, &core);

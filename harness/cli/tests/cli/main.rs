@@ -9,6 +9,7 @@ mod check;
 mod commands;
 mod compare;
 mod crash_points;
+mod embedded;
 mod events;
 mod formats;
 mod health;

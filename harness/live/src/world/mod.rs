@@ -3,6 +3,7 @@
 mod backend;
 mod crash_points;
 mod disks;
+mod evidence;
 mod faults;
 mod node;
 mod processes;

@@ -1,7 +1,8 @@
 //! A real ext4 file system. Its image is behind a loop device that the kernel detaches after the last use.
 //!
-//! When the power fails, the file system stops without writing data back, with or without committing its journal.
-//! It keeps what the program had synced, by the rules of ext4, or what the kernel had already written back.
+//! When the power fails, the file system stops without writing data back, with or without committing its
+//! journal. It keeps what the program had synced, by the rules of ext4, or what the kernel had already
+//! written back.
 
 #![expect(
     unsafe_code,
@@ -120,7 +121,8 @@ impl Ext4 {
             }
             std::thread::sleep(Duration::from_millis(1));
         }
-        // The kernel writes metadata back every five seconds by default, which would preserve unsynced changes.
+        // The kernel writes metadata back every five seconds by default, which would preserve unsynced
+        // changes.
         Ok(mount(&self.path, &self.folder, "ext4", MountFlags::NOATIME, Some(c"commit=600,noinit_itable"))?)
     }
 
@@ -251,7 +253,8 @@ fn attach(image: &File) -> io::Result<(File, PathBuf)> {
 /// The checksum of each block of each file below a folder.
 type Contents = BTreeMap<PathBuf, Vec<u32>>;
 
-/// Leaves the first files in `open`. Closing a file that was truncated and rewritten makes ext4 write it back.
+/// Leaves the first files in `open`. Closing a file that was truncated and rewritten makes ext4 write it
+/// back.
 fn contents(folder: &Path, open: &mut Vec<File>) -> io::Result<Contents> {
     let (mut contents, mut folders) = (Contents::new(), vec![folder.to_owned()]);
     while let Some(folder) = folders.pop() {

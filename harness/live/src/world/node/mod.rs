@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use rashomon_core::{NodeId, Time};
 
+use super::evidence::Evidence;
 use super::job::Job;
 use super::operational::Stopping;
 use crate::log_watch::LogWatch;
@@ -64,6 +65,7 @@ pub(super) struct NodeState {
     pub(super) membership: Membership,
     pub(super) orders: Orders,
     pub(super) storage: Storage,
+    pub(super) evidence: Evidence,
     pub(super) syncs: Syncs,
     pub(super) throttle: Throttle,
 }
@@ -91,6 +93,7 @@ impl NodeState {
             membership: Membership::default(),
             orders: Orders::default(),
             storage: Storage::default(),
+            evidence: Evidence::default(),
             syncs: Syncs::default(),
             throttle: Throttle::default(),
         }

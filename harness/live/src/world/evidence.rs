@@ -1,0 +1,141 @@
+//! Records what each crash did to a node's disk, in `nodes/<id>/crashes/<number>`.
+//!
+//! The files are copied before the program starts again, since its recovery changes them.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use rashomon_core::NodeId;
+use rashomon_disk::Crash;
+use serde_json::json;
+
+use super::LiveWorld;
+use crate::logging::OrLog;
+use crate::program::redactor::UNMASKED_COPY;
+use crate::program::secrets;
+
+/// Maximum size of all copies of a node's files, in bytes.
+const MAX_BYTES: u64 = 256 << 20;
+/// Maximum number of copies per node.
+const MAX_COPIES: usize = 32;
+/// Maximum number of recorded crashes per node.
+const MAX_CRASHES: u64 = 1000;
+
+/// The recorded crashes of a node.
+#[derive(Debug, Default)]
+pub(super) struct Evidence {
+    crashes: u64,
+    /// The folder of the last crash, until the node starts again.
+    pending: Option<PathBuf>,
+    /// The folder and size of each copy, oldest first.
+    copies: VecDeque<(PathBuf, u64)>,
+}
+
+impl Evidence {
+    /// Adds a copy, and deletes the oldest copies beyond the limits.
+    fn add_copy(&mut self, folder: PathBuf, bytes: u64) {
+        self.copies.push_back((folder, bytes));
+        while (self.copies.len() > MAX_COPIES
+            || self.copies.iter().map(|(_, bytes)| bytes).sum::<u64>() > MAX_BYTES)
+            && let Some((oldest, _)) = self.copies.pop_front()
+        {
+            fs::remove_dir_all(&oldest).or_log(oldest.display());
+        }
+    }
+}
+
+impl LiveWorld {
+    /// Records a crash of a node that is still down.
+    pub(super) fn record_crash(&mut self, node: NodeId, power_failed: bool, crash: &Crash) -> io::Result<()> {
+        let mut record = json!({
+            "version": 1, "node": node, "time": self.clock.now(), "power_failed": power_failed,
+            "operations": crash.operations, "omitted": crash.omitted, "lost_bytes": crash.lost_bytes,
+        });
+        for operation in record["operations"].as_array_mut().into_iter().flatten() {
+            secrets::redact_json(operation);
+        }
+        let state = self.state_mut(node);
+        state.evidence.crashes += 1;
+        let (number, all) = (state.evidence.crashes, state.dir.join("crashes"));
+        if number > MAX_CRASHES {
+            fs::remove_dir_all(all.join((number - MAX_CRASHES).to_string())).or_log("deleting an old crash");
+        }
+        let folder = all.join(number.to_string());
+        fs::create_dir_all(&folder)?;
+        fs::write(folder.join("crash.json"), format!("{record}\n"))?;
+        state.evidence.pending = Some(folder);
+        Ok(())
+    }
+
+    /// Copies the files of a node that is about to start after a crash. A copy at the crash itself would
+    /// delay the crashes of other nodes.
+    pub(super) fn copy_after_crash(&mut self, node: NodeId) -> io::Result<()> {
+        let is_wanted = self.config.copies_crashes;
+        let state = self.state_mut(node);
+        let Some(folder) = state.evidence.pending.take().filter(|_| is_wanted) else { return Ok(()) };
+        let (unmasked, data) = (state.dir.join(UNMASKED_COPY), folder.join("data"));
+        let to = unmasked.clone();
+        let copied = state.with_disk(move |disk| disk.snapshot(&to, MAX_BYTES)).and_then(|fits| {
+            let bytes = if fits { mask(&unmasked) } else { Err(io::ErrorKind::FileTooLarge.into()) }?;
+            fs::rename(&unmasked, &data).map(|()| bytes)
+        });
+        // A failed copy may not have created its folder.
+        state.evidence.add_copy(data, copied.inspect_err(|_| drop(fs::remove_dir_all(&unmasked)))?);
+        Ok(())
+    }
+}
+
+/// Overwrites the secrets in all files below a folder, and returns the space that the files use.
+fn mask(folder: &Path) -> io::Result<u64> {
+    let (mut paths, mut used) = (vec![folder.to_owned()], 0);
+    while let Some(path) = paths.pop() {
+        let metadata = path.symlink_metadata()?;
+        used += metadata.blocks() * 512;
+        if metadata.is_dir() {
+            for entry in fs::read_dir(&path)? {
+                paths.push(entry?.path());
+            }
+        } else if metadata.is_file() && secrets::exist() {
+            let mut bytes = fs::read(&path)?;
+            if secrets::mask(&mut bytes) {
+                fs::write(&path, bytes)?;
+            }
+        }
+    }
+    Ok(used)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_newest_copies_stay() {
+        for (bytes, kept) in [(1, MAX_COPIES), (MAX_BYTES / 3, 3)] {
+            let (root, mut evidence) = (tempfile::tempdir().unwrap(), Evidence::default());
+            for folder in (0..50).map(|number| root.path().join(number.to_string())) {
+                fs::create_dir(&folder).unwrap();
+                evidence.add_copy(folder, bytes);
+            }
+            assert_eq!(fs::read_dir(&root).unwrap().count(), kept);
+            assert!(root.path().join("49").exists());
+        }
+    }
+
+    #[test]
+    fn secrets_are_masked_in_place_and_not_through_links() {
+        let (root, secret) = (tempfile::tempdir().unwrap(), secrets::read("CARGO_PKG_DESCRIPTION").unwrap());
+        let content = |text: &str| [b"\xff\0", text.as_bytes(), b"\xfe", text.as_bytes()].concat();
+        let [inside, outside] = ["copy/sub/file", "outside"].map(|name| root.path().join(name));
+        fs::create_dir_all(inside.parent().unwrap()).unwrap();
+        fs::write(&inside, content(&secret)).unwrap();
+        fs::write(&outside, &secret).unwrap();
+        std::os::unix::fs::symlink(&outside, inside.with_file_name("link")).unwrap();
+        mask(&root.path().join("copy")).unwrap();
+        assert_eq!(fs::read(inside).unwrap(), content(&"*".repeat(secret.len())));
+        assert_eq!(fs::read_to_string(outside).unwrap(), secret);
+    }
+}
