@@ -263,3 +263,6 @@ impl Model {
         Errno::NOSPC.into()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,161 @@
+//! Power failures, full disks, held requests, and the end of the harness.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use rashomon_disk::{Fate, Pattern, Phase};
+use rustix::fs::{FallocateFlags, fallocate};
+
+use crate::{Disk, command, with_mapping};
+
+pub(crate) fn each_way_to_sync_keeps_data_and_nothing_else_does() {
+    let disk = Disk::new();
+    let path = disk.root.join("file");
+    // `write` gets a function that cuts the power, so that a file can still be mapped then.
+    let is_durable = |write: &dyn Fn(&[u8], &dyn Fn())| {
+        (1..12).all(|seed| {
+            fs::write(&path, [0; 8192]).and_then(|()| disk.open("file").sync_all()).unwrap();
+            write(&[seed; 8192], &|| drop(disk.power_off(seed.into())));
+            fs::read(&path).unwrap() == [seed; 8192]
+        })
+    };
+    let written = |flags, sync: fn(&File) -> io::Result<()>| {
+        is_durable(&|bytes, power_off| {
+            let mut file = File::options().write(true).custom_flags(flags).open(&path).unwrap();
+            file.write_all(bytes).and_then(|()| sync(&file)).unwrap();
+            drop(file);
+            power_off();
+        })
+    };
+    assert!(written(0, File::sync_all) && written(0, File::sync_data));
+    let flags = [0, libc::O_DIRECT, libc::O_SYNC, libc::O_DSYNC, libc::O_DIRECT | libc::O_DSYNC];
+    assert_eq!(flags.map(|flags| written(flags, |_| Ok(()))), [false, false, true, true, true]);
+
+    let mapped = |sync: &dyn Fn(&mut [u8])| {
+        is_durable(&|bytes, power_off| {
+            let write = |mapped: &mut [u8]| {
+                mapped.copy_from_slice(bytes);
+                sync(mapped);
+                power_off();
+            };
+            with_mapping(&disk.open("file"), write).unwrap();
+        })
+    };
+    assert!(!mapped(&|_| {}));
+    // SAFETY: The slice is a mapping.
+    assert!(mapped(&|all| assert_eq!(
+        unsafe { libc::msync(all.as_mut_ptr().cast(), all.len(), libc::MS_SYNC) },
+        0
+    )));
+    assert!(mapped(&|_| rashomon_disk::sync(&disk.root).unwrap()));
+}
+
+pub(crate) fn a_full_disk_refuses_only_new_blocks() {
+    let disk = Disk::new();
+    let file = disk.open("file");
+    file.write_all_at(b"first", 0).unwrap();
+    fallocate(&file, FallocateFlags::empty(), 4096, 4096).unwrap();
+    disk.control.set_full(true).unwrap();
+    file.write_all_at(&[1; 8192], 0).and_then(|()| file.sync_all()).unwrap();
+    assert!(!disk.control.set_full(true).unwrap());
+    assert_eq!(file.write_at(&[2; 200], 8000).unwrap(), 192);
+    disk.power_off(0);
+    assert_eq!(rustix::fs::statvfs(&disk.root).unwrap().f_bavail, 0);
+    assert_eq!(disk.open("file").write_at(&[2], 8192).unwrap_err().kind(), io::ErrorKind::StorageFull);
+    assert!(disk.control.set_full(false).unwrap());
+    disk.open("file").write_all_at(&[2], 8192).unwrap();
+}
+
+fn arm(disk: &Disk, operation: &str) {
+    disk.control.expect_start(Phase::Recovery).unwrap();
+    rashomon_disk::announce_start(&disk.root).unwrap();
+    disk.control
+        .arm(vec![Pattern { phase: None, operation: operation.to_owned(), after: Vec::new() }], 0)
+        .unwrap();
+}
+
+pub(crate) fn a_held_operation_continues_or_never_takes_effect() {
+    let disk = Disk::new();
+    let rename = |from, to| {
+        arm(&disk, "rename log.#");
+        let program = Command::new("mv").args([from, to]).current_dir(&disk.root).spawn().unwrap();
+        assert_eq!(disk.held.recv().unwrap().phase, Phase::Recovery);
+        program
+    };
+    disk.open("log.1").sync_all().unwrap();
+    let mut program = rename("log.1", "log.2");
+    disk.control.disarm().unwrap();
+    assert!(program.wait().unwrap().success());
+
+    let mut program = rename("log.2", "log.3");
+    assert!(disk.control.mark_down().unwrap());
+    program.kill().and_then(|()| disk.control.interrupt()).unwrap();
+    program.wait().and_then(|_| disk.control.mark_down()).unwrap();
+    let fates: Vec<Fate> =
+        disk.control.killed().unwrap().operations.iter().map(|operation| operation.fate).collect();
+    assert_eq!(fates, [Fate::Synced, Fate::Synced, Fate::Kept, Fate::Interrupted]);
+    assert!(disk.root.join("log.2").exists());
+
+    disk.open("log.2").write_all(&[1; 8192]).unwrap();
+    for seed in 2..40 {
+        rashomon_disk::sync(&disk.root).unwrap();
+        disk.open("log.2").write_all(&[seed; 8192]).unwrap();
+        let fate = disk.power_off(seed.into()).operations.pop().unwrap().fate;
+        let bytes = fs::read(disk.root.join("log.2")).unwrap();
+        let kept = bytes.chunks(4096).filter(|block| block[0] == seed).count();
+        assert_eq!(fate, [Fate::Lost, Fate::Torn, Fate::Kept][kept]);
+    }
+}
+
+/// A harness with a thread and a child that both wait for its disk.
+pub(crate) fn run_harness(folder: &Path) {
+    let (disk, path) = (Disk::at(folder), folder.join("held"));
+    arm(&disk, "mkdir held");
+    let mut program = Command::new("mkdir").arg(&path).spawn().unwrap();
+    std::thread::spawn(|| fs::create_dir(path));
+    disk.held.recv().unwrap();
+    eprintln!("held");
+    program.wait().unwrap();
+}
+
+pub(crate) fn a_harness_that_is_killed_during_a_held_request_leaves_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    for _ in 0..50 {
+        let mut harness = command("harness", folder.path()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut line = [0; 4];
+        harness.stderr.as_mut().unwrap().read_exact(&mut line).unwrap();
+        assert_eq!(&line, b"held");
+        harness.kill().unwrap();
+        // The pipe closes when the harness, the server and the program have all ended.
+        harness.wait_with_output().unwrap();
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+    }
+}
+
+/// Writes 2 GiB to one file.
+pub(crate) fn memory_is_bounded_without_syncs() {
+    // The usual folder for temporary files may be in memory.
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let disk = Disk::at(folder.path());
+    let (mut file, chunk) = (disk.open("file"), vec![1; 1 << 20]);
+    (0..2048).try_for_each(|_| file.write_all(&chunk)).unwrap();
+    drop(file);
+    assert!(disk.power_off(0).lost_bytes <= 256 << 20);
+    let status = fs::read_dir("/proc").unwrap().flatten().find_map(|process| {
+        let read = |name| fs::read_to_string(process.path().join(name)).ok();
+        read("cmdline")?.contains(disk.root.to_str()?).then(|| read("status"))?
+    });
+    let kilobytes: u64 = status
+        .unwrap()
+        .split_whitespace()
+        .skip_while(|word| *word != "VmHWM:")
+        .nth(1)
+        .unwrap()
+        .parse()
+        .unwrap();
+    print!("{} MiB, ", kilobytes >> 10);
+    assert!(kilobytes < 128 << 10);
+}
