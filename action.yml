@@ -14,7 +14,7 @@ inputs:
     description: More flags of `rashomon explore`, separated by spaces.
     default: ""
   as-root:
-    description: Whether to search as root if sudo needs no password. Power failures and full disks need root.
+    description: Whether to search as root if sudo needs no password. `--disk ext4` and the key `user` need root.
     default: "true"
 outputs:
   results:

@@ -20,7 +20,7 @@ trap 'exit 255' INT TERM
 # shellcheck disable=SC2086 # FLAGS is a list of words.
 set -- rashomon explore "$SYSTEM" --budget "${BUDGET:-10m}" --shard "${SHARD:-1/1}" --out "$OUT" \
     --junit "$OUT/junit.xml" --summary "$OUT/summary.md" ${FLAGS:-}
-# Power failures and full disks need root.
+# Only root can fall back to ext4 on a machine without FUSE.
 if [ "${AS_ROOT:-true}" = true ] && [ "$(id -u)" != 0 ] && sudo -n sh -c : 2>/dev/null; then
     sudo=yes
     # Even `sudo -E` drops variables such as PATH and PYTHONPATH, and sudo logs arguments. A pipe avoids both.

@@ -73,9 +73,11 @@ class Server(ThreadingHTTPServer):
 
 
 with open(folder + "/log", "rb") as file:
-    # The last line is incomplete if the power failed while it was written.
-    complete = file.read().rpartition(b"\n")[0]
+    # The last line is incomplete or has zeros if the power failed while it was written.
+    complete = file.read().partition(b"\0")[0].rpartition(b"\n")[0]
 os.ftruncate(log, len(complete) + 1 if complete else 0)
+# A killed process may have left a line that it had not synced.
+os.fsync(log)
 for line in complete.splitlines():
     store(*json.loads(line))
 if "stuck" in mistakes:

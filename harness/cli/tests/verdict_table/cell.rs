@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use rashomon_core::FaultKind;
-use rashomon_live::program;
+use rashomon_live::{DiskKind, program};
 use serde_json::{Value, json};
 
 use crate::rows::{Law, Row};
@@ -64,7 +64,7 @@ impl Cell {
         });
         self.faults().try_for_each(|kind| match kind {
             FaultKind::PowerOff | FaultKind::FullDisk => {
-                program::DiskKind::best().check().map_err(|error| error.to_string())
+                self.disk().unwrap_or_else(DiskKind::best).check().map_err(|error| error.to_string())
             }
             FaultKind::SlowDisk | FaultKind::FsyncError => {
                 program::check_slow_disks().map_err(|error| error.to_string())
@@ -102,6 +102,11 @@ impl Cell {
         })
     }
 
+    /// A single power failure must show a flaw, but the default disk sometimes keeps everything.
+    fn disk(&self) -> Option<DiskKind> {
+        (self.row.trigger() == Some(FaultKind::PowerOff)).then_some(DiskKind::Ext4)
+    }
+
     fn nodes(&self) -> u16 {
         use FaultKind::{Membership, SlowNode, Wipe};
         let needs_cluster = |kind: FaultKind| kind.is_link() || matches!(kind, Membership | SlowNode | Wipe);
@@ -115,7 +120,7 @@ impl Cell {
     }
 
     fn plan(&self) -> Value {
-        let mut plan = json!({"version": 1, "workload": self.workload, "concurrency": 6});
+        let mut plan = json!({"version": 1, "workload": self.workload, "concurrency": 6, "disk": self.disk()});
         if self.column == Column::Default {
             // Some seeds would draw a much longer run.
             plan["time-limit"] = json!("30s");
