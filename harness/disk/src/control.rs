@@ -118,8 +118,8 @@ impl Control {
         self.ask(&Request::Classes)
     }
 
-    /// Lets `skip` matching operations pass, and holds the next one before it takes effect. All later requests
-    /// wait behind it.
+    /// Lets `skip` matching operations pass, and holds the next one before it takes effect. All later
+    /// requests wait behind it.
     pub fn arm(&self, patterns: Vec<Pattern>, skip: u64) -> io::Result<()> {
         self.ask(&Request::Arm(patterns, skip))
     }
@@ -129,8 +129,8 @@ impl Control {
         self.ask(&Request::Disarm)
     }
 
-    /// Fails the held request, and all changes until [`Control::mark_down`]. A killed process cannot end before
-    /// its request has a reply. Send SIGKILL first, so that the program never sees the error.
+    /// Fails the held request, and all changes until [`Control::mark_down`]. A killed process cannot end
+    /// before its request has a reply. Send SIGKILL first, so that the program never sees the error.
     pub fn interrupt(&self) -> io::Result<()> {
         self.ask(&Request::Interrupt)
     }

@@ -1,8 +1,8 @@
 //! The persistence model: files and folders, and what a power failure may do to them.
 //!
-//! Every operation takes effect at once, and is also recorded as a list of atomic changes. A sync applies some
-//! of these changes to a second, durable state. A power failure applies a random selection of the others, and
-//! continues from the durable state. Time, randomness and the storage for pages are arguments.
+//! Every operation takes effect at once, and is also recorded as a list of atomic changes. A sync applies
+//! some of these changes to a second, durable state. A power failure applies a random selection of the
+//! others, and continues from the durable state. Time, randomness and the storage for pages are arguments.
 //!
 //! An error with an error number is a result for the program. Any other error is a failure of the disk.
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_adapters::fields::ProgramError;
-use rashomon_adapters::{ClientProtocol, Template};
-use rashomon_core::Value;
+use rashomon_adapters::{ClientProtocol, Template, ValueSize};
 use rashomon_core::rpc::RequestExample;
+use rashomon_core::{Seed, Value};
 
 use super::file::commands::{CommandTemplate, CustomFault};
 use super::file::roles::Role;
@@ -38,6 +38,17 @@ pub struct PlanDefault {
     pub place: ProgramError,
 }
 
+/// The faults that a program's acknowledged writes survive: the key `durable`.
+#[derive(Clone, Debug)]
+pub enum Durable {
+    /// The nodes keep nothing on disk.
+    No,
+    /// Kills, but not power failures. It has the key's file and line.
+    ProcessCrash(ProgramError),
+    /// Kills and power failures.
+    Yes,
+}
+
 /// A valid system file.
 #[derive(Clone, Debug)]
 pub struct Program {
@@ -49,8 +60,8 @@ pub struct Program {
     pub nodes: u16,
     /// The workloads that it can serve, the default first. Clients can send all their requests.
     pub workloads: Vec<String>,
-    /// Whether its nodes keep their state on disk.
-    pub durable: bool,
+    /// The faults that its acknowledged writes survive.
+    pub durable: Durable,
     /// The declared isolation level of transactions. The name is validated when a plan is built.
     pub isolation: Option<String>,
     /// How long the system needs to converge once all faults are healed.
@@ -62,6 +73,10 @@ pub struct Program {
     pub start_timeout: Duration,
     /// How long an operation of a client may take.
     pub timeout: Duration,
+    /// The sizes of values, with their place in the file. `None` if values are sent as numbers.
+    pub value_size: Option<(ValueSize, ProgramError)>,
+    /// The values from which each seed of a search draws a setting.
+    pub explored_settings: Vec<(String, Vec<String>)>,
     /// The workloads that the file defines.
     pub custom_workloads: Vec<CustomWorkload>,
     /// Default values for plan fields.
@@ -133,6 +148,16 @@ impl Program {
             .filter(|path| path.is_file())
             .chain(self.upgrade.iter().flat_map(|next| next.test_files()))
             .collect()
+    }
+
+    /// The settings that a seed of a search draws. Settings that were asked for are left out.
+    pub fn draw_settings(&self, seed: Seed) -> impl Iterator<Item = (String, String)> {
+        let open =
+            self.explored_settings.iter().filter(|(name, _)| !self.selection.settings.contains_key(name));
+        open.map(move |(name, values)| {
+            let position = seed.split("settings").split(name).0 % values.len() as u64;
+            (name.clone(), values[position as usize].clone())
+        })
     }
 
     /// Checks that the program is installed. Returns its version, if the file has a command that prints it.

@@ -9,6 +9,7 @@ use super::LiveWorld;
 use super::node::ProcessState;
 use crate::control::Order;
 use crate::fabric::FabricKind;
+use crate::logging::OrLog;
 use crate::program::file::launch::{BackendCapabilities, Launch};
 use crate::program::task::{Processes, Task};
 
@@ -55,6 +56,7 @@ impl NodeBackend for LocalProcess {
     }
 
     fn start(&self, world: &mut LiveWorld, node: NodeId) -> Result<(), WorldError> {
+        world.copy_after_crash(node).or_log(format_args!("copying the files of {node}"));
         let program = world.supervised(node)?;
         world.spawn(node, program.as_ref())
     }

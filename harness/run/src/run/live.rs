@@ -71,6 +71,7 @@ pub(super) fn run(
             options: plan.options.clone(),
             program: program.cloned(),
             disk: (program.is_some() && needs_own_disk(plan)).then_some(plan.disk),
+            copies_crashes: plan.measure.is_none(),
             policy,
             ready_timeout,
             fabric: plan.fabric,
@@ -82,12 +83,10 @@ pub(super) fn run(
     });
     let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
     if outcome.verdict.valid == Validity::Valid && settings.afterwards == Afterwards::CleanUp {
-        for node in NodeId::first(plan.nodes) {
-            for data in ["data", "wal"] {
-                let path = outcome.folder.path().join(format!("nodes/{node}/{data}"));
-                if path.exists() {
-                    std::fs::remove_dir_all(&path).or_log(path.display());
-                }
+        let nodes = NodeId::first(plan.nodes).into_iter().map(|node| outcome.folder.node(node));
+        for folder in nodes.chain(outcome.folder.crash_folders()) {
+            for path in ["data", "wal"].map(|name| folder.join(name)).iter().filter(|path| path.exists()) {
+                std::fs::remove_dir_all(path).or_log(path.display());
             }
         }
     }

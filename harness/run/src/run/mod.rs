@@ -228,13 +228,15 @@ impl Subject {
         if plan.system.kind.is_program() {
             clients.test_storage();
         }
-        if let (Some(keys), Some(sizes)) = (clients.keys(), plan.keys) {
+        if let (Some(keys), Some(sizes)) = (clients.keys(), plan.key_sizes()) {
             keys.resize(sizes);
         }
         Subject {
             invariants,
             clients,
-            checkers: workload.checkers,
+            checkers: check::allowing_rollbacks(workload.checkers, plan.nodes)
+                .filter(|_| plan.may_lose_writes())
+                .unwrap_or(workload.checkers),
             availability: None,
             rules: None,
             repeats: 0,
@@ -311,6 +313,7 @@ fn execute(
     let finished = snapshot.unwrap_or_else(|| world.finish());
     let logs = world.logs();
     let held = is_held.then_some(world);
+    record.notes.extend(plan.unused_value_size());
     assertions::check(&logs, &mut record);
     notes::logs(logs, &mut record);
     let server_messages = record_end(finished, &roles, &folder, &mut record)?;

@@ -1,8 +1,8 @@
 //! The disk of a node's machine: a file system of its own, whose power can fail and which can be full.
 //!
-//! It is the FUSE file system of `rashomon-disk`, or a real ext4. Both keep their data in an unnamed file, and are
-//! mounted only in the namespaces of the node's machine and of the clients' machine. So nothing is left when the
-//! harness ends, however that happens.
+//! It is the FUSE file system of `rashomon-disk`, or a real ext4. Both keep their data in an unnamed file,
+//! and are mounted only in the namespaces of the node's machine and of the clients' machine. So nothing is
+//! left when the harness ends, however that happens.
 
 mod ext4;
 mod kind;
@@ -72,8 +72,8 @@ impl FileSystem {
 }
 
 impl Disk {
-    /// Gives the calling thread its own mount namespace, and mounts a new file system at this empty folder. The
-    /// machine of the clients must have called [`own_mounts`].
+    /// Gives the calling thread its own mount namespace, and mounts a new file system at this empty folder.
+    /// The machine of the clients must have called [`own_mounts`].
     pub(crate) fn attach(
         file_system: FileSystem,
         folder: PathBuf,
@@ -111,8 +111,8 @@ impl Disk {
             .run(move || Ok(move_mount(copy, "", CWD, folder, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?))
     }
 
-    /// Shuts ext4 down while the node's processes are stopped. Killing them first would close their files, which
-    /// writes some of them back.
+    /// Shuts ext4 down while the node's processes are stopped. Killing them first would close their files,
+    /// which writes some of them back.
     pub(crate) fn shut_down(&mut self, seed: Seed) -> io::Result<()> {
         match &mut self.file_system {
             FileSystem::Fuse(_) => Ok(()),
