@@ -113,6 +113,11 @@ impl Control {
         self.ask(&Request::MarkDown)
     }
 
+    /// Makes the next power failure lose everything that was not synced, since a failed sync wrote nothing.
+    pub fn mark_failed_sync(&self) -> io::Result<()> {
+        self.ask(&Request::MarkFailedSync)
+    }
+
     /// The number of operations of each class so far.
     pub fn classes(&self) -> io::Result<Vec<(Class, u64)>> {
         self.ask(&Request::Classes)

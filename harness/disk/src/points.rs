@@ -128,7 +128,7 @@ mod tests {
     fn numbers_are_folded() {
         for (path, folded) in [
             ("wal/0000000000000001-00000000000003af.wal", "wal/#-#.wal"),
-            ("db12/feed.3.log", "db#/feed.#.log"),
+            ("db1/feed.31.log", "db#/feed.#.log"),
             (".tmpXk3aBq", ".tmp#"),
             ("größe", "größe"),
         ] {

@@ -28,6 +28,7 @@ pub(crate) enum Request {
     ExpectStart(Phase),
     MarkReady,
     MarkDown,
+    MarkFailedSync,
     Classes,
     Arm(Vec<Pattern>, u64),
     Disarm,

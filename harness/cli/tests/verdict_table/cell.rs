@@ -120,7 +120,8 @@ impl Cell {
     }
 
     fn plan(&self) -> Value {
-        let mut plan = json!({"version": 1, "workload": self.workload, "concurrency": 6, "disk": self.disk()});
+        let mut plan =
+            json!({"version": 1, "workload": self.workload, "concurrency": 6, "disk": self.disk()});
         if self.column == Column::Default {
             // Some seeds would draw a much longer run.
             plan["time-limit"] = json!("30s");

@@ -82,6 +82,7 @@ impl Model {
     pub(crate) fn power_off(&mut self, seed: u64) -> io::Result<Outcome> {
         let (rng, mut outcome) = (&mut ChaCha8Rng::seed_from_u64(seed), self.kill());
         let prefix = match rng.random_range(0..16) {
+            _ if std::mem::take(&mut self.has_failed_sync) => Some(0),
             0..4 => Some(0),
             4 => Some(Tick::MAX),
             5..8 => Some(draw_one(self.unsynced(), rng)),

@@ -128,6 +128,8 @@ pub(crate) fn unsupported(what: &str) -> io::Error {
 pub(crate) struct Model {
     /// The time of the current operation.
     pub(crate) now: SystemTime,
+    /// Whether the next power failure keeps nothing that was not synced.
+    pub(crate) has_failed_sync: bool,
     rules: Rules,
     inodes: BTreeMap<InodeId, Inode>,
     last_inode: InodeId,
@@ -150,6 +152,7 @@ impl Model {
     ) -> Model {
         Model {
             now,
+            has_failed_sync: false,
             rules,
             inodes: BTreeMap::from([(ROOT, Inode::new(root, now))]),
             last_inode: ROOT,

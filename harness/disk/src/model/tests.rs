@@ -118,7 +118,7 @@ fn operate(model: &mut Model, history: &mut History, (kind, from, to): (u8, usiz
     if kind < 3 && old.is_none() {
         return Some(vec![(to.clone(), model.create(Some(to), attributes(kind > 0)).ok())]);
     }
-    let (from, id) = now.clone().into_iter().cycle().nth(from)?;
+    let (from, id) = now.iter().cycle().nth(from).map(|(name, id)| (name.clone(), *id))?;
     let may_move = old != Some(id) && !below(&now, id).contains(&to.0);
     match kind {
         3 if old.is_none() && !folders.contains(&id) => {
@@ -174,7 +174,8 @@ proptest! {
             let block = if rules == Rules::Strict { 512 } else { 4096 };
             prop_assert!(are_legal_contents(&found, &versions, block));
             prop_assert!(outcome.lost_bytes > 0 || found == bytes, "a loss is not reported");
-            prop_assert!(model.pages.used() <= found.len().div_ceil(4096) as u64, "pages leak");
+            // A truncation copies the last page for the current and for the durable version.
+            prop_assert!(model.pages.used() <= 2 * found.len().div_ceil(4096) as u64, "pages leak");
             bytes = found;
         }
     }
@@ -251,4 +252,10 @@ fn a_deleted_file_is_freed_once_the_deletion_is_durable() {
     assert_eq!(model.pages.used(), 1);
     model.sync(ROOT).unwrap();
     assert_eq!(model.pages.used(), 0);
+}
+
+#[test]
+fn nothing_unsynced_survives_a_failed_sync() {
+    let write = |model: &mut Model, file| model.write(file, 0, &[1]).map(|()| model.has_failed_sync = true);
+    assert_eq!(outcomes(Rules::Default, write), [""]);
 }

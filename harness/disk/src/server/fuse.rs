@@ -146,8 +146,7 @@ impl Filesystem for Session {
     ) {
         let file =
             self.with(|model| model.create(None, attributes(mode, owner)).and_then(|id| refer(model, id)));
-        // The kernel subtracts the link.
-        created(reply, file.map(|file| FileAttr { nlink: 1, ..file }));
+        created(reply, file);
     }
 
     fn mknod(

@@ -100,6 +100,7 @@ impl Shared {
                 state.move_gate(Gate::Closed, Gate::Open);
                 return Ok(json!(state.gate == Gate::Holding));
             }
+            Request::MarkFailedSync => state.model.has_failed_sync = true,
             Request::Classes => return Ok(json!(state.points.counts.iter().collect::<Vec<_>>())),
             Request::Arm(patterns, skip) => state.points.arm(patterns, skip),
             Request::Disarm => {

@@ -243,6 +243,7 @@ impl LiveWorld {
             self.order(node, |id| Order::FailSyncs { id, fail: false });
             return Ok(());
         }
+        state.storage.notify(rashomon_disk::Control::mark_failed_sync);
         impact.counts.add(Counter::FailedSyncs, failed);
         impact.counts.add(Counter::LostBytes, self.kill_process(node, has_disk)?.lost_bytes);
         if !has_disk {
