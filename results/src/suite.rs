@@ -440,7 +440,7 @@ mod tests {
             }
         }
         for wrong in ["0/4", "5/4", "1", "1/0", "a/b", "/"] {
-            assert!(wrong.parse::<Shard>().unwrap_err().contains("is not a shard such as 2/4"), "{wrong}");
+            assert!(wrong.parse::<Shard>().unwrap_err().0.contains("is not a shard such as 2/4"), "{wrong}");
         }
     }
 

@@ -10,7 +10,7 @@ use rashomon_run::portable::SHRUNK_PLAN;
 use rashomon_run::shrink::live::{history, sentence};
 use rashomon_run::{Plan, registry};
 
-use super::{Summary, command, runner};
+use super::{Summary, repeat_command, runner};
 use crate::commands::plan::quoted;
 
 /// Stands for the folder of the run, whose path means nothing to the reader.
@@ -42,7 +42,7 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
         commands: &recipe.commands,
         files: &recipe.files,
         rate: &rate(summary, plan),
-        repeat: &format!("{} --times 10", command(SHRUNK_PLAN.as_ref())),
+        repeat: &repeat_command(&summary.original, SHRUNK_PLAN.as_ref()),
         plan: &runner::text(plan),
     };
     let text = report.render(&run, &history(&run)?).context("the run for the bug report cannot be read")?;

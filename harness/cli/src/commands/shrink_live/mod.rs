@@ -69,6 +69,11 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     }
 }
 
+/// The command that shows the failure again, even if it is a known one.
+fn repeat_command(original: &Original, file: &Path) -> String {
+    format!("{} --times 10{}", command(file), if original.use_known { "" } else { " --no-known" })
+}
+
 fn command(file: &Path) -> String {
     format!("{} test --plan {}", program(), quoted(&file.display().to_string()))
 }
@@ -129,7 +134,7 @@ impl Summary {
             measured.runs,
             self.took.as_secs()
         );
-        outln!("  repeat  {} --times 10", command(&self.file));
+        outln!("  repeat  {}", repeat_command(&self.original, &self.file));
         if let Some(example) = &self.example {
             outln!("  report  {}", example.join("report.html").display());
         }

@@ -104,13 +104,15 @@ impl Original {
         for (rank, fault) in nearest.into_iter().enumerate() {
             fault.rank = rank;
         }
+        // An entry that was added after the run may accept its finding.
+        let entries = verdict.unused_known.len() + verdict.findings.iter().flat_map(|one| &one.known).count();
+        let use_known = verdict.status == Status::Invalid
+            && plan.system.kind.program().is_none_or(|program| program.known.len() == entries);
         Some(Original {
             whole: Candidate { faults, end, clients: plan.concurrency },
             plan,
             finding,
-            use_known: verdict.status == Status::Invalid
-                && (!verdict.unused_known.is_empty()
-                    || verdict.findings.iter().any(|one| one.known.is_some())),
+            use_known,
             duration,
         })
     }
