@@ -124,7 +124,10 @@ fn span(checker: &str, anomaly: &Anomaly, history: &History) -> Option<(Time, Ti
         let began_later = |op: &&Op| history.partner_of(op).is_some_and(|call| call.index > witness.index);
         (witness, between.find(began_later).unwrap_or(wrong))
     } else if is_register || wrong.key.is_some() && !anomaly.name.starts_with("lost") {
-        (between.rfind(|op| op.index < invoked.index).unwrap_or(witness), wrong)
+        // The checker may have chosen a later one of several reads with the same wrong result.
+        let seen = if wrong.f == "cas" { &invoked.value[0] } else { &wrong.value };
+        let is_right = |op: &&Op| op.index < invoked.index && !(op.f == "read" && op.value == *seen);
+        (between.rfind(is_right).unwrap_or(witness), wrong)
     } else {
         (witness, wrong)
     };

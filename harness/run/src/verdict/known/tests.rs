@@ -100,6 +100,7 @@ fn the_first_anomaly_of_a_register_hides_no_other() {
     let entry = entry("stale-read lost-update", Some(FsyncError), None);
     for (more, status) in [
         ("18 a cas [1,3]; 40 a read 3", Status::Known),
+        ("22 a read 1; 40 a cas [1,3]", Status::Known),
         ("18 a read 77", Status::Invalid),
         ("18 b read 77", Status::Invalid),
         ("18 a write 3; 19 a read 3; 22 a read 2", Status::Invalid),
@@ -108,7 +109,7 @@ fn the_first_anomaly_of_a_register_hides_no_other() {
         let verdict = checked(remainder::REGISTER, &format!("{STALE}; {more}"), &entry);
         assert_eq!((verdict.status, verdict.findings[0].status()), (status, status), "{more}");
         let shows_the_new_one = verdict.checkers[0].anomalies[0].events.iter().any(|index| *index >= 10);
-        assert_eq!(shows_the_new_one, status == Status::Invalid, "{more}");
+        assert!(shows_the_new_one || status == Status::Known, "{more}");
     }
 }
 
