@@ -49,7 +49,7 @@ pub(super) fn run(
     } else {
         // Only the whole history shows whether an anomaly is known, and a known one must not end the run.
         let may_match =
-            |entry: &program::KnownEntry| entry.fault.is_none_or(|fault| plan.kinds().contains(&fault));
+            |entry: &rashomon_live::program::KnownEntry| entry.fault.is_none_or(|fault| plan.kinds().contains(&fault));
         let checkers = if settings.known(plan).iter().any(may_match) { &[] } else { subject.checkers };
         follower = Follower::new(observer, checkers, plan.isolation);
         &mut follower
