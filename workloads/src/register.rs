@@ -9,7 +9,7 @@ use rashomon_core::{Kind, Op, Value};
 
 use crate::numbers::Numbers;
 use crate::overwrites::{Access, OverwriteGuard};
-use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The register workload.
 ///
@@ -55,6 +55,7 @@ impl Register {
         checkers: &["linearizable-register", "stats", "availability"],
         make: || Box::new(Register::new()),
         implies: &["read-write"],
+        values_per_reply: Some(ValuesPerReply::Fixed(1)),
         ..WorkloadInfo::DEFAULT
     };
 
@@ -132,14 +133,15 @@ impl Generator<Invocation> for Register {
                 (key, may_cas) = (new, false);
             }
         }
+        let old = self.seen.get(&key).and_then(Value::as_i64);
         let invocation = match choice {
             0..5 => Invocation::new("read", key, Value::Null),
             8.. if may_cas => {
                 let from = self.seen.get(&key).cloned().unwrap_or_default();
-                let to = self.numbers.draw(context.rng).into();
+                let to = self.numbers.draw_after(old, context.rng).into();
                 Invocation::new("cas", key, vec![from, to])
             }
-            _ => Invocation::new("write", key, self.numbers.draw(context.rng)),
+            _ => Invocation::new("write", key, self.numbers.draw_after(old, context.rng)),
         };
         Next::Do(context.thread(), invocation)
     }

@@ -1,7 +1,7 @@
 //! Translates the requests of FUSE.
 //!
-//! The kernel itself implements what is missing here: locks, `lseek`, `copy_file_range`, sockets and pipes. It
-//! sends each `write` at once, and follows it by `fsync` if the file has `O_SYNC` or `O_DSYNC`.
+//! The kernel itself implements what is missing here: locks, `lseek`, `copy_file_range`, sockets and pipes.
+//! It sends each `write` at once, and follows it by `fsync` if the file has `O_SYNC` or `O_DSYNC`.
 
 use std::ffi::OsStr;
 use std::io;
@@ -57,7 +57,8 @@ fn sized(reply: ReplyXattr, size: u32, result: Result<Vec<u8>, Errno>) {
 
 impl Filesystem for Session {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        // Where the kernel has this capability, it saves a request before each write. The mount ignores setuid.
+        // Where the kernel has this capability, it saves a request before each write. The mount ignores
+        // setuid.
         let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
         Ok(())
     }

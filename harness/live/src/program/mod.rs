@@ -39,6 +39,7 @@ pub(crate) mod task;
 
 pub mod supervisor;
 pub(crate) mod ready;
+mod stdio;
 pub(crate) mod tree;
 
 mod faults;
@@ -52,7 +53,7 @@ mod clock;
 mod seccomp;
 mod vdso;
 
-pub use definition::{PlanDefault, Program, WorkloadRequests};
+pub use definition::{Durable, PlanDefault, Program, WorkloadRequests};
 pub use disk::{DISK_SERVER, DiskKind, check_fuse, serve_disk};
 pub use faults::{check_clocks, check_slow_disks};
 pub use file::commands::CommandTemplate;
@@ -61,6 +62,7 @@ pub use file::launch::BackendCapabilities;
 pub use file::workload::{CustomOperation, CustomWorkload, Domain};
 pub use file::{Folder, Selection};
 pub use line_protocol::LineProtocol;
+pub use rashomon_adapters::ValueSize;
 pub use rashomon_adapters::fields::ProgramError;
 pub use rashomon_adapters::{plain, secrets};
 pub use recipe::Recipe;

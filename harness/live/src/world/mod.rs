@@ -2,6 +2,7 @@
 
 mod backend;
 mod disks;
+mod evidence;
 mod faults;
 mod node;
 mod processes;

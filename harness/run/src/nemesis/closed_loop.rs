@@ -33,6 +33,8 @@ const RESERVE: Duration = Duration::from_secs(4);
 const MIXED_CYCLES: u32 = 3;
 /// How often a kind that has not taken effect gets another cycle.
 const RETRIES: usize = 2;
+/// Extra power failures of a single node. Each has about an even chance to show a lost last write.
+const EXTRA_POWER_FAILURES: usize = 3;
 
 /// The initial timeouts of a closed loop.
 #[derive(Clone, Copy, Debug)]
@@ -208,6 +210,9 @@ impl ClosedLoop {
         }
         self.wake = Some(now);
         let Some(step) = self.steps.front().cloned() else {
+            if cluster.nodes.len() == 1 && self.pending.last() == Some(&FaultKind::PowerOff) {
+                self.again.extend([FaultKind::PowerOff; EXTRA_POWER_FAILURES]);
+            }
             self.begin_cycle(now, rng);
             return Vec::new();
         };
@@ -292,6 +297,7 @@ impl ClosedLoop {
     fn rest(&self, cluster: &Cluster<'_>) -> Duration {
         match self.down_since {
             Some(down) if cluster.nodes.len() == 1 => (self.since.since(down) * 2).clamp(CALM, MAX_REST),
+            _ if self.stalls.has_idle_shard() => self.pace() * 2,
             // A new leader may not have shown itself yet.
             _ if self.hit_leader.is_some() => CALM * 3,
             _ => CALM,
@@ -319,7 +325,7 @@ impl ClosedLoop {
         let only_leader = cluster.leader.filter(|_| owners.len() <= 1);
         let cluster =
             Cluster { source: self.source, leader: leader.or(owners.first().copied()), ..cluster.clone() };
-        if kind.is_outage() || kind.ends_process() {
+        if kind.is_outage() || kind.ends_process() && !kind.is_disk_error() {
             self.down_since.get_or_insert(self.since);
         }
         // A minority of the nodes may have most owners, or all copies of a shard.

@@ -48,8 +48,9 @@ pub(super) fn run(
         observer
     } else {
         // Only the whole history shows whether an anomaly is known, and a known one must not end the run.
-        let may_match =
-            |entry: &rashomon_live::program::KnownEntry| entry.fault.is_none_or(|fault| plan.kinds().contains(&fault));
+        let may_match = |entry: &rashomon_live::program::KnownEntry| {
+            entry.fault.is_none_or(|fault| plan.kinds().contains(&fault))
+        };
         let checkers = if settings.known(plan).iter().any(may_match) { &[] } else { subject.checkers };
         follower = Follower::new(observer, checkers, plan.isolation);
         &mut follower
@@ -75,6 +76,7 @@ pub(super) fn run(
             options: plan.options.clone(),
             program: program.cloned(),
             disk: (program.is_some() && needs_own_disk(plan)).then_some(plan.disk),
+            copies_crashes: plan.measure.is_none(),
             policy,
             ready_timeout,
             fabric: plan.fabric,
@@ -86,12 +88,10 @@ pub(super) fn run(
     });
     let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
     if outcome.verdict.valid == Validity::Valid && settings.afterwards == Afterwards::CleanUp {
-        for node in NodeId::first(plan.nodes) {
-            for data in ["data", "wal"] {
-                let path = outcome.folder.path().join(format!("nodes/{node}/{data}"));
-                if path.exists() {
-                    std::fs::remove_dir_all(&path).or_log(path.display());
-                }
+        let nodes = NodeId::first(plan.nodes).into_iter().map(|node| outcome.folder.node(node));
+        for folder in nodes.chain(outcome.folder.crash_folders()) {
+            for path in ["data", "wal"].map(|name| folder.join(name)).iter().filter(|path| path.exists()) {
+                std::fs::remove_dir_all(path).or_log(path.display());
             }
         }
     }

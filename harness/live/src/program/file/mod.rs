@@ -10,11 +10,11 @@ pub(super) mod workload;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_adapters::ClientProtocol;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
+use rashomon_adapters::{ClientProtocol, ValueSize};
 use rashomon_core::unknown;
 
-use super::definition::{PlanDefault, Program, WorkloadRequests};
+use super::definition::{Durable, PlanDefault, Program, WorkloadRequests};
 use super::installation::Installation;
 use super::templates;
 use commands::{CommandTemplate, CustomFault};
@@ -22,7 +22,7 @@ use layers::Selected;
 pub use layers::{Folder, Selection};
 use workload::CustomWorkload;
 
-pub(super) const KEYS: [&str; 25] = [
+pub(super) const KEYS: [&str; 26] = [
     "name",
     "known",
     "summary",
@@ -40,6 +40,7 @@ pub(super) const KEYS: [&str; 25] = [
     "client",
     "base",
     "settings",
+    "explore",
     "variants",
     "defaults",
     "roles",
@@ -105,8 +106,10 @@ fn parse_variant(
         return Err(listed.error(format!("{name} needs `settle`: {meaning}")));
     }
     let client_field = file.need("client")?;
-    let (timeout, client, missing) =
-        read_client(client_field.table("[client]")?, &workloads, &custom, known)?;
+    let mut client_table = client_field.table("[client]")?;
+    let value_size = client_table
+        .read("value-size", |field| Ok(ValueSize::read(field)?.map(|size| (size, field.error("")))))?;
+    let (timeout, client, missing) = read_client(client_table, &workloads, &custom, known)?;
     for WorkloadRequests { name, requests, .. } in &workloads {
         let wrong = |reason| listed.as_ref().unwrap_or(&client_field).error(format!("`{name}`: {reason}"));
         requests.iter().try_for_each(|example| client.expresses(example)).map_err(wrong)?;
@@ -129,7 +132,9 @@ fn parse_variant(
         nodes: roles.iter().map(|role| role.count).sum(),
         workloads: workloads.iter().map(|workload| workload.name.to_owned()).collect(),
         custom_workloads: custom,
-        durable: file.read("durable", Field::flag)?.unwrap_or(true),
+        value_size: value_size.flatten(),
+        explored_settings: file.read("explore", read_explore)?.unwrap_or_default(),
+        durable: file.read("durable", durable)?.unwrap_or(Durable::Yes),
         isolation: file.read("isolation", Field::text)?.or(former_isolation),
         settle: settle.unwrap_or_default(),
         recovery_timeout: file.read("recovery-timeout", Field::duration)?,
@@ -162,6 +167,17 @@ fn parse_variant(
     Ok((program, upgrade))
 }
 
+fn durable(field: &Field) -> Result<Durable, ProgramError> {
+    match field.flag() {
+        Ok(true) => Ok(Durable::Yes),
+        Ok(false) => Ok(Durable::No),
+        Err(_) if field.text().is_ok_and(|text| text == "process-crash") => {
+            Ok(Durable::ProcessCrash(field.error("")))
+        }
+        Err(_) => Err(field.error("it must be true, false or \"process-crash\"")),
+    }
+}
+
 /// A string that appears in results.
 fn public(field: &Field) -> Result<String, ProgramError> {
     field.text().map(|text| rashomon_adapters::secrets::redact(&text))
@@ -182,6 +198,27 @@ fn plain_name(field: &Field, name: &str) -> Result<String, ProgramError> {
     Ok(name.to_owned())
 }
 
+/// Reads `[explore]`, and returns the values of each setting.
+fn read_explore(field: &Field) -> Result<Vec<(String, Vec<String>)>, ProgramError> {
+    // A variant may remove the table of a built-in base, which is not inherited.
+    if field.flag().is_ok_and(|flag| !flag) {
+        return Ok(Vec::new());
+    }
+    let mut table = field.table("[explore]")?;
+    let mut settings = Vec::new();
+    for setting in table.entries("settings")? {
+        if !table.scope.settings.contains_key(&setting.name) {
+            return Err(setting.error("it also needs a value in [settings], for runs outside a search"));
+        }
+        let values: Vec<String> = setting.list()?.iter().map(Field::word).collect::<Result<_, _>>()?;
+        if values.is_empty() {
+            return Err(setting.error("it is empty"));
+        }
+        settings.push((setting.name, values));
+    }
+    table.end(&["settings"]).map(|()| settings)
+}
+
 fn read_cluster(field: &Field) -> Result<(Vec<CommandTemplate>, Option<Duration>), ProgramError> {
     let mut table = field.table("[cluster]")?;
     let cluster = (
@@ -199,6 +236,9 @@ fn read_client(
     known: &[WorkloadRequests<'_>],
 ) -> Result<(Duration, ClientProtocol, Option<ProgramError>), ProgramError> {
     let nothing = table.error("[client] needs one table, such as [client.http] or [client.command]");
+    if let Some(field) = table.clone().rest().find(|field| field.name.starts_with("value")) {
+        return Err(field.unknown("field of [client]", &["value-size"]));
+    }
     let mut protocols = table.rest();
     let protocol = protocols.next().ok_or(nothing)?;
     if let Some(second) = protocols.next() {
