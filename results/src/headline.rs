@@ -8,7 +8,8 @@ use crate::{anomalies, describe};
 /// Words with which runtimes and loggers report the error that ends a program, in lower case.
 const FATAL: [&str; 6] = ["panic", "fatal", "sanitizer: ", "exception in thread", "assertion", "what():"];
 /// Words of other errors. A program may survive those, so they count only in its last lines.
-const ERRORS: [&str; 3] = ["error", "exception", "failed"];
+const ERRORS: [&str; 9] =
+    ["error", "exception", "failed", "cannot", "can't", "could not", "unable", "corrupt", "invalid"];
 const LAST_LINES: usize = 3;
 
 /// The reason of an anomaly, with the error from the log if a node has failed: `n1 exited with status 1:
@@ -21,6 +22,15 @@ pub fn headline(anomaly: &Anomaly) -> String {
     };
     describe::shortened(&anomaly.because, 300)
         + &describe::shortened(&without_colours(&cause.unwrap_or_default()), 200)
+}
+
+/// The line in which a node says why it has failed, if there is one.
+pub fn cause(anomaly: &Anomaly) -> Option<String> {
+    match anomaly.name.as_str() {
+        "crash" => last_error(&anomaly.evidence)?.strip_prefix(": ").map(str::to_owned),
+        "fatal-log" => anomaly.evidence.first().cloned(),
+        _ => None,
+    }
 }
 
 /// Summarizes an invalid verdict. The standard name of a safety anomaly already says what went wrong.

@@ -26,8 +26,9 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let system = &original.plan.system;
     let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
     let file = out.join(rashomon_run::portable::SHRUNK_PLAN);
-    let driver =
+    let mut driver =
         Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
+    driver.shared.use_known = original.use_known;
     let budget = Budget {
         time: arguments.budget,
         jobs: driver.jobs(),
@@ -66,6 +67,11 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
         None if summary.reduction.measured.failed > 0 => Ok(Exit::Valid),
         None => Ok(Exit::Unknown),
     }
+}
+
+/// The command that shows the failure again, even if it is a known one.
+fn repeat_command(original: &Original, file: &Path) -> String {
+    format!("{} --times 10{}", command(file), if original.use_known { "" } else { " --no-known" })
 }
 
 fn command(file: &Path) -> String {
@@ -128,7 +134,7 @@ impl Summary {
             measured.runs,
             self.took.as_secs()
         );
-        outln!("  repeat  {} --times 10", command(&self.file));
+        outln!("  repeat  {}", repeat_command(&self.original, &self.file));
         if let Some(example) = &self.example {
             outln!("  report  {}", example.join("report.html").display());
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rashomon_core::{History, Time, Validity};
-use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, StoreError};
+use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 
 use super::Trial;
 use super::candidate::{Candidate, TimedFault};
@@ -29,6 +29,8 @@ pub struct Original {
     pub finding: Finding,
     /// For how long its clients ran.
     pub duration: Duration,
+    /// Whether its finding is new, and other runs must not confuse it with a known one.
+    pub use_known: bool,
     pub(super) whole: Candidate,
 }
 
@@ -102,10 +104,15 @@ impl Original {
         for (rank, fault) in nearest.into_iter().enumerate() {
             fault.rank = rank;
         }
+        // An entry that was added after the run may accept its finding.
+        let entries = verdict.unused_known.len() + verdict.findings.iter().flat_map(|one| &one.known).count();
+        let use_known = verdict.status == Status::Invalid
+            && plan.system.kind.program().is_none_or(|program| program.known.len() == entries);
         Some(Original {
             whole: Candidate { faults, end, clients: plan.concurrency },
             plan,
             finding,
+            use_known,
             duration,
         })
     }
@@ -117,10 +124,10 @@ impl Original {
 
     /// Compares the verdict of another run with the original failure.
     pub fn compare(&self, verdict: &RunVerdict) -> Trial {
-        match verdict.valid {
-            Validity::Valid => Trial::Valid,
-            Validity::Invalid if self.finding.among(&verdict.checkers).next().is_some() => Trial::Failed,
-            Validity::Invalid | Validity::Unknown => Trial::Other,
+        match verdict.status {
+            Status::Valid | Status::Known => Trial::Valid,
+            Status::Invalid if self.finding.among(&verdict.checkers).next().is_some() => Trial::Failed,
+            Status::Invalid | Status::Unknown => Trial::Other,
         }
     }
 }
