@@ -119,15 +119,16 @@ fn span(checker: &str, anomaly: &Anomaly, history: &History) -> Option<(Time, Ti
     let mut between = history.ops()[position(witness)..position(wrong)]
         .iter()
         .filter(|op| op.kind == Kind::Ok && op.key == wrong.key && (is_register || op.f == wrong.f));
+    let began_after = |op: &Op, end: &Op| history.partner_of(op).is_some_and(|call| call.index > end.index);
     let (right, wrong) = if anomaly.name == "lost-element" {
         // Every read that began after the witness lacks the element.
-        let began_later = |op: &&Op| history.partner_of(op).is_some_and(|call| call.index > witness.index);
-        (witness, between.find(began_later).unwrap_or(wrong))
+        (witness, between.find(|op| began_after(op, witness)).unwrap_or(wrong))
     } else if is_register || wrong.key.is_some() && !anomaly.name.starts_with("lost") {
         // The checker may have chosen a later one of several reads with the same wrong result.
         let seen = if wrong.f == "cas" { &invoked.value[0] } else { &wrong.value };
-        let is_right = |op: &&Op| op.index < invoked.index && !(op.f == "read" && op.value == *seen);
-        (between.rfind(is_right).unwrap_or(witness), wrong)
+        let is_wrong = |op: &Op| op.f == "read" && op.value == *seen;
+        let right = between.clone().rfind(|op| op.index < invoked.index && !is_wrong(op)).unwrap_or(witness);
+        (right, between.find(|op| is_wrong(op) && began_after(op, right)).unwrap_or(wrong))
     } else {
         (witness, wrong)
     };
