@@ -171,7 +171,7 @@ fn collect<'a>(value: &'a mut Value, path: &[&str], found: &mut Vec<&'a mut Valu
         (Value::Array(list), []) => found.extend(list),
         (value, []) if !value.is_null() => found.push(value),
         (Value::Object(fields), ["*", rest @ ..]) => {
-            fields.values_mut().for_each(|field| collect(field, rest, found))
+            fields.values_mut().for_each(|field| collect(field, rest, found));
         }
         (Value::Array(list), [step, rest @ ..]) => {
             for (index, element) in list.iter_mut().enumerate() {
