@@ -22,6 +22,10 @@ pub struct Config {
     pub program: Option<Arc<Program>>,
     /// The kind of disk that each program gets; `None` for a plain folder, whose power cannot fail.
     pub disk: Option<DiskKind>,
+    /// Whether crashes may wait for crash points.
+    pub crash_points: bool,
+    /// Whether the caller runs `setup` itself, with [`World::set_up`](rashomon_core::World::set_up).
+    pub defers_setup: bool,
     /// Whether the files on such a disk are copied after each crash. That delays the restart.
     pub copies_crashes: bool,
     /// How many nodes; at most 100.
@@ -76,6 +80,8 @@ impl Config {
             seed,
             run,
             dir,
+            crash_points: false,
+            defers_setup: false,
             bugs: Vec::new(),
             options: Map::new(),
             policy: Policy::default(),

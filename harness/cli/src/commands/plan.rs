@@ -103,6 +103,11 @@ impl PlanRequest {
             request.program = named_program(&request.flags, self.file.as_ref().map(|(file, ..)| file))?;
             return request.drawn(seed);
         }
+        self.with_profile(seed)
+    }
+
+    /// Like [`PlanRequest::drawn`], but draws no settings, and so does not read the system file again.
+    pub(super) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
         let drawn = rashomon_run::sweep::draw_for(
             &self.plan(None, seed)?,
             self.faults.environment,

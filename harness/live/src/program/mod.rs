@@ -57,6 +57,7 @@ pub use definition::{Durable, PlanDefault, Program, WorkloadRequests};
 pub use disk::{DISK_SERVER, DiskKind, check_fuse, serve_disk};
 pub use faults::{check_clocks, check_slow_disks};
 pub use file::commands::CommandTemplate;
+pub use file::known::KnownEntry;
 pub use file::launch::BackendCapabilities;
 pub use file::workload::{CustomOperation, CustomWorkload, Domain};
 pub use file::{Folder, Selection};

@@ -32,10 +32,13 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// The seed of what the node's next power failure loses.
+    /// The seed of what the node's next power failure loses. It stays the same if a plan drops earlier faults.
     fn loss_seed(&self, node: NodeId) -> Seed {
-        let incarnation = self.states[&node].startup.incarnation();
-        self.config.seed.split("power-off").split_number(node.0.into()).split_number(incarnation.into())
+        self.config
+            .seed
+            .split("power-off")
+            .split_number(node.0.into())
+            .split_number(self.latest_fault.0.into())
     }
 
     /// Begins a power failure on ext4, before the node is killed. The program is stopped first, so that it

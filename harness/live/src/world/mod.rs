@@ -1,6 +1,7 @@
 //! The cluster of real processes, on the side of the harness.
 
 mod backend;
+mod crash_points;
 mod disks;
 mod evidence;
 mod faults;
@@ -24,8 +25,8 @@ use std::time::Duration;
 use rashomon_adapters::LastSeen;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
-    Call, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Link, MembershipChange, NodeId, Rng,
-    Seed, Time, World, WorldError,
+    Breakpoint, Call, CrashPoint, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Link,
+    MembershipChange, NodeId, Rng, Seed, Time, World, WorldError,
 };
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
@@ -80,6 +81,8 @@ pub struct LiveWorld {
     notices_sender: Notices,
     /// Nodes with a process that has exited.
     exited: Vec<NodeId>,
+    /// The nodes whose first start has not begun.
+    unstarted: Vec<NodeId>,
     /// Runs the clients.
     runtime: Runtime,
     clients: ClientPool,
@@ -89,6 +92,8 @@ pub struct LiveWorld {
     threads: Vec<JoinHandle<()>>,
     states: BTreeMap<NodeId, NodeState>,
     faults: FaultRecord,
+    /// The fault that was injected last.
+    latest_fault: FaultId,
     /// The number of the next order to a node.
     next_order: u64,
     ips: NodeAddresses,
@@ -154,7 +159,10 @@ impl LiveWorld {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
-        let started = world.await_ready(interrupted).and_then(|()| world.set_up(interrupted));
+        let mut started = world.await_ready(interrupted);
+        if !world.config.defers_setup {
+            started = started.and_then(|()| world.run_setup(interrupted));
+        }
         world.check_disks().and(started)?;
         Ok(world)
     }
@@ -235,8 +243,10 @@ impl LiveWorld {
             power_failures: config.seed.split("power-off").rng(),
             events: VecDeque::new(),
             exited: Vec::new(),
+            unstarted: nodes.clone(),
             threads: Vec::new(),
             faults: FaultRecord::default(),
+            latest_fault: FaultId(0),
             next_order: 1,
             operational: operational::OperationalFaults::default(),
             commands: commands::Commands::default(),
@@ -395,6 +405,7 @@ impl World for LiveWorld {
             let reason = format!("messages on {link} do not pass the relay");
             return Err(WorldError::Node { node: link.from.max(link.to), reason });
         }
+        self.latest_fault = id;
         FaultRecord::inject(self, id, disruption)
     }
 
@@ -425,6 +436,22 @@ impl World for LiveWorld {
             state.process = ProcessState::Exited(at);
         }
         true
+    }
+
+    fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
+        self.arm_disks(breakpoints)
+    }
+
+    fn crash_points(&mut self) -> Result<Vec<CrashPoint>, WorldError> {
+        self.seen_points()
+    }
+
+    fn repeat_first_start(&mut self) -> Result<(), WorldError> {
+        self.start_from_empty_folders()
+    }
+
+    fn set_up(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
+        self.run_setup(interrupted)
     }
 
     fn set_recovery_timeout(&mut self, timeout: Duration) {
@@ -477,6 +504,7 @@ impl World for LiveWorld {
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
             }
+            self.continue_first_start();
             self.pump(until);
             if self.events.is_empty() && self.clock.now() >= until {
                 return None;

@@ -8,8 +8,8 @@ use rashomon_core::{
 };
 use rashomon_results::measurement::{Measurement, NodeReturn};
 use rashomon_results::{
-    Coverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, ScheduleEntry, ScheduleWriter, SeenControl,
-    StoreError, Totals,
+    Coverage, CrashCoverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, ScheduleEntry, ScheduleWriter,
+    SeenControl, StoreError, Totals,
 };
 
 use super::state::StateRecorder;
@@ -100,7 +100,9 @@ pub struct Record {
     pub(crate) observations: Vec<Observation>,
     /// Whether one of the observations rules out a valid verdict.
     pub(crate) has_failed: bool,
-    /// The faults that may excuse an observation.
+    /// Maximum number of anomalies in each of the `checks`.
+    pub(crate) max_anomalies: usize,
+    /// The faults, in the order of their injection.
     pub(crate) faults: Vec<InjectedFault>,
     /// The circumstances of the workload's closing phase, for a missed timeout and for a single late
     /// operation.
@@ -114,6 +116,8 @@ pub struct Record {
     pub(crate) final_reads: std::ops::Range<u64>,
     /// The observations of a closed loop.
     pub(crate) learned: Learned,
+    /// The crash points that the run has seen and tried.
+    pub(crate) crash_points: CrashCoverage,
     /// The statistics of the run.
     pub totals: Totals,
     /// The measurement, if the plan requests one.
@@ -153,6 +157,7 @@ impl Record {
         Record {
             totals: Totals::default(),
             learned: Learned::default(),
+            crash_points: CrashCoverage::default(),
             measurement: None,
             returns: Vec::new(),
             write_operations: Vec::new(),
@@ -163,6 +168,7 @@ impl Record {
             probes: 0,
             observations: Vec::new(),
             has_failed: false,
+            max_anomalies: MAX_KEPT,
             faults: Vec::new(),
             closing: None,
             operations: Work::default(),
@@ -209,7 +215,7 @@ impl Record {
         let kept = verdict.anomalies.iter().filter(|other| other.name == anomaly.name).count() as u64;
         let count = &mut verdict.stats.entry("anomalies").or_insert(Value::Null)[&anomaly.name];
         *count = (count.as_u64().unwrap_or(kept) + 1).into();
-        if verdict.anomalies.len() < MAX_KEPT {
+        if verdict.anomalies.len() < self.max_anomalies {
             verdict.anomalies.push(anomaly);
         }
         false

@@ -33,6 +33,8 @@ pub(crate) struct Capabilities {
     disks: Result<(), Unsupported>,
     /// Clocks can be wrong.
     clocks: Result<(), Unsupported>,
+    /// Disks can stop a node at a file operation.
+    pub(crate) crash_points: Result<(), Unsupported>,
 }
 
 impl Capabilities {
@@ -46,6 +48,7 @@ impl Capabilities {
         )),
         disks: Ok(()),
         clocks: Ok(()),
+        crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
     };
 
     /// The capabilities of this environment and fabric. `disk` is set if the nodes run a program that a
@@ -59,6 +62,11 @@ impl Capabilities {
             // Programs have real disks and clocks, so their faults depend on the machine.
             world.power = disk.check().map_err(|error| error.to_string().into());
             world.space.clone_from(&world.power);
+            world.crash_points = if disk == DiskKind::Ext4 {
+                Err("the disk `ext4` has none; the default disk needs FUSE, see `rashomon doctor`".into())
+            } else {
+                world.power.clone()
+            };
             world.disks = program::check_slow_disks().map_err(|error| error.to_string().into());
             world.clocks = program::check_clocks().map_err(|error| error.to_string().into());
         }
