@@ -328,6 +328,7 @@ fn text_from_outside_is_never_markup() {
         network: Some(&network),
         state: &state,
         trace: None,
+        crashes: &[],
         shrunk: None,
         verdict: Some(&verdict),
         logs: &[NodeLog {
