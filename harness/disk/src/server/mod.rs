@@ -118,7 +118,7 @@ impl Shared {
             }
             Request::SetFull(is_full) => return Ok(json!(state.model.set_full(is_full))),
             Request::Check => {
-                state.failure.clone().map_or(Ok(()), |failure| Err(io::Error::other(failure)))?
+                state.failure.clone().map_or(Ok(()), |failure| Err(io::Error::other(failure)))?;
             }
         }
         Ok(Value::Null)
