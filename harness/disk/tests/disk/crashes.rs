@@ -11,11 +11,13 @@ use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::{Disk, command, with_mapping};
 
+/// Writes some bytes, and then calls a function that cuts the power.
+type Writer<'a> = &'a dyn Fn(&[u8], &dyn Fn());
+
 pub(crate) fn each_way_to_sync_keeps_data_and_nothing_else_does() {
     let disk = Disk::new();
     let path = disk.root.join("file");
-    // `write` gets a function that cuts the power, so that a file can still be mapped then.
-    let is_durable = |write: &dyn Fn(&[u8], &dyn Fn())| {
+    let is_durable = |write: Writer<'_>| {
         (1..12).all(|seed| {
             fs::write(&path, [0; 8192]).and_then(|()| disk.open("file").sync_all()).unwrap();
             write(&[seed; 8192], &|| drop(disk.power_off(seed.into())));
