@@ -15,6 +15,7 @@ pub mod verdict;
 mod anomalies;
 pub mod assertions;
 pub mod comparison;
+mod crash_points;
 mod describe;
 pub mod disruption;
 mod faults;
@@ -30,6 +31,7 @@ pub mod markdown;
 pub mod report;
 pub mod terminal;
 
+pub use crash_points::{CrashCoverage, Tries};
 pub use describe::counted;
 pub use findings::{EntryInfo, FindingGroup, RunFinding, Status};
 pub use headline::{cause, headline};

@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::document::{self, VERSION};
 use crate::{
-    CaseFaults, EntryInfo, FindingGroup, RunFinding, RunFolder, RunInfo, RunVerdict, Status, StoreError,
-    UntestedFault, assertions, describe, findings, untested,
+    CaseFaults, CrashCoverage, EntryInfo, FindingGroup, RunFinding, RunFolder, RunInfo, RunVerdict, Status,
+    StoreError, UntestedFault, assertions, describe, findings, untested,
 };
 
 /// One of several parts of the same work, such as `2/4`. Each item belongs to exactly one shard.
@@ -128,6 +128,9 @@ pub struct Case {
     /// The result of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
+    /// The crash points that were seen and tried.
+    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
+    pub crash_points: CrashCoverage,
     /// The tested and untested kinds of fault.
     #[serde(flatten)]
     pub faults: CaseFaults,
@@ -143,6 +146,7 @@ impl Case {
             status: verdict.status,
             findings: RunFinding::of(verdict),
             unused_known: verdict.unused_known.clone(),
+            crash_points: verdict.crash_points.clone(),
             assertions: verdict.assertions.clone(),
             faults: CaseFaults::new(verdict),
             ..Case::plain(name.into(), verdict.valid, verdict.summary.clone(), verdict.info.clone())
@@ -186,6 +190,9 @@ pub struct Suite {
     /// The assertions of programs that should have been true in some case, and were in none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub never_held: Vec<Assertion>,
+    /// The crash points that were seen and tried.
+    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
+    pub crash_points: CrashCoverage,
     /// The `[[known]]` entries that matched nothing in any case.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused_known: Vec<EntryInfo>,
@@ -270,6 +277,7 @@ impl Suite {
             info,
             status,
             unused_known: findings::unused(&cases),
+            crash_points: cases.iter().map(|case| &case.crash_points).collect(),
             spaces: Vec::new(),
             shard: None,
             never_held: assertions::never_held(&cases),

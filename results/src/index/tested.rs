@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use rashomon_core::FaultKind;
 
 use crate::describe::{clean, counted};
-use crate::{Case, SearchSpace, Status, untested};
+use crate::{Case, CrashCoverage, SearchSpace, Status, untested};
 
 pub(super) fn section(cases: &[Case], spaces: &[SearchSpace]) -> Markup {
     let mut systems: BTreeMap<&str, Vec<Case>> = BTreeMap::new();
@@ -58,6 +58,28 @@ fn table(system: &str, cases: &[Case], spaces: &[SearchSpace]) -> Markup {
             }
         } }
         @for (label, text) in untested::listed(&untested) { p.soft { b { (label) } (text) } }
+        (crash_points(&cases.iter().map(|case| &case.crash_points).collect()))
+    }
+}
+
+fn crash_points(coverage: &CrashCoverage) -> Markup {
+    html! {
+        @if let Some(summary) = coverage.summary() {
+            details {
+                summary { (summary) }
+                div.scroll { table.matrix {
+                    tr { td {} th scope="col" { "kill" } th scope="col" { "power-off" } }
+                    @for (point, tries) in coverage.iter() {
+                        tr {
+                            th scope="row" { (clean(&point.to_string().replace('`', ""), 300)) }
+                            @for count in [tries.kills, tries.power_offs] {
+                                @if count == 0 { td.gap { "not tried" } } @else { td.covered { (count) } }
+                            }
+                        }
+                    }
+                } }
+            }
+        }
     }
 }
 

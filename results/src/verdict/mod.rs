@@ -11,7 +11,7 @@ use rashomon_core::{
 use serde::{Deserialize, Serialize};
 
 use crate::measurement::{Measurement, NodeReturn};
-use crate::{EntryInfo, ErrorCount, RunFinding, Status, UntestedFault, describe};
+use crate::{CrashCoverage, EntryInfo, ErrorCount, RunFinding, Status, UntestedFault, describe};
 pub use coverage::Coverage;
 pub use totals::Totals;
 
@@ -59,6 +59,9 @@ pub struct RunVerdict {
     /// The result of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
+    /// The crash points that were seen and tried.
+    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
+    pub crash_points: CrashCoverage,
     /// The kinds of fault that were not possible or had no effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untested_faults: Vec<UntestedFault>,
@@ -282,6 +285,7 @@ impl RunVerdict {
             problems,
             controls: Vec::new(),
             assertions: Vec::new(),
+            crash_points: CrashCoverage::default(),
             untested_faults: Vec::new(),
             measurement: None,
             returns: Vec::new(),

@@ -163,6 +163,9 @@ impl Exploration<'_> {
                 failovers.map(|count| counted(count, "failover", "failovers") + ", ").unwrap_or_default(),
                 counted(restarts, "restart", "restarts")
             );
+            if let Some(summary) = suite.crash_points.summary() {
+                outln!("  crashes {summary}");
+            }
             outln!("  report  {}", output.out.join("index.html").display());
             let violations =
                 suite.findings().into_iter().filter(|group| group.finding.status() == Status::Invalid);

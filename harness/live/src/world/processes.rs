@@ -349,7 +349,7 @@ impl LiveWorld {
                     self.set_leads(node, leads);
                 }
             }
-            Notice::DiskHeld(node, class) => tracing::info!("{node} is held at `{}`", class.operation),
+            Notice::DiskHeld(node, class) => self.disk_held(node, class),
             Notice::Event(node, record) => self.emit(node, record),
             Notice::Assertion(node, report) => self.events.push_back(Event::Assertion { node, report }),
             Notice::Output { node, incarnation, line } => match line {

@@ -79,6 +79,8 @@ pub(super) fn run(
             copies_crashes: plan.measure.is_none(),
             policy,
             ready_timeout,
+            crash_points: plan.nemesis.has_crash_points(),
+            defers_setup: plan.crashes_in_first_start(),
             fabric: plan.fabric,
             keep_packets: settings.keep_packets,
             executable: settings.executable.clone(),
@@ -107,10 +109,11 @@ pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::Defau
 }
 
 fn needs_own_disk(plan: &Plan) -> bool {
-    plan.kinds().into_iter().map(FaultKind::spec).any(|spec| {
-        matches!(spec.needs, Need::Power | Need::Space)
-            || spec.destroys == DataLoss::Unsynced && plan.disk.check().is_ok()
-    })
+    plan.nemesis.has_crash_points()
+        || plan.kinds().into_iter().map(FaultKind::spec).any(|spec| {
+            matches!(spec.needs, Need::Power | Need::Space)
+                || spec.destroys == DataLoss::Unsynced && plan.disk.check().is_ok()
+        })
 }
 
 /// The id of a new run.

@@ -116,6 +116,7 @@ pub(crate) fn decide(
     RunVerdict {
         excuses,
         assertions: record.assertions,
+        crash_points: record.crash_points,
         controls: record.controls,
         measurement: record.measurement,
         returns: record.returns,
