@@ -28,6 +28,7 @@ fn main() -> std::io::Result<()> {
         trace: None,
         shrunk: None,
         verdict: Some(&sample.verdict),
+        crashes: &[],
         logs: &[NodeLog { node: "n3".into(), lines, files: vec![] }],
         files: &["history.jsonl".into(), "schedule.jsonl".into(), "messages.jsonl.gz".into()],
         missing: &[],

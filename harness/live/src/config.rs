@@ -13,6 +13,7 @@ use crate::fabric::FabricKind;
 
 /// A live run.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent options")]
 pub struct Config {
     /// The system's name, as a node process gets it on its command line.
     pub system: String,

@@ -84,7 +84,7 @@ fn a_malformed_or_broad_entry_is_refused_with_its_line() {
         ("anomaly = 'crash'\nlog = 'torn|'", "8: `log`"),
     ] {
         let file = format!("[[known]]\nanomaly = 'a'\nreason = 'r'\n[[known]]\n{entry}");
-        let ended = run(&store::folder(&file, KILL), TEST);
+        let ended = run(store::folder(&file, KILL), TEST);
         assert_eq!(ended.code, Some(254));
         assert!(ended.stderr.contains(&format!("store.toml:{error}")), "{}", ended.stderr);
     }

@@ -212,7 +212,7 @@ mod tests {
             ..Random::default()
         });
         let nodes = &NodeId::first(1);
-        let roles = &Roles::assign(&[], nodes).unwrap();
+        let roles = &Roles::assign(&[] as &[rashomon_core::Role], nodes).unwrap();
         let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
         let mut miss = |moment| {
             let attempt = search.choose(moment, &cluster, &mut Seed(1).rng()).unwrap();

@@ -99,7 +99,7 @@ pub(super) fn check_step(step: &ScriptStep, earlier: &[ScriptStep]) -> Result<()
     } else if point.is_some() && fault.is_none() {
         Err("`point` needs a fault (`do`)")
     } else if is_first_start(point.as_ref())
-        && *step != (ScriptStep { name, id, point, fault, ..ScriptStep::default() })
+        && *step != (ScriptStep { name, point, id, fault, ..ScriptStep::default() })
     {
         Err(
             "a crash in the first start comes before all other steps, and takes only `point`, `do`, `name` and `id`",
