@@ -42,7 +42,14 @@ fn crashes_per_minute() -> Result<f64> {
     ensure!(search.exit == 0, "the search was not valid:\n{}", search.log);
     let folders =
         out.path().read_dir()?.flatten().map(|entry| entry.path()).filter(|path| !path.is_symlink());
-    let crashes = folders.filter_map(|run| run.join("nodes/n1/crashes").read_dir().ok()).flatten().count();
+    let mut crashes = 0;
+    for text in folders.filter_map(|run| std::fs::read_to_string(run.join("verdict.json")).ok()) {
+        for fault in text.parse::<Value>()?["coverage"].as_array().into_iter().flatten() {
+            if fault["kind"] == "kill" || fault["kind"] == "power-off" {
+                crashes += fault["injected"].as_u64().unwrap_or(0);
+            }
+        }
+    }
     Ok(crashes as f64 * 60.0 / search.wall.as_secs_f64())
 }
 
