@@ -12,7 +12,7 @@ use rashomon_results::Ended;
 use super::{Failure, Halt, Interpreter, InterpreterError, Step};
 use crate::nemesis::{Attempt, FaultCommand, Moment, planned};
 
-/// A search begins no further first start after this time, or after a tenth of the time limit.
+/// A search begins no further first start after this time, or after a sixth of the time limit.
 const SEARCH_TIME: Duration = Duration::from_secs(4);
 /// Polling interval while nodes start.
 const POLL: Duration = Duration::from_millis(10);
@@ -64,7 +64,7 @@ impl Interpreter<'_> {
                 self.problem(Cause::Vacuous, &text);
             }
         }
-        let end = self.world.now() + SEARCH_TIME.min(self.plan.time_limit / 10);
+        let end = self.world.now() + SEARCH_TIME.min(self.plan.time_limit / 6);
         while self.world.now() < end
             && let Some(search) = self.faults.scheduler.crash_search()
             && let Some(mut attempt) = search.choose(Moment::FirstStart, &cluster, rng)

@@ -286,7 +286,8 @@ impl ClosedLoop {
                 self.cycles.mixed(rng).into()
             }
         };
-        self.steps.extend([CycleStep::HealAll, CycleStep::Recover, CycleStep::Rest]);
+        self.steps.extend([CycleStep::HealAll, CycleStep::Recover]);
+        self.steps.extend((!self.crashes.replaces_mixed_cycles(nodes)).then_some(CycleStep::Rest));
     }
 
     /// When a wait of this length ends. It is cut short if some kind would otherwise miss its cycle.

@@ -1,6 +1,6 @@
 //! The search for crash points in a closed loop.
 //!
-//! A crash waits for all points that its kind has tried least, and takes the first that comes. So common points
+//! A crash waits for several points that its kind has tried least, and takes the first that comes. So common points
 //! cost no time, and the last waits are for the rare ones. A point that does not come stays armed, but the
 //! search waits for it less and less often.
 
@@ -76,7 +76,7 @@ impl CrashSearch {
 
     /// Whether the cycles of the search cover all that mixed cycles could do.
     pub(super) fn replaces_mixed_cycles(&self, nodes: usize) -> bool {
-        nodes == 1 && !self.has_other_kinds
+        nodes == 1 && !self.has_other_kinds && !self.known.is_empty()
     }
 
     pub(super) fn end_cycle(&mut self, now: Time) {
@@ -102,7 +102,7 @@ impl CrashSearch {
         } else {
             vec![pause(200, rng), CycleStep::Arm(Moment::Serving), CycleStep::Point(Moment::Serving)]
         };
-        for _ in 0..2 {
+        for _ in 0..=u8::from(rng.random_ratio(1, 4)) {
             let (arm, point) = (CycleStep::Arm(Moment::Restart), CycleStep::Point(Moment::Restart));
             steps.extend([pause(30, rng), arm, CycleStep::HealAll, point]);
         }
@@ -139,11 +139,12 @@ impl CrashSearch {
             // Otherwise the fastest node, usually the leader, would reach every point first.
             nodes = skip_one(nodes, cluster.leader);
         }
-        let points = |holds: &dyn Fn(Tries) -> bool| {
-            candidates(moment).filter(|(_, tries)| holds(*tries)).map(|(point, _)| point.clone()).collect()
-        };
-        let breakpoint = Breakpoint { nodes, points: points(&|tries| crashes(tries) <= level) };
-        Some(Attempt { expected: points(&|tries| score(tries) == level), breakpoint, fault })
+        let due = candidates(moment).filter(|(_, tries)| score(*tries) == level);
+        let expected = break_tie(due.map(|(point, _)| point.clone()).collect(), moment, rng);
+        let missed =
+            candidates(moment).filter(|(_, tries)| score(*tries) > level && crashes(*tries) <= level);
+        let points = expected.iter().chain(missed.map(|(point, _)| point)).cloned().collect();
+        Some(Attempt { fault, breakpoint: Breakpoint { nodes, points }, expected })
     }
 
     /// How long a crash waits for a point of a node that serves.
@@ -159,6 +160,22 @@ impl CrashSearch {
             self.misses.record(point, Tries::MISS);
         }
     }
+}
+
+/// Selects some of the points that were tried equally often. Otherwise a short search would try only the earliest.
+fn break_tie(mut points: Vec<CrashPoint>, moment: Moment, rng: &mut Rng) -> Vec<CrashPoint> {
+    // Data is most at risk right after an older copy was destroyed.
+    let follows_removal = |point: &CrashPoint| {
+        let call = point.after.last().and_then(|operation| operation.split(' ').next());
+        matches!(call, Some("truncate" | "rename" | "unlink"))
+    };
+    if moment == Moment::FirstStart {
+        return points.sample(rng, 2).cloned().collect();
+    }
+    if points.iter().any(follows_removal) && rng.random_ratio(2, 3) {
+        points.retain(follows_removal);
+    }
+    points
 }
 
 fn skip_one(mut nodes: Vec<NodeId>, skipped: Option<NodeId>) -> Vec<NodeId> {
@@ -212,7 +229,7 @@ mod tests {
             ..Random::default()
         });
         let nodes = &NodeId::first(1);
-        let roles = &Roles::assign(&[], nodes).unwrap();
+        let roles = &Roles::assign(&[] as &[rashomon_core::Role], nodes).unwrap();
         let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
         let mut miss = |moment| {
             let attempt = search.choose(moment, &cluster, &mut Seed(1).rng()).unwrap();
