@@ -62,7 +62,8 @@ impl Program {
         self.roles.iter().any(|role| !role.after.is_empty())
     }
 
-    /// Why a correct program with this file might not survive a crash in its first start, if there is a reason.
+    /// Why a correct program with this file might not survive a crash in its first start, if there is a
+    /// reason.
     pub fn first_start_obstacle(&self, nodes: u16) -> Option<&'static str> {
         self.roles.iter().find_map(|role| match role.launch.process() {
             None => Some("the first start of existing hosts cannot be repeated"),

@@ -32,7 +32,8 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// The seed of what the node's next power failure loses. It stays the same if a plan drops earlier faults.
+    /// The seed of what the node's next power failure loses. It stays the same if a plan drops earlier
+    /// faults.
     fn loss_seed(&self, node: NodeId) -> Seed {
         self.config
             .seed

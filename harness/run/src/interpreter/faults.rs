@@ -170,7 +170,7 @@ impl Faults {
         self.at_points.insert(entry.id);
         record.crash_points.record(&point, Tries::crash(kind));
         if let Some(search) = self.scheduler.crash_search() {
-            search.known.record(&point, Tries::crash(kind));
+            search.hit(&point, kind);
         }
         entry.waited =
             (!is_first_start(Some(&point))).then(|| entry.time.since(self.breakpoints.since).into());

@@ -1,8 +1,8 @@
 //! Crashes during the first start of a program.
 //!
 //! The cluster has started once without a fault. That shows its crash points, and that its system file works.
-//! Each crash then begins with empty folders, and all nodes must get ready after it. `setup` runs after the last
-//! crash, so it is never interrupted.
+//! Each crash then begins with empty folders, and all nodes must get ready after it. `setup` runs after the
+//! last crash, so it is never interrupted.
 
 use std::time::Duration;
 
@@ -113,8 +113,8 @@ impl Interpreter<'_> {
         self.await_start().map(|_| true)
     }
 
-    /// Starts the cluster from empty folders. A failure before any crash says nothing about the program, which
-    /// may keep state in other places.
+    /// Starts the cluster from empty folders. A failure before any crash says nothing about the program,
+    /// which may keep state in other places.
     fn repeat_first_start(&mut self) -> Step<Option<NodeId>> {
         self.wait(Time::ZERO)?;
         self.check_nodes()?;
@@ -129,8 +129,8 @@ impl Interpreter<'_> {
         self.await_start()
     }
 
-    /// Waits until all nodes are ready, or returns the node that has reached a breakpoint. The world ends a node
-    /// that is late.
+    /// Waits until all nodes are ready, or returns the node that has reached a breakpoint. The world ends a
+    /// node that is late.
     fn await_start(&mut self) -> Step<Option<NodeId>> {
         loop {
             self.check_interruption()?;

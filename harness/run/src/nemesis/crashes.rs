@@ -1,8 +1,8 @@
 //! The search for crash points in a closed loop.
 //!
-//! A crash waits for several points that its kind has tried least, and takes the first that comes. So common points
-//! cost no time, and the last waits are for the rare ones. A point that does not come stays armed, but the
-//! search waits for it less and less often.
+//! A crash waits for several points that its kind has tried least, and takes the first that comes. So common
+//! points cost no time, and the last waits are for the rare ones. A point that does not come stays armed, but
+//! the search waits for it less and less often.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ use rashomon_results::{CrashCoverage, Tries};
 use super::cycles::{CycleStep, pause};
 use crate::plan::Random;
 
-/// The usual wait for a point. A run also begins its search with this time without a crash, to see rare points.
+/// The usual wait for a point. A run also begins its search with this time without a crash, to see rare
+/// points.
 const LONG_WAIT: Duration = Duration::from_secs(3);
 /// The wait while misses have taken more than a quarter of the time.
 const SHORT_WAIT: Duration = Duration::from_millis(300);
@@ -51,6 +52,9 @@ pub(crate) struct CrashSearch {
     /// The misses of this run.
     pub(crate) misses: CrashCoverage,
     pub(super) attempt: Option<Attempt>,
+    /// Whether this cycle had the first kill at a point. A power failure before the next read could undo the
+    /// unsynced damage that this kill has left.
+    only_kills: bool,
     /// When the current cycle began, if it belongs to the search.
     cycle: Option<Time>,
     /// The time of all cycles of the search, and of the waits in them that timed out.
@@ -68,6 +72,7 @@ impl CrashSearch {
             known: plan.learned.crash_points.clone(),
             misses: CrashCoverage::default(),
             attempt: None,
+            only_kills: false,
             cycle: None,
             spent: Duration::ZERO,
             wasted: Duration::ZERO,
@@ -80,6 +85,7 @@ impl CrashSearch {
     }
 
     pub(super) fn end_cycle(&mut self, now: Time) {
+        self.only_kills = false;
         self.spent += self.cycle.take().map_or(Duration::ZERO, |start| now.since(start));
     }
 
@@ -112,7 +118,7 @@ impl CrashSearch {
 
     /// A crash of `one` node or of all.
     fn fault(&self, one: Target, rng: &mut Rng) -> Option<Fault> {
-        let is_kill = *self.kinds.choose(rng)? == FaultKind::Kill;
+        let is_kill = *self.kinds.choose(rng)? == FaultKind::Kill || self.only_kills;
         let target = if rng.random_bool(0.5) { one } else { Target::All };
         Some(if is_kill { Fault::Kill { target } } else { Fault::PowerOff { target } })
     }
@@ -152,6 +158,13 @@ impl CrashSearch {
         if self.wasted * 4 > self.spent { SHORT_WAIT } else { LONG_WAIT }
     }
 
+    /// Records a crash at a point.
+    pub(crate) fn hit(&mut self, point: &CrashPoint, kind: FaultKind) {
+        let is_new = !self.known.iter().any(|(known, tries)| known == point && tries.kills > 0);
+        self.only_kills |= kind == FaultKind::Kill && is_new && self.cycle.is_some();
+        self.known.record(point, Tries::crash(kind));
+    }
+
     /// Records that no point of an attempt came, which has cost this much time.
     pub(crate) fn miss(&mut self, attempt: &Attempt, wasted: Duration) {
         self.wasted += wasted;
@@ -162,7 +175,8 @@ impl CrashSearch {
     }
 }
 
-/// Selects some of the points that were tried equally often. Otherwise a short search would try only the earliest.
+/// Selects some of the points that were tried equally often. Otherwise a short search would try only the
+/// earliest.
 fn break_tie(mut points: Vec<CrashPoint>, moment: Moment, rng: &mut Rng) -> Vec<CrashPoint> {
     // Data is most at risk right after an older copy was destroyed.
     let follows_removal = |point: &CrashPoint| {

@@ -141,7 +141,8 @@ impl FaultScheduler {
         self.start = now;
     }
 
-    /// Describes the faults of the plan that were never injected. `seen` and `passed` describe the events and crash points that did occur.
+    /// Describes the faults of the plan that were never injected. `seen` and `passed` describe the events and
+    /// crash points that did occur.
     pub fn unfired(
         &self,
         time_limit: Duration,

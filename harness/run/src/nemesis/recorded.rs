@@ -1,6 +1,7 @@
 //! Recorded faults: the same nodes and links at the same times as in another run.
 //!
-//! Their clock stops while a crash waits for its point. If the point does not come, the crash happens without it.
+//! Their clock stops while a crash waits for its point. If the point does not come, the crash happens without
+//! it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
