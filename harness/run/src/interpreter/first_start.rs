@@ -12,7 +12,8 @@ use rashomon_results::Ended;
 use super::{Failure, Halt, Interpreter, InterpreterError, Step};
 use crate::nemesis::{Attempt, FaultCommand, Moment, planned};
 
-/// A search begins no further first start after this time, or after a sixth of the time limit.
+/// A search begins no further first start after this time, or after a quarter of the time limit.
+/// The time is doubled while most of these points have had no crash.
 const SEARCH_TIME: Duration = Duration::from_secs(4);
 /// Polling interval while nodes start.
 const POLL: Duration = Duration::from_millis(10);
@@ -64,7 +65,9 @@ impl Interpreter<'_> {
                 self.problem(Cause::Vacuous, &text);
             }
         }
-        let end = self.world.now() + SEARCH_TIME.min(self.plan.time_limit / 6);
+        let is_new =
+            self.faults.scheduler.crash_search().is_some_and(|search| search.is_new_to_first_start());
+        let end = self.world.now() + (SEARCH_TIME * if is_new { 2 } else { 1 }).min(self.plan.time_limit / 4);
         while self.world.now() < end
             && let Some(search) = self.faults.scheduler.crash_search()
             && let Some(mut attempt) = search.choose(Moment::FirstStart, &cluster, rng)

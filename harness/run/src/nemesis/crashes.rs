@@ -158,6 +158,12 @@ impl CrashSearch {
         if self.wasted * 4 > self.spent { SHORT_WAIT } else { LONG_WAIT }
     }
 
+    /// Whether most points of the first start have had no crash.
+    pub(crate) fn is_new_to_first_start(&self) -> bool {
+        let points = || self.known.iter().filter(|(point, _)| point.during == NodePhase::FirstStart);
+        points().filter(|(_, tries)| tries.crashes() > 0).count() * 2 < points().count()
+    }
+
     /// Records a crash at a point.
     pub(crate) fn hit(&mut self, point: &CrashPoint, kind: FaultKind) {
         let is_new = !self.known.iter().any(|(known, tries)| known == point && tries.kills > 0);
