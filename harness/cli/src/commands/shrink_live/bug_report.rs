@@ -19,8 +19,10 @@ const RUN: &str = "/tmp/run";
 /// Describes a failed run of the shrunk plan, or the `original` run if there is none.
 pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::Result<PathBuf> {
     let run = RunFolder::open(summary.example.as_deref().unwrap_or(original))?;
-    let finding = &summary.original.finding;
-    let checkers = run.verdict()?.map(|verdict| verdict.checkers).unwrap_or_default();
+    let verdict = run.verdict()?;
+    let found = verdict.as_ref().and_then(|verdict| summary.original.finding_in(verdict));
+    let finding = found.as_ref().unwrap_or(&summary.original.finding);
+    let checkers = verdict.map(|verdict| verdict.checkers).unwrap_or_default();
     let is_source =
         |row: &&rashomon_core::Verdict| row.checker == finding.checker && !row.anomalies.is_empty();
     let class = checkers.iter().find(is_source).map(|row| row.class).unwrap_or_default();

@@ -132,11 +132,23 @@ impl Original {
         self.whole.faults.len()
     }
 
+    /// The original failure in another run, if it is there. A write that a crash has lost gets one of two
+    /// names, depending on the operations around it.
+    pub fn finding_in(&self, verdict: &RunVerdict) -> Option<Finding> {
+        const LOSS: [&str; 2] = ["lost-write", "stale-read"];
+        let name = self.finding.anomaly.as_str();
+        let is_loss = LOSS.contains(&name) && self.plan.nodes == 1 && self.plan.nemesis.has_crash_points();
+        std::iter::once(name)
+            .chain(LOSS.into_iter().filter(|_| is_loss))
+            .map(|name| Finding { anomaly: name.to_owned(), ..self.finding.clone() })
+            .find(|finding| finding.among(&verdict.checkers).next().is_some())
+    }
+
     /// Compares the verdict of another run with the original failure.
     pub fn compare(&self, verdict: &RunVerdict) -> Trial {
         match verdict.status {
             Status::Valid | Status::Known => Trial::Valid,
-            Status::Invalid if self.finding.among(&verdict.checkers).next().is_some() => Trial::Failed,
+            Status::Invalid if self.finding_in(verdict).is_some() => Trial::Failed,
             Status::Invalid | Status::Unknown => Trial::Other,
         }
     }
