@@ -27,9 +27,12 @@ run() {
 }
 
 # start STEP NICENESS: starts a step in the background, in a process group of its own.
+# start NAME NICENESS STEP...: the same for several steps, which run one after the other.
 start() {
+    local command=(".ci/steps/$1")
+    [ $# = 2 ] || command=(.ci/run "${@:3}")
     set -m
-    nice -n "$2" bash ".ci/steps/$1" </dev/null >"$logs/$1" 2>&1 &
+    nice -n "$2" bash "${command[@]}" </dev/null >"$logs/$1" 2>&1 &
     started[$1]=$!
     set +m
 }
