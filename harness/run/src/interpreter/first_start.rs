@@ -1,8 +1,8 @@
 //! Crashes during the first start of a program.
 //!
 //! The cluster has started once without a fault. That shows its crash points, and that its system file works.
-//! Each crash then begins with empty folders, and all nodes must get ready after it. `setup` runs after the last
-//! crash, so it is never interrupted.
+//! Each crash then begins with empty folders, and all nodes must get ready after it. `setup` runs after the
+//! last crash, so it is never interrupted.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use rashomon_results::Ended;
 use super::{Failure, Halt, Interpreter, InterpreterError, Step};
 use crate::nemesis::{Attempt, FaultCommand, Moment, planned};
 
-/// A search begins no further first start after this time, or after a tenth of the time limit.
+/// A search begins no further first start after this time, or after a quarter of the time limit.
+/// The time is doubled while most of these points have had no crash.
 const SEARCH_TIME: Duration = Duration::from_secs(4);
 /// Polling interval while nodes start.
 const POLL: Duration = Duration::from_millis(10);
@@ -64,7 +65,9 @@ impl Interpreter<'_> {
                 self.problem(Cause::Vacuous, &text);
             }
         }
-        let end = self.world.now() + SEARCH_TIME.min(self.plan.time_limit / 10);
+        let is_new =
+            self.faults.scheduler.crash_search().is_some_and(|search| search.is_new_to_first_start());
+        let end = self.world.now() + (SEARCH_TIME * if is_new { 2 } else { 1 }).min(self.plan.time_limit / 4);
         while self.world.now() < end
             && let Some(search) = self.faults.scheduler.crash_search()
             && let Some(mut attempt) = search.choose(Moment::FirstStart, &cluster, rng)
@@ -113,8 +116,8 @@ impl Interpreter<'_> {
         self.await_start().map(|_| true)
     }
 
-    /// Starts the cluster from empty folders. A failure before any crash says nothing about the program, which
-    /// may keep state in other places.
+    /// Starts the cluster from empty folders. A failure before any crash says nothing about the program,
+    /// which may keep state in other places.
     fn repeat_first_start(&mut self) -> Step<Option<NodeId>> {
         self.wait(Time::ZERO)?;
         self.check_nodes()?;
@@ -129,8 +132,8 @@ impl Interpreter<'_> {
         self.await_start()
     }
 
-    /// Waits until all nodes are ready, or returns the node that has reached a breakpoint. The world ends a node
-    /// that is late.
+    /// Waits until all nodes are ready, or returns the node that has reached a breakpoint. The world ends a
+    /// node that is late.
     fn await_start(&mut self) -> Step<Option<NodeId>> {
         loop {
             self.check_interruption()?;

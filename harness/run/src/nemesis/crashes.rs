@@ -1,8 +1,8 @@
 //! The search for crash points in a closed loop.
 //!
-//! A crash waits for all points that its kind has tried least, and takes the first that comes. So common points
-//! cost no time, and the last waits are for the rare ones. A point that does not come stays armed, but the
-//! search waits for it less and less often.
+//! A crash waits for several points that its kind has tried least, and takes the first that comes. So common
+//! points cost no time, and the last waits are for the rare ones. A point that does not come stays armed, but
+//! the search waits for it less and less often.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ use rashomon_results::{CrashCoverage, Tries};
 use super::cycles::{CycleStep, pause};
 use crate::plan::Random;
 
-/// The usual wait for a point. A run also begins its search with this time without a crash, to see rare points.
+/// The usual wait for a point. A run also begins its search with this time without a crash, to see rare
+/// points.
 const LONG_WAIT: Duration = Duration::from_secs(3);
 /// The wait while misses have taken more than a quarter of the time.
 const SHORT_WAIT: Duration = Duration::from_millis(300);
@@ -51,6 +52,9 @@ pub(crate) struct CrashSearch {
     /// The misses of this run.
     pub(crate) misses: CrashCoverage,
     pub(super) attempt: Option<Attempt>,
+    /// Whether this cycle had the first kill at a point. A power failure before the next read could undo the
+    /// unsynced damage that this kill has left.
+    only_kills: bool,
     /// When the current cycle began, if it belongs to the search.
     cycle: Option<Time>,
     /// The time of all cycles of the search, and of the waits in them that timed out.
@@ -68,6 +72,7 @@ impl CrashSearch {
             known: plan.learned.crash_points.clone(),
             misses: CrashCoverage::default(),
             attempt: None,
+            only_kills: false,
             cycle: None,
             spent: Duration::ZERO,
             wasted: Duration::ZERO,
@@ -76,10 +81,11 @@ impl CrashSearch {
 
     /// Whether the cycles of the search cover all that mixed cycles could do.
     pub(super) fn replaces_mixed_cycles(&self, nodes: usize) -> bool {
-        nodes == 1 && !self.has_other_kinds
+        nodes == 1 && !self.has_other_kinds && !self.known.is_empty()
     }
 
     pub(super) fn end_cycle(&mut self, now: Time) {
+        self.only_kills = false;
         self.spent += self.cycle.take().map_or(Duration::ZERO, |start| now.since(start));
     }
 
@@ -102,7 +108,7 @@ impl CrashSearch {
         } else {
             vec![pause(200, rng), CycleStep::Arm(Moment::Serving), CycleStep::Point(Moment::Serving)]
         };
-        for _ in 0..2 {
+        for _ in 0..=u8::from(rng.random_ratio(1, 4)) {
             let (arm, point) = (CycleStep::Arm(Moment::Restart), CycleStep::Point(Moment::Restart));
             steps.extend([pause(30, rng), arm, CycleStep::HealAll, point]);
         }
@@ -112,7 +118,7 @@ impl CrashSearch {
 
     /// A crash of `one` node or of all.
     fn fault(&self, one: Target, rng: &mut Rng) -> Option<Fault> {
-        let is_kill = *self.kinds.choose(rng)? == FaultKind::Kill;
+        let is_kill = *self.kinds.choose(rng)? == FaultKind::Kill || self.only_kills;
         let target = if rng.random_bool(0.5) { one } else { Target::All };
         Some(if is_kill { Fault::Kill { target } } else { Fault::PowerOff { target } })
     }
@@ -139,16 +145,30 @@ impl CrashSearch {
             // Otherwise the fastest node, usually the leader, would reach every point first.
             nodes = skip_one(nodes, cluster.leader);
         }
-        let points = |holds: &dyn Fn(Tries) -> bool| {
-            candidates(moment).filter(|(_, tries)| holds(*tries)).map(|(point, _)| point.clone()).collect()
-        };
-        let breakpoint = Breakpoint { nodes, points: points(&|tries| crashes(tries) <= level) };
-        Some(Attempt { expected: points(&|tries| score(tries) == level), breakpoint, fault })
+        let due = candidates(moment).filter(|(_, tries)| score(*tries) == level);
+        let expected = break_tie(due.map(|(point, _)| point.clone()).collect(), moment, rng);
+        let missed =
+            candidates(moment).filter(|(_, tries)| score(*tries) > level && crashes(*tries) <= level);
+        let points = expected.iter().chain(missed.map(|(point, _)| point)).cloned().collect();
+        Some(Attempt { fault, breakpoint: Breakpoint { nodes, points }, expected })
     }
 
     /// How long a crash waits for a point of a node that serves.
     pub(super) fn timeout(&self) -> Duration {
         if self.wasted * 4 > self.spent { SHORT_WAIT } else { LONG_WAIT }
+    }
+
+    /// Whether most points of the first start have had no crash.
+    pub(crate) fn is_new_to_first_start(&self) -> bool {
+        let points = || self.known.iter().filter(|(point, _)| point.during == NodePhase::FirstStart);
+        points().filter(|(_, tries)| tries.crashes() > 0).count() * 2 < points().count()
+    }
+
+    /// Records a crash at a point.
+    pub(crate) fn hit(&mut self, point: &CrashPoint, kind: FaultKind) {
+        let is_new = !self.known.iter().any(|(known, tries)| known == point && tries.kills > 0);
+        self.only_kills |= kind == FaultKind::Kill && is_new && self.cycle.is_some();
+        self.known.record(point, Tries::crash(kind));
     }
 
     /// Records that no point of an attempt came, which has cost this much time.
@@ -159,6 +179,23 @@ impl CrashSearch {
             self.misses.record(point, Tries::MISS);
         }
     }
+}
+
+/// Selects some of the points that were tried equally often. Otherwise a short search would try only the
+/// earliest.
+fn break_tie(mut points: Vec<CrashPoint>, moment: Moment, rng: &mut Rng) -> Vec<CrashPoint> {
+    // Data is most at risk right after an older copy was destroyed.
+    let follows_removal = |point: &CrashPoint| {
+        let call = point.after.last().and_then(|operation| operation.split(' ').next());
+        matches!(call, Some("truncate" | "rename" | "unlink"))
+    };
+    if moment == Moment::FirstStart {
+        return points.sample(rng, 2).cloned().collect();
+    }
+    if points.iter().any(follows_removal) && rng.random_ratio(2, 3) {
+        points.retain(follows_removal);
+    }
+    points
 }
 
 fn skip_one(mut nodes: Vec<NodeId>, skipped: Option<NodeId>) -> Vec<NodeId> {
