@@ -8,8 +8,23 @@ use crate::{anomalies, describe};
 /// Words with which runtimes and loggers report the error that ends a program, in lower case.
 const FATAL: [&str; 6] = ["panic", "fatal", "sanitizer: ", "exception in thread", "assertion", "what():"];
 /// Words of other errors. A program may survive those, so they count only in its last lines.
-const ERRORS: [&str; 9] =
-    ["error", "exception", "failed", "cannot", "can't", "could not", "unable", "corrupt", "invalid"];
+const ERRORS: [&str; 15] = [
+    "error",
+    "exception",
+    "failed",
+    "cannot",
+    "can't",
+    "could not",
+    "unable",
+    "corrupt",
+    "invalid",
+    "bad ",
+    "mismatch",
+    "unexpected",
+    "no such",
+    "no space",
+    "denied",
+];
 const LAST_LINES: usize = 3;
 
 /// The reason of an anomaly, with the error from the log if a node has failed: `n1 exited with status 1:
@@ -27,7 +42,7 @@ pub fn headline(anomaly: &Anomaly) -> String {
 /// The line in which a node says why it has failed, if there is one.
 pub fn cause(anomaly: &Anomaly) -> Option<String> {
     match anomaly.name.as_str() {
-        "crash" => last_error(&anomaly.evidence)?.strip_prefix(": ").map(str::to_owned),
+        "crash" => last_error(&anomaly.evidence)?.strip_prefix(": ").map(without_colours),
         "fatal-log" => anomaly.evidence.first().cloned(),
         _ => None,
     }

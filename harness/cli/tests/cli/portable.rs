@@ -14,7 +14,7 @@ const SYSTEM: &str = "
 settings.script = 'start.sh'
 [node]
 command = './{script} {node} {ip} {dir} {first}'
-env = { TOKEN = '{env.STORE_TOKEN}', FILES = 'tls.pem password.txt login.conf' }
+env = { LIB = 'lib', TOKEN = '{env.STORE_TOKEN}', FILES = 'tls.pem password.txt login.conf' }
 files.conf = '../conf.j2'";
 
 fn run(folder: &Path, arguments: &str) -> Ended {
@@ -25,12 +25,12 @@ fn run(folder: &Path, arguments: &str) -> Ended {
 fn project() -> tempfile::TempDir {
     let project = store::folder("", PLAN);
     let tests = project.path().join("tests");
-    fs::create_dir(&tests).unwrap();
+    fs::create_dir_all(tests.join("lib")).unwrap();
     fs::rename(project.path().join("correct.toml"), tests.join("correct.toml")).unwrap();
     for (name, text) in [
         ("kv.toml", &*format!("base = '{}/store.toml' # {SECRET}{SYSTEM}", project.path().display())),
-        ("start.sh", "#!/bin/sh\n. ./flaw.sh\necho \"<img> $TOKEN\"\nexec test-store $flaw \"$@\""),
-        ("flaw.sh", "flaw=then-cannot-start"),
+        ("start.sh", "#!/bin/sh\n. $LIB/flaw.sh\necho \"<img> $TOKEN\"\nexec test-store $flaw \"$@\""),
+        ("lib/flaw.sh", "flaw=then-cannot-start"),
         ("../conf.j2", "name {{ node }} {{ env.STORE_TOKEN }}"),
         ("tls.pem", "-----BEGIN PRIVATE KEY-----\nconfidential"),
         ("password.txt", "confidential"),
@@ -54,7 +54,7 @@ fn a_copied_run_replays_and_shrinks_without_the_original_files() {
     assert!(["&lt;img&gt;", "kill n1", "incarnation 2", "id=\"moment-1\""].map(position).is_sorted());
 
     // The originals take precedence while they exist.
-    fs::write(there.join("tests/flaw.sh"), "echo edited; exit 9").unwrap();
+    fs::write(there.join("tests/lib/flaw.sh"), "echo edited; exit 9").unwrap();
     run(here, "test --replay copy").exits(254).logs("edited").logs("differ from those of the run");
 
     project.close().unwrap();

@@ -16,6 +16,8 @@ use super::{Folder, Program};
 /// Maximum size of one file and of all files, in bytes.
 const MAX_FILE: u64 = 1 << 20;
 const MAX_TOTAL: usize = 4 << 20;
+/// Maximum number of folders that one text adds to the search for scripts.
+const MAX_FOLDERS: usize = 8;
 const SCRIPTS: [&str; 14] =
     ["sh", "bash", "py", "rb", "pl", "js", "mjs", "ts", "lua", "java", "go", "clj", "exs", "sql"];
 /// Parts of the names of files that usually contain secrets.
@@ -58,7 +60,7 @@ impl Program {
         let Folder::Disk(..) = self.folder else { return None };
         let folder = self.folder.path().canonicalize().ok()?;
         let mode = folder.join(&self.system_files[0]).metadata().ok()?.mode();
-        let mut queue = self.named_files(nodes, &folder);
+        let (mut queue, searched) = self.named_files(nodes, &folder);
         let mut sources = Sources { folder, ..Sources::default() };
         let (mut absolute, mut size) = (BTreeMap::new(), 0);
         while let Some((named, usage)) = queue.pop_front() {
@@ -74,7 +76,9 @@ impl Program {
                 match if size < MAX_TOTAL { read(&path, usage, mode) } else { Err("too many files") } {
                     Ok((text, is_executable)) => {
                         if usage != Usage::SystemFile {
-                            let folders = [PathBuf::new(), name.with_file_name("")];
+                            let mut folders = vec![PathBuf::new(), name.with_file_name("")];
+                            folders.extend(named_folders(&text, &sources.folder));
+                            folders.extend_from_slice(&searched);
                             queue.extend(
                                 candidates(&text, &folders).into_iter().map(|path| (path, Usage::Indirect)),
                             );
@@ -99,8 +103,8 @@ impl Program {
         Some(sources)
     }
 
-    /// The paths that the system file may name.
-    fn named_files(&self, nodes: u16, folder: &Path) -> VecDeque<(PathBuf, Usage)> {
+    /// The paths that the system file may name, and the folders that it names.
+    fn named_files(&self, nodes: u16, folder: &Path) -> (VecDeque<(PathBuf, Usage)>, Vec<PathBuf>) {
         let variants = || std::iter::once(self).chain(self.upgrade.as_deref());
         let mut files: VecDeque<_> =
             self.system_files.iter().map(|name| (name.into(), Usage::SystemFile)).collect();
@@ -121,8 +125,18 @@ impl Program {
         let folders: Vec<PathBuf> = path.chain([PathBuf::new()]).collect();
         let named = texts.iter().flat_map(|text| candidates(text, &folders));
         files.extend(named.filter(|path| folder.join(path).is_file()).map(|path| (path, Usage::Direct)));
-        files
+        let text = Vec::from_iter(texts).join("\n");
+        let searched = named_folders(&text, folder);
+        files.extend(candidates(&text, &searched).into_iter().map(|path| (path, Usage::Indirect)));
+        (files, searched)
     }
+}
+
+/// The folders that a text names relative to `root`, as in `cd server` or `PYTHONPATH=lib`.
+fn named_folders(text: &str, root: &Path) -> Vec<PathBuf> {
+    let is_folder =
+        |path: &PathBuf| path.is_relative() && path.file_name().is_some() && root.join(path).is_dir();
+    candidates(text, &[PathBuf::new()]).into_iter().filter(is_folder).take(MAX_FOLDERS).collect()
 }
 
 /// The paths in these folders that the words of a text may stand for, also as names of modules.

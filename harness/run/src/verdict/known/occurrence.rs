@@ -7,6 +7,7 @@ use rashomon_core::{Anomaly, FaultKind, History, Kind, NodeId, Op, Time, Value};
 use rashomon_live::program::KnownEntry;
 use regex_lite::Regex;
 
+use super::signature::crash_summary;
 use super::{NO_RECOVERY, Triage};
 use crate::verdict::InjectedFault;
 
@@ -64,6 +65,7 @@ impl Triage<'_> {
                 let has_line = |(node, started)| self.evidence.has_line(node, pattern, Time(started)..=at);
                 is_in_evidence
                     || pattern.is_match(&anomaly.because)
+                    || pattern.is_match(&crash_summary(anomaly))
                     || node.zip(detail(anomaly, "started")).is_some_and(has_line)
             }
             _ => {

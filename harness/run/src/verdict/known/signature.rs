@@ -37,9 +37,7 @@ impl Signature {
             _ if found.checker == REGISTER && OLD_VALUE.contains(&name) => &OLD_VALUE,
             _ => &[name],
         };
-        // The reason of a crash begins with its node, and says how the process ended.
-        let exit = found.anomaly.because.split_once(' ').filter(|_| name == "crash");
-        let log = message(&found.anomaly).or(exit.map(|(_, how)| regex_lite::escape(how) + "$"));
+        let log = if name == "crash" { Some(crash_pattern(&found.anomaly)) } else { message(&found.anomaly) };
         Signature { anomalies: names.iter().map(ToString::to_string).collect(), fault: None, log }
     }
 
@@ -86,6 +84,44 @@ pub(super) fn suggest(all: &[Occurrence]) -> Vec<Signature> {
         Signature { fault: likeliest.copied().filter(|_| needs_fault), ..signature.clone() }
     };
     all.iter().zip(&signatures).map(with_fault).collect()
+}
+
+/// One line that says how a process ended, with its last error and the place of that error.
+pub(super) fn crash_summary(crash: &Anomaly) -> String {
+    let Some(error) = message(crash).and(cause(crash)) else {
+        return format!("{} without an error message", ending(crash));
+    };
+    let place = place(crash).map(|place| format!(" at {place}")).unwrap_or_default();
+    format!("{}: {error}{place}", exit(crash))
+}
+
+/// A pattern for the [`crash_summary`]. The message alone would also match a process that survives this
+/// error and then ends for another reason.
+fn crash_pattern(crash: &Anomaly) -> String {
+    let Some(message) = message(crash) else { return regex_lite::escape(&crash_summary(crash)) };
+    let is_generic = !message.contains(' ') || message.contains("::unwrap");
+    let place =
+        place(crash).filter(|_| is_generic).map(|place| format!(".* at {}", regex_lite::escape(place)));
+    format!("{}: .*{message}{}", regex_lite::escape(exit(crash)), place.unwrap_or_default())
+}
+
+/// The reason of a crash without its first word, the node.
+fn ending(crash: &Anomaly) -> &str {
+    crash.because.split_once(' ').map_or("", |(_, how)| how)
+}
+
+/// How a process ended, but not when.
+fn exit(crash: &Anomaly) -> &str {
+    let ending = ending(crash);
+    [" while ", " again "].iter().find_map(|when| ending.split_once(when)).map_or(ending, |(how, _)| how)
+}
+
+/// The file of a Rust panic, or the last statement of a Python traceback. Line numbers change too often.
+fn place(crash: &Anomaly) -> Option<&str> {
+    crash.evidence.windows(2).rev().find_map(|pair| match pair[0].split_once(" panicked at ") {
+        Some((_, path)) => path.split(':').next()?.rsplit('/').next(),
+        None => (pair[0].starts_with("    File \"") && pair[1].starts_with("    ")).then(|| pair[1].trim()),
+    })
 }
 
 /// A pattern for the line in which a node says why it has failed. Words with digits differ between runs.

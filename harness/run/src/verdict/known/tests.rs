@@ -173,3 +173,32 @@ fn the_suggested_pattern_has_no_timestamp_or_number() {
         triage(vec![failure("fatal-log", "", &json!({}))], &history(""), &entry("", None, None), &log);
     assert_eq!(verdict.findings[0].signature, r#"fatal-log with "FATAL block.*is torn \(crc\)""#);
 }
+
+#[test]
+fn the_suggested_entry_of_a_crash_matches_no_other_crash() {
+    let judge = |log: &str, entry: &KnownEntry| {
+        let mut row = failure("crash", "n1 exited with status 1", &json!({}));
+        row.anomalies[0].evidence = log.lines().map(|line| format!("  {line}")).collect();
+        triage(vec![row], &history(""), entry, &Log(&[]))
+    };
+    let python = |code| format!("  File \"a.py\", line 3\n    assert {code}\nAssertionError");
+    let rust = |file| format!("thread 'main' panicked at src/{file}:1:2:\ncalled `Option::unwrap()`");
+    for (log, other) in [
+        ("error: no plugin", "error: no plugin\npanic: torn index"),
+        ("serving", "serving\npanic: torn index"),
+        ("# Bad file format", "serving"),
+        ("\x1b[31mFATAL\x1b[0m page 7", "error: page 7"),
+        (&python("a < 0"), &python("b")),
+        (&rust("wal.rs"), &rust("index.rs")),
+    ] {
+        let printed = judge(log, &entry("", None, None)).findings[0].entry.clone().unwrap();
+        let pattern: Value =
+            printed.lines().find_map(|line| line.strip_prefix("log = ")).unwrap().parse().unwrap();
+        let entry = entry("crash", None, pattern.as_str());
+        assert_eq!(
+            [log, other].map(|log| judge(log, &entry).status),
+            [Status::Known, Status::Invalid],
+            "{printed}"
+        );
+    }
+}
