@@ -76,8 +76,9 @@ fn last_error(evidence: &[String]) -> Option<String> {
     let find = |words: &[&str], last: usize| {
         lines.iter().rev().take(last).find(|line| words.iter().any(|word| line.to_lowercase().contains(word)))
     };
-    let error =
-        find(&FATAL, LAST_LINES).or_else(|| find(&ERRORS, LAST_LINES)).or_else(|| find(&FATAL, lines.len()));
+    // A Java server logs the exception, and then a general error about its exit.
+    let exception = lines.iter().rev().take(LAST_LINES).find(|line| line.contains("Exception: "));
+    let error = exception.or_else(|| find(&FATAL, LAST_LINES)).or_else(|| find(&ERRORS, LAST_LINES)).or_else(|| find(&FATAL, lines.len()));
     match error {
         Some(error) => Some(format!(": {}", error.trim())),
         None => lines.last().map(|line| format!("; its last output was: {line}")),
@@ -98,6 +99,7 @@ mod tests {
                 ": panic: bad log",
             ),
             ("Exception in thread \"main\" Bad\n\tat A.b", ": Exception in thread \"main\" Bad"),
+            ("Caused by: IOException: bad epoch\n\tat A.b\nINFO done\nERROR Exiting JVM", ": Caused by: IOException: bad epoch"),
             ("PANIC: no checkpoint\nLOG: startup failed\n[rashomon] error", ": PANIC: no checkpoint"),
             ("error: retrying\na\nb\nserving", "; its last output was: serving"),
             ("[rashomon] n1 starts: kv --fatal", ""),
