@@ -112,12 +112,20 @@ fn fold(path: &str) -> String {
             folded.push(b'#');
         } else if word.len() >= 9 && word.starts_with(b"tmp") {
             folded.extend(b"tmp#");
+        } else if looks_random(word) {
+            folded.push(b'#');
         } else {
             folded.extend(word.iter().map(|byte| if byte.is_ascii_digit() { b'#' } else { *byte }));
         }
     }
     folded.dedup_by(|a, b| *a == b'#' && *b == b'#');
     String::from_utf8_lossy(&folded).into_owned()
+}
+
+/// Whether a word of mixed case has more capitals and digits than a name in camel case would have.
+fn looks_random(word: &[u8]) -> bool {
+    let lower = word.iter().filter(|byte| byte.is_ascii_lowercase()).count();
+    word.len() >= 8 && word.iter().any(u8::is_ascii_uppercase) && (1..=word.len() * 5 / 8).contains(&lower)
 }
 
 #[cfg(test)]
@@ -130,6 +138,7 @@ mod tests {
             ("wal/0000000000000001-00000000000003af.wal", "wal/#-#.wal"),
             ("db1/feed.31.log", "db#/feed.#.log"),
             (".tmpXk3aBq", ".tmp#"),
+            ("S-R3F-powaAWPr/acceptedEpoch/MANIFEST", "S-R#F-#/acceptedEpoch/MANIFEST"),
             ("größe", "größe"),
         ] {
             assert_eq!([fold(path), fold(folded)], [folded; 2]);

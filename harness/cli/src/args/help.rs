@@ -25,6 +25,7 @@ const HEADINGS: [(&str, &[&str]); 4] = [
             "times",
             "keep-going",
             "full-length",
+            "no-known",
             "no-shrink",
             "until-sure",
             "failed",

@@ -82,7 +82,7 @@ mod tests {
         let command = PlanArguments::definition().no_binary_name(true);
         for name in command.get_arguments().filter_map(Arg::get_long) {
             let flag = format!("--{name}");
-            let parsed = [None, Some("1s500ms"), Some("3"), Some("tun")].into_iter().find_map(|value| {
+            let parsed = [None, Some("1s500ms"), Some("3"), Some("tun"), Some("ext4")].into_iter().find_map(|value| {
                 let words: Vec<&str> = [flag.as_str()].into_iter().chain(value).collect();
                 Some((command.clone().try_get_matches_from(&words).ok()?, words))
             });
