@@ -83,6 +83,24 @@ fn a_failure_after_the_first_start_is_a_violation_only_if_the_crash_caused_it() 
 }
 
 #[test]
+fn a_secret_in_a_file_name_is_in_no_crash_point_and_no_copy() {
+    // Cargo sets this variable for tests.
+    let secret = "{env.CARGO_PKG_DESCRIPTION}";
+    let overrides = format!(
+        "node.env.NAME = '{secret}'\nnode.command = '''sh -c 'cd {{dir}}; [ -L link ] && exit 1; mkdir \"$NAME\"; \
+         ln -s \"$NAME\" link; mkdir last; exec test-store correct {{node}} {{ip}} {{dir}} {{first}}' '''"
+    );
+    let point = json!({"operation": "mkdir last", "after": [format!("mkdir {secret}"), "symlink link"], "during": "first-start"});
+    let folder = folder(&overrides, &json!({"script": [{"point": point, "do": {"fault": "kill"}}]}));
+    let Some(outcome) = test(&folder, "--nodes 1") else { return };
+    outcome.ended.exits(1);
+    assert_eq!(points(&folder), [point]);
+    let crashes = folder.path().join("runs/latest/nodes/n1/crashes").read_dir().unwrap();
+    let link = crashes.map(|crash| crash.unwrap().path().join("data/link")).find(|link| link.is_dir());
+    assert_eq!(link.unwrap().read_link().unwrap().to_str(), Some(secret));
+}
+
+#[test]
 fn a_point_that_never_comes_proves_nothing() {
     let folder = folder("", &json!({"script": [kill_at("rename old", "first-start")]}));
     let Some(Outcome { ended, verdicts }) = test(&folder, "") else { return };

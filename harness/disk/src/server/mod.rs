@@ -28,6 +28,7 @@ struct Shared {
     state: Mutex<State>,
     /// Signals each change of [`State::gate`].
     gate_changed: Condvar,
+    redact: fn(&str) -> String,
 }
 
 struct State {
@@ -52,7 +53,9 @@ enum Gate {
 }
 
 /// Serves a disk until the harness ends. The data is kept in an unnamed file in `folder`.
-pub fn serve(folder: &Path) -> io::Result<()> {
+///
+/// `redact` removes secrets from the paths of crash points. That is impossible once their digits are folded.
+pub fn serve(folder: &Path, redact: fn(&str) -> String) -> io::Result<()> {
     // A killed harness keeps its sockets open while one of its threads waits for this disk.
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let mut lines = io::stdin().lock().lines().map_while(Result::ok);
@@ -72,7 +75,7 @@ pub fn serve(folder: &Path) -> io::Result<()> {
         failure: None,
         harness: io::stdin().as_fd().try_clone_to_owned()?.into(),
     };
-    let shared = Arc::new(Shared { state: Mutex::new(state), gate_changed: Condvar::new() });
+    let shared = Arc::new(Shared { state: Mutex::new(state), gate_changed: Condvar::new(), redact });
     for line in lines {
         let mut state = shared.lock();
         let reply =

@@ -65,7 +65,7 @@ impl Session {
             Subject::Name(name) => state.model.path_of(name),
             Subject::Inode(id) | Subject::Mapping(id) => state.model.path(id),
         };
-        if let Some(class) = state.points.observe(call, &path) {
+        if let Some(class) = state.points.observe(call, &(self.shared.redact)(&path)) {
             send(&state.harness, &Message::Held(class))?;
             state.gate = Gate::Holding;
             // A mount has one thread, so all other requests wait as well.

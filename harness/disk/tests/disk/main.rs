@@ -23,7 +23,7 @@ macro_rules! tests {
 
 fn main() -> io::Result<ExitCode> {
     match &std::env::args().collect::<Vec<_>>()[..] {
-        [_, role, folder] if role == "serve" => rashomon_disk::serve(folder.as_ref())?,
+        [_, role, folder] if role == "serve" => rashomon_disk::serve(folder.as_ref(), str::to_owned)?,
         [_, role, folder] if role == "harness" => crashes::run_harness(folder.as_ref()),
         _ => return Ok(run_tests()),
     }

@@ -53,6 +53,10 @@ pub(crate) struct Ext4 {
     path: PathBuf,
     /// The file that fills the disk while it is full.
     filler: Option<File>,
+    /// The value of [`Ext4::refusals`] when the disk was filled.
+    earlier_refusals: u64,
+    /// Whether the program ran out of space before the last power failure.
+    lacked_space: bool,
     /// The contents before a shutdown, and whether the disk was full.
     before: Option<(Contents, bool)>,
 }
@@ -94,7 +98,15 @@ impl Ext4 {
             let reason = String::from_utf8_lossy(&output.stderr);
             return Err(io::Error::other(format!("mkfs.ext4: {}", reason.trim_end())));
         }
-        Ok(Ext4 { folder: folder.to_owned(), _device: device, path, filler: None, before: None })
+        Ok(Ext4 {
+            folder: folder.to_owned(),
+            _device: device,
+            path,
+            filler: None,
+            earlier_refusals: 0,
+            lacked_space: false,
+            before: None,
+        })
     }
 
     /// Stops all writes to the image, unless they are stopped already.
@@ -104,6 +116,7 @@ impl Ext4 {
         }
         let (root, flags) =
             (File::open(&self.folder)?, if seed.rng().random() { WITH_JOURNAL } else { WITHOUT_JOURNAL });
+        self.lacked_space = self.has_lacked_space()?;
         let mut open = Vec::new();
         self.before = Some((contents(&self.folder, &mut open)?, self.filler.take().is_some()));
         // SAFETY: the kernel reads a number from the given address during the call.
@@ -114,8 +127,7 @@ impl Ext4 {
         let until = Instant::now() + TIMEOUT;
         // The processes may have had their own mounts. Until the kernel removes those mounts, mounting again
         // would reuse the old file system.
-        let name = self.path.file_name().expect("the path of a device has a name");
-        while Path::new("/sys/fs/ext4").join(name).exists() {
+        while self.statistics().exists() {
             if Instant::now() > until {
                 return Err(io::Error::new(io::ErrorKind::ResourceBusy, "the disk is still in use"));
             }
@@ -129,19 +141,40 @@ impl Ext4 {
     /// Completes a power failure after the new mount. Returns how many bytes of files were lost.
     pub(super) fn recover(&mut self) -> io::Result<u64> {
         let (before, was_full) = self.before.take().unwrap_or_default();
-        self.set_full(was_full)?;
+        if was_full {
+            self.fill()?;
+        }
         Ok(lost(&before, &contents(&self.folder, &mut Vec::new())?))
     }
 
-    /// Returns whether the program has used up the block that [`fill`](Self::fill) left.
+    /// Returns whether the program has run out of space since the last call.
     pub(super) fn set_full(&mut self, is_full: bool) -> io::Result<bool> {
-        let is_used_up = self.filler.is_some() && self.free()? < BLOCK;
+        let has_lacked_space = self.has_lacked_space()?;
+        self.lacked_space = false;
         if is_full {
             self.fill()?;
         } else {
             self.empty();
         }
-        Ok(is_used_up)
+        Ok(has_lacked_space)
+    }
+
+    /// Whether the program has used the last block, or has asked for more than that block.
+    fn has_lacked_space(&self) -> io::Result<bool> {
+        Ok(self.lacked_space
+            || self.filler.is_some() && (self.free()? < BLOCK || self.refusals() > self.earlier_refusals))
+    }
+
+    /// The number of allocations on this mount that failed although a block was free. Always 0 before Linux
+    /// 5.12.
+    fn refusals(&self) -> u64 {
+        let text = fs::read_to_string(self.statistics().join("sra_exceeded_retry_limit"));
+        text.ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0)
+    }
+
+    /// The kernel's folder for this file system, which exists while it is mounted.
+    fn statistics(&self) -> PathBuf {
+        Path::new("/sys/fs/ext4").join(self.path.file_name().expect("the path of a device has a name"))
     }
 
     /// Fills the disk up to the last block.
@@ -166,6 +199,7 @@ impl Ext4 {
             filler.set_len(length)?;
         }
         self.filler = Some(filler);
+        self.earlier_refusals = self.refusals();
         Ok(())
     }
 
@@ -351,9 +385,23 @@ mod tests {
             append().unwrap();
             assert_eq!(append().unwrap_err().kind(), io::ErrorKind::StorageFull);
             disk.power_off(Seed(0)).unwrap();
-            while append().is_ok() {}
-            assert!(disk.set_full(false).unwrap(), "it is still full after a power failure");
+            assert!((0..3).any(|_| append().is_err()), "it is still full after a power failure");
+            disk.power_off(Seed(0)).unwrap();
+            assert!(disk.set_full(false).unwrap(), "a power failure does not undo the effect");
             append().unwrap();
+        });
+    }
+
+    #[test]
+    fn a_refused_write_of_several_blocks_is_an_effect() {
+        with_disk(|mut disk, folder| {
+            let mut file = File::create(folder.join("table")).unwrap();
+            disk.set_full(true).unwrap();
+            let error = file.write_all(&[1; 2 * BLOCK as usize]).unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+            assert!(disk.set_full(false).unwrap());
+            disk.set_full(true).unwrap();
+            assert!(!disk.set_full(false).unwrap(), "it counts only once");
         });
     }
 }

@@ -24,6 +24,7 @@ use rustix::mount::{
     open_tree, unmount,
 };
 
+use super::secrets;
 use crate::machine::Machine;
 use crate::node::{NodeError, doing};
 pub(crate) use crate::tun::namespace::own_mounts;
@@ -33,12 +34,18 @@ pub use kind::{DiskKind, check_fuse};
 /// The system name that selects the server of a disk: `PROGRAM node program-disk --config FOLDER`.
 pub const DISK_SERVER: &str = "program-disk";
 
+/// The variable that gives the server the placeholders of all secrets.
+const PLACEHOLDERS: &str = "RASHOMON_PLACEHOLDERS";
+
 /// How long the last descriptor of an ended process may keep the disk busy.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The entry point of the process that serves a disk.
 pub fn serve_disk(folder: &Path) -> Result<(), NodeError> {
-    rashomon_disk::serve(folder).map_err(doing("serving a disk"))
+    secrets::reveal(&std::env::var(PLACEHOLDERS).unwrap_or_default())
+        .map_err(io::Error::other)
+        .and_then(|_| rashomon_disk::serve(folder, secrets::redact))
+        .map_err(doing("serving a disk"))
 }
 
 /// A disk. Its methods must run in the thread of the node's machine.
@@ -66,7 +73,10 @@ impl FileSystem {
     ) -> io::Result<FileSystem> {
         let Some(rules) = kind.rules() else { return Ext4::create(folder).map(FileSystem::Ext4) };
         let mut command = Command::new(executable);
-        command.args(["node", DISK_SERVER, "--config"]).arg(folder);
+        command
+            .args(["node", DISK_SERVER, "--config"])
+            .arg(folder)
+            .env(PLACEHOLDERS, secrets::placeholders());
         Server::start(command, rules, on_hold).map(FileSystem::Fuse)
     }
 }

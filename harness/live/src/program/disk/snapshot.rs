@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::OFlags;
 
 use crate::program::damage::{open_below, open_folder};
+use crate::program::secrets;
 
 const CHUNK: usize = 128 * 1024;
 
@@ -18,14 +19,14 @@ pub(super) fn copy(from: &Path, to: &Path, max_bytes: u64) -> io::Result<bool> {
         return Ok(false);
     }
     for (path, file) in entries {
-        let target = to.join(&path);
+        let target = to.join(redacted(&path));
         // The owner of the run must be able to read and delete the copy, which must not be setuid.
         let permissions = |owner: u32| Permissions::from_mode(file.mode() & 0o777 | owner);
         if file.is_dir() {
             fs::create_dir_all(&target)?;
             fs::set_permissions(target, permissions(0o700))?;
         } else if file.is_symlink() {
-            symlink(fs::read_link(from.join(path))?, target)?;
+            symlink(redacted(&fs::read_link(from.join(path))?), target)?;
         } else if file.is_file() {
             let target = File::create_new(target)?;
             target.set_permissions(permissions(0o600))?;
@@ -33,6 +34,10 @@ pub(super) fn copy(from: &Path, to: &Path, max_bytes: u64) -> io::Result<bool> {
         }
     }
     Ok(true)
+}
+
+fn redacted(path: &Path) -> PathBuf {
+    path.to_str().map_or_else(|| path.to_owned(), |text| secrets::redact(text).into())
 }
 
 /// A folder and everything below it, parents first.
