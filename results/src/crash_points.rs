@@ -44,14 +44,15 @@ impl Tries {
 pub struct CrashCoverage(BTreeMap<CrashPoint, Tries>);
 
 impl CrashCoverage {
-    /// Adds attempts at a point. Without any, the point was only seen.
+    /// Adds attempts at the class of a point. Without any, the point was only seen.
     pub fn record(&mut self, point: &CrashPoint, more: Tries) {
-        if let Some(tries) = self.0.get_mut(point) {
+        let class = point.skipping(0);
+        if let Some(tries) = self.0.get_mut(&class) {
             tries.kills = tries.kills.saturating_add(more.kills);
             tries.power_offs = tries.power_offs.saturating_add(more.power_offs);
             tries.misses = tries.misses.saturating_add(more.misses);
         } else if self.0.len() < MAX_POINTS {
-            self.0.insert(point.clone(), more);
+            self.0.insert(class, more);
         }
     }
 

@@ -7,13 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Case, Coverage, RunVerdict, Status, describe};
 
-/// A kind of fault that was requested but never took effect.
+/// A kind of fault that was requested but never took effect, or could not affect all data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UntestedFault {
     /// The kind.
     pub kind: FaultKind,
     /// Whether the machine, the user and the fabric allowed the fault.
     pub possible: bool,
+    /// Whether the fault was injected, but could not affect all data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
     /// Why the fault was not tested, and how to enable it.
     pub reason: String,
 }
@@ -49,25 +52,29 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
             (_, true) => "there was nothing to affect; try another --workload or a higher --rate",
             (_, false) => "try a longer --time-limit or a higher --rate",
         };
-        UntestedFault { kind: fault.kind, possible: true, reason: reason.to_owned() }
+        UntestedFault { kind: fault.kind, possible: true, partial: false, reason: reason.to_owned() }
     });
     one_per_kind(known.iter().cloned().chain(missing).collect())
 }
 
-/// The faults that were requested for a system but took effect in none of its cases.
+/// The faults that were requested for a system but took effect in none of its cases, or only partly in one.
 pub(crate) fn of_cases(cases: &[Case]) -> Vec<UntestedFault> {
     let effective: BTreeSet<_> = cases
         .iter()
         .flat_map(|case| case.faults.effective.iter().map(|kind| (&case.info.system, *kind)))
         .collect();
     let untested = cases.iter().flat_map(|case| {
-        case.faults.untested.iter().filter(|fault| !effective.contains(&(&case.info.system, fault.kind)))
+        case.faults
+            .untested
+            .iter()
+            .filter(|fault| fault.partial || !effective.contains(&(&case.info.system, fault.kind)))
     });
     one_per_kind(untested.cloned().collect())
 }
 
 fn one_per_kind(mut faults: Vec<UntestedFault>) -> Vec<UntestedFault> {
     faults.sort_unstable();
+    faults.sort_by_key(|fault| (fault.kind, !fault.partial));
     faults.dedup_by_key(|fault| fault.kind);
     faults
 }
@@ -76,10 +83,14 @@ fn one_per_kind(mut faults: Vec<UntestedFault>) -> Vec<UntestedFault> {
 pub fn listed(faults: &[UntestedFault]) -> Vec<(&'static str, String)> {
     let mut groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for fault in faults {
-        groups.entry((fault.possible, &fault.reason)).or_default().push(fault.kind.name());
+        groups.entry((fault.possible, fault.partial, &fault.reason)).or_default().push(fault.kind.name());
     }
-    let lines = groups.into_iter().map(|((possible, reason), kinds)| {
-        let label = if possible { "no effect: " } else { "not possible: " };
+    let lines = groups.into_iter().map(|((possible, partial, reason), kinds)| {
+        let label = match (possible, partial) {
+            (false, _) => "not possible: ",
+            (true, false) => "no effect: ",
+            (true, true) => "not fully tested: ",
+        };
         (label, describe::clean(&format!("{} ({reason})", kinds.join(", ")), 1000))
     });
     lines.collect()
@@ -104,11 +115,21 @@ mod tests {
         verdict.untested_faults.push(UntestedFault {
             kind: Partition,
             possible: false,
+            partial: false,
             reason: "use tun".into(),
         });
         verdict.info.system = Some(system.to_owned());
         let suite = Suite::new("test", RunInfo::default(), 1, vec![Case::new("", &verdict)], vec![]);
         serde_json::from_str(&serde_json::to_string(&suite).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_partial_fault_is_listed_although_it_took_effect() {
+        let mut cases = suite("a", 1).cases;
+        let partial = UntestedFault { kind: Kill, possible: true, partial: true, reason: "why".into() };
+        cases[0].faults.untested.push(partial.clone());
+        cases.extend(suite("a", 0).cases);
+        assert!(of_cases(&cases).contains(&partial));
     }
 
     #[test]

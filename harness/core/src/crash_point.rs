@@ -34,9 +34,18 @@ pub struct CrashPoint {
     /// The phase of the node.
     #[serde(default, skip_serializing_if = "crate::fault::is_default")]
     pub during: NodePhase,
+    /// How many operations of the class pass before the crash.
+    #[serde(default, skip_serializing_if = "crate::fault::is_default")]
+    pub skip: u32,
 }
 
 impl CrashPoint {
+    /// The same class with another skip.
+    #[must_use]
+    pub fn skipping(&self, skip: u32) -> CrashPoint {
+        CrashPoint { skip, ..self.clone() }
+    }
+
     /// Whether an operation of the class `seen` is at this point, which may name fewer earlier operations.
     pub fn matches(&self, seen: &CrashPoint) -> bool {
         self.during == seen.during && self.operation == seen.operation && seen.after.ends_with(&self.after)
@@ -46,6 +55,9 @@ impl CrashPoint {
 impl fmt::Display for CrashPoint {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "`{}`", self.operation)?;
+        if self.skip > 0 {
+            write!(formatter, " number {}", u64::from(self.skip) + 1)?;
+        }
         if !self.after.is_empty() {
             write!(formatter, " (after `{}`)", self.after.join("`, `"))?;
         }
@@ -67,8 +79,9 @@ pub struct Breakpoint {
 }
 
 impl Breakpoint {
-    /// Whether it stops this node at an operation of the class `seen`.
-    pub fn matches(&self, node: NodeId, seen: &CrashPoint) -> bool {
-        self.nodes.contains(&node) && self.points.iter().any(|point| point.matches(seen))
+    /// The point that stops this node at an operation of the class `seen`.
+    pub fn matching(&self, node: NodeId, seen: &CrashPoint) -> Option<&CrashPoint> {
+        let points = self.points.iter().filter(|point| self.nodes.contains(&node) && point.matches(seen));
+        points.min_by_key(|point| point.skip)
     }
 }

@@ -232,7 +232,9 @@ pub trait World {
     }
 
     /// The crash points that any node has passed so far.
-    fn crash_points(&mut self) -> Result<Vec<CrashPoint>, WorldError> {
+    ///
+    /// A point is listed once per node, with the number of its operations.
+    fn crash_points(&mut self) -> Result<Vec<(CrashPoint, u64)>, WorldError> {
         Ok(Vec::new())
     }
 

@@ -123,10 +123,10 @@ impl Control {
         self.ask(&Request::Classes)
     }
 
-    /// Lets `skip` matching operations pass, and holds the next one before it takes effect. All later
-    /// requests wait behind it.
-    pub fn arm(&self, patterns: Vec<Pattern>, skip: u64) -> io::Result<()> {
-        self.ask(&Request::Arm(patterns, skip))
+    /// Holds the first operation that a pattern matches and does not skip, before it takes effect. All
+    /// later requests wait behind it.
+    pub fn arm(&self, patterns: Vec<Pattern>) -> io::Result<()> {
+        self.ask(&Request::Arm(patterns))
     }
 
     /// Undoes [`Control::arm`], and lets a held request continue.

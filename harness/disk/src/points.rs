@@ -41,6 +41,8 @@ pub struct Pattern {
     pub operation: String,
     /// A suffix of [`Class::after`].
     pub after: Vec<String>,
+    /// How many matching operations pass before one is held.
+    pub skip: u32,
 }
 
 impl Pattern {
@@ -61,7 +63,6 @@ pub(crate) struct Points {
     pub(crate) counts: BTreeMap<Class, u64>,
     previous: Vec<String>,
     armed: Vec<Pattern>,
-    skip: u64,
 }
 
 impl Points {
@@ -70,13 +71,13 @@ impl Points {
         self.previous.clear();
     }
 
-    pub(crate) fn arm(&mut self, mut patterns: Vec<Pattern>, skip: u64) {
+    pub(crate) fn arm(&mut self, mut patterns: Vec<Pattern>) {
         for Pattern { operation, after, .. } in &mut patterns {
             for operation in after.iter_mut().chain([operation]) {
                 *operation = fold(operation);
             }
         }
-        (self.armed, self.skip) = (patterns, skip);
+        self.armed = patterns;
     }
 
     /// Counts an operation. Returns its class if the operation must be held.
@@ -93,13 +94,14 @@ impl Points {
         } else if self.counts.len() < MAX_CLASSES {
             self.counts.insert(class.clone(), 1);
         }
-        self.armed.iter().find(|pattern| pattern.matches(&class))?;
-        if self.skip > 0 {
-            self.skip -= 1;
-            return None;
+        for pattern in self.armed.iter_mut().filter(|pattern| pattern.matches(&class)) {
+            if pattern.skip == 0 {
+                self.armed.clear();
+                return Some(class);
+            }
+            pattern.skip -= 1;
         }
-        self.armed.clear();
-        Some(class)
+        None
     }
 }
 
@@ -146,10 +148,23 @@ mod tests {
     }
 
     #[test]
+    fn a_skip_delays_no_other_pattern() {
+        let mut points = Points { phase: Some(Phase::Serving), ..Points::default() };
+        let pattern = |operation: &str, skip| Pattern {
+            phase: None,
+            operation: operation.to_owned(),
+            after: vec![],
+            skip,
+        };
+        points.arm(vec![pattern("write log", 5), pattern("rename log", 0)]);
+        assert_eq!(["write", "rename"].map(|call| points.observe(call, "log").is_some()), [false, true]);
+    }
+
+    #[test]
     fn an_armed_pattern_matches_once_after_the_skipped_matches() {
         let mut points = Points { next_phase: Some(Phase::Recovery), ..Points::default() };
         let after = vec!["write log.#".to_owned()];
-        points.arm(vec![Pattern { phase: None, operation: "fsync log.7".to_owned(), after }], 1);
+        points.arm(vec![Pattern { phase: None, operation: "fsync log.7".to_owned(), after, skip: 1 }]);
         let calls = ["fsync", "write", "fsync", "fsync", "write", "fsync", "write", "fsync"];
         assert!(calls.iter().all(|call| points.observe(call, "log.1").is_none()), "no program runs");
         points.start();

@@ -30,7 +30,7 @@ pub(crate) enum Request {
     MarkDown,
     MarkFailedSync,
     Classes,
-    Arm(Vec<Pattern>, u64),
+    Arm(Vec<Pattern>),
     Disarm,
     Interrupt,
     Crash(Option<u64>),

@@ -42,6 +42,11 @@ pub trait RunWorld: World {
         Ok(())
     }
 
+    /// A sign that this node keeps data where no power failure can lose it.
+    fn data_outside_disk(&mut self, _node: NodeId) -> Option<String> {
+        None
+    }
+
     /// Stops the nodes.
     fn finish(&mut self) -> Result<Finished, WorldError>;
 }
@@ -79,6 +84,11 @@ impl RunWorld for SimWorld {
 impl RunWorld for LiveWorld {
     fn check(&self) -> Result<(), WorldError> {
         self.check_disks()
+    }
+
+    fn data_outside_disk(&mut self, node: NodeId) -> Option<String> {
+        LiveWorld::data_outside_disk(self, node)
+            .unwrap_or_else(|error| Some(format!("the files of {node} could not be listed: {error}")))
     }
 
     fn logs(&self) -> BTreeMap<NodeId, LogFindings> {

@@ -113,3 +113,41 @@ fn a_reference_system_has_no_crash_points() {
     let folder = folder("", &json!({"script": [kill_at("write log", "serving")]}));
     run(&folder, "sim raft --plan plan.json").exits(254).logs("only the disk of a program has them");
 }
+
+#[test]
+fn a_skip_crashes_between_equal_operations_and_a_replay_keeps_it() {
+    let overrides = "node.command = \"sh -c 'cd {dir}; grep -qs 3 db && ! grep -q 4 db && exit 1; \
+        for n in 1 2 3 4; do echo $n; done >db; exec test-store correct {node} {ip} {dir} {first}'\"";
+    for (skip, code) in [(2, 0), (3, 1)] {
+        let mut step = kill_at("write db", "first-start");
+        step["point"]["skip"] = json!(skip);
+        let folder = folder(overrides, &json!({"script": [step]}));
+        let Some(outcome) = test(&folder, "") else { return };
+        outcome.ended.exits(code);
+        run(&folder, "test --replay runs/latest").exits(code);
+    }
+}
+
+#[test]
+fn the_verdict_names_data_that_no_power_failure_can_lose() {
+    for (prepare, data, sign) in [
+        ("ln -sfn $PWD {dir}/db", "{dir}/db", Some("the link `db` of n1 leads outside")),
+        ("true", ".", Some("n1 wrote to no file in {dir}")),
+        ("ln -sfn {dir} {dir}/db; ln -sf /dev/null {dir}/out", "{dir}/db", None),
+    ] {
+        let overrides = format!(
+            "node.command = \"sh -c 'mkdir -p {{dir}}/a; {prepare}; \
+             exec test-store correct {{node}} {{ip}} {data} {{first}}'\""
+        );
+        let step = json!({"at": "300ms", "do": {"fault": "power-off"}, "for": "50ms"});
+        let nemesis = json!({"script": [kill_at("mkdir a", "first-start"), step]});
+        let folder = folder(&overrides, &nemesis);
+        let Some(Outcome { ended, verdicts }) = test(&folder, "") else { return };
+        let screen = ended.exits(0).screen();
+        assert_eq!(screen.contains("not fully tested: power-off"), sign.is_some(), "{screen}");
+        assert!(
+            sign.is_none_or(|sign| verdicts[0]["untested_faults"].to_string().contains(sign)),
+            "{screen}"
+        );
+    }
+}

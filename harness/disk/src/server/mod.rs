@@ -105,9 +105,9 @@ impl Shared {
             }
             Request::MarkFailedSync => state.model.has_failed_sync = true,
             Request::Classes => return Ok(json!(state.points.counts.iter().collect::<Vec<_>>())),
-            Request::Arm(patterns, skip) => state.points.arm(patterns, skip),
+            Request::Arm(patterns) => state.points.arm(patterns),
             Request::Disarm => {
-                state.points.arm(Vec::new(), 0);
+                state.points.arm(Vec::new());
                 state.move_gate(Gate::Holding, Gate::Open);
             }
             Request::Interrupt => state.move_gate(Gate::Holding, Gate::Closed),

@@ -75,7 +75,7 @@ fn arm(disk: &Disk, operation: &str) {
     disk.control.expect_start(Phase::Recovery).unwrap();
     rashomon_disk::announce_start(&disk.root).unwrap();
     disk.control
-        .arm(vec![Pattern { phase: None, operation: operation.to_owned(), after: Vec::new() }], 0)
+        .arm(vec![Pattern { phase: None, operation: operation.to_owned(), after: Vec::new(), skip: 0 }])
         .unwrap();
 }
 

@@ -19,17 +19,17 @@ impl LiveWorld {
             let own = breakpoints.iter().filter(|breakpoint| breakpoint.nodes.contains(node));
             let patterns: Vec<Pattern> = own.flat_map(|breakpoint| &breakpoint.points).map(pattern).collect();
             if let Some(control) = state.storage.control().filter(|_| !patterns.is_empty()) {
-                control.arm(patterns, 0).map_err(doing(format!("setting the crash points of {node}")))?;
+                control.arm(patterns).map_err(doing(format!("setting the crash points of {node}")))?;
             }
         }
         Ok(())
     }
 
-    pub(super) fn seen_points(&self) -> Result<Vec<CrashPoint>, WorldError> {
+    pub(super) fn seen_points(&self) -> Result<Vec<(CrashPoint, u64)>, WorldError> {
         let mut points = Vec::new();
         for control in self.states.values().filter_map(|state| state.storage.control()) {
             let classes = control.classes().map_err(doing("reading the crash points"))?;
-            points.extend(classes.into_iter().map(|(class, _)| point(class)));
+            points.extend(classes.into_iter().map(|(class, count)| (point(class), count)));
         }
         Ok(points)
     }
@@ -78,7 +78,12 @@ fn pattern(point: &CrashPoint) -> Pattern {
         NodePhase::Recovery => Phase::Recovery,
         NodePhase::Serving => Phase::Serving,
     };
-    Pattern { phase: Some(phase), operation: point.operation.clone(), after: point.after.clone() }
+    Pattern {
+        phase: Some(phase),
+        operation: point.operation.clone(),
+        after: point.after.clone(),
+        skip: point.skip,
+    }
 }
 
 fn point(Class { phase, operation, after }: Class) -> CrashPoint {
@@ -87,5 +92,5 @@ fn point(Class { phase, operation, after }: Class) -> CrashPoint {
         Phase::Recovery => NodePhase::Recovery,
         Phase::Serving => NodePhase::Serving,
     };
-    CrashPoint { operation, after, during }
+    CrashPoint { operation, after, during, skip: 0 }
 }

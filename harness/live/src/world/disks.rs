@@ -10,6 +10,7 @@ use super::{LiveWorld, doing};
 use crate::logging::OrLog;
 use crate::notice::Notice;
 use crate::program::disk::{Disk, DiskKind, FileSystem, own_mounts};
+use crate::program::secrets;
 
 impl LiveWorld {
     /// Gives each node a disk of its own, which the clients see as well.
@@ -71,6 +72,27 @@ impl LiveWorld {
         };
         let crash = crash.map_err(doing(format!("crashing the disk of {node}")))?;
         Ok(crash.inspect(|crash| self.record_crash(node, power_fails, crash).or_log("recording a crash")))
+    }
+
+    /// A sign that this node keeps data where no power failure can lose it. Removes its crash points.
+    pub fn data_outside_disk(&mut self, node: NodeId) -> std::io::Result<Option<String>> {
+        let Some(state) = self.states.get_mut(&node).filter(|state| state.storage.has_disk()) else {
+            return Ok(None);
+        };
+        let classes = state
+            .storage
+            .control()
+            .map(|control| control.disarm().and_then(|()| control.classes()))
+            .transpose()?;
+        let survey = state.with_disk(|disk| disk.survey())?;
+        if let Some(link) = survey.outward_link {
+            let link = secrets::redact(&link.to_string_lossy());
+            return Ok(Some(format!("the link `{link}` of {node} leads outside")));
+        }
+        let has_written = classes.map_or(survey.has_data, |classes| {
+            classes.iter().any(|(class, _)| class.operation.starts_with("write "))
+        });
+        Ok((!has_written).then(|| format!("{node} wrote to no file in {{dir}}")))
     }
 
     /// Returns an error if a disk has failed a request that a real disk would have served. Then the run says

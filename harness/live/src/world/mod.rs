@@ -442,7 +442,7 @@ impl World for LiveWorld {
         self.arm_disks(breakpoints)
     }
 
-    fn crash_points(&mut self) -> Result<Vec<CrashPoint>, WorldError> {
+    fn crash_points(&mut self) -> Result<Vec<(CrashPoint, u64)>, WorldError> {
         self.seen_points()
     }
 

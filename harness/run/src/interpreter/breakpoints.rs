@@ -41,10 +41,13 @@ impl Interpreter<'_> {
         if state.reached.is_some() {
             return Ok(());
         }
-        if !state.set.iter().any(|breakpoint| breakpoint.matches(node, &point)) {
+        let awaited = state.set.iter().filter_map(|breakpoint| breakpoint.matching(node, &point));
+        let Some(awaited) = awaited.min_by_key(|awaited| awaited.skip) else {
             let set = state.set.clone();
             return self.set_breakpoints(set);
-        }
+        };
+        // A replay must count the same operations, which may be more than one class.
+        let point = if awaited.skip > 0 { awaited.clone() } else { point };
         self.faults.scheduler.observe_crash_point(self.world.now(), node, &point);
         state.reached = Some((node, point));
         Ok(())
@@ -64,11 +67,12 @@ impl Interpreter<'_> {
         if !self.plan.nemesis.has_crash_points() {
             return Ok(());
         }
-        for point in self.world.crash_points()? {
-            self.record.crash_points.record(&point, Tries::default());
-            if let Some(search) = self.faults.scheduler.crash_search() {
-                search.known.record(&point, Tries::default());
-            }
+        let counts = self.world.crash_points()?;
+        for (point, _) in &counts {
+            self.record.crash_points.record(point, Tries::default());
+        }
+        if let Some(search) = self.faults.scheduler.crash_search() {
+            search.observe(counts, self.world.now().since(Time::ZERO), self.record.faults.len());
         }
         Ok(())
     }

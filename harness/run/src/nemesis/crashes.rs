@@ -4,6 +4,7 @@
 //! points cost no time, and the last waits are for the rare ones. A point that does not come stays armed, but
 //! the search waits for it less and less often.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -14,7 +15,7 @@ use rashomon_core::{
 use rashomon_results::{CrashCoverage, Tries};
 
 use super::cycles::{CycleStep, pause};
-use crate::plan::Random;
+use crate::plan::{Random, is_removal};
 
 /// The usual wait for a point. A run also begins its search with this time without a crash, to see rare
 /// points.
@@ -23,6 +24,8 @@ const LONG_WAIT: Duration = Duration::from_secs(3);
 const SHORT_WAIT: Duration = Duration::from_millis(300);
 /// One crash in this many comes at a random time, since a class hides the differences between its operations.
 const RANDOM_ONE_IN: u32 = 6;
+/// Maximum number of operations of a class that pass before a crash.
+const MAX_SKIP: u64 = 31;
 
 /// The moment at which a crash begins to wait for a point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +54,8 @@ pub(crate) struct CrashSearch {
     pub(crate) known: CrashCoverage,
     /// The misses of this run.
     pub(crate) misses: CrashCoverage,
+    /// The largest skip for each class of this run.
+    max_skips: BTreeMap<CrashPoint, u32>,
     pub(super) attempt: Option<Attempt>,
     /// Whether this cycle had the first kill at a point. A power failure before the next read could undo the
     /// unsynced damage that this kill has left.
@@ -71,12 +76,32 @@ impl CrashSearch {
             kinds,
             known: plan.learned.crash_points.clone(),
             misses: CrashCoverage::default(),
+            max_skips: BTreeMap::new(),
             attempt: None,
             only_kills: false,
             cycle: None,
             spent: Duration::ZERO,
             wasted: Duration::ZERO,
         }
+    }
+
+    /// Learns how often each node has passed each point, in a run with this length and number of faults.
+    ///
+    /// A wait usually begins between two requests, so only a skip reaches the later operations of a request.
+    /// A crash skips at most what a short wait has on average, and nothing that comes once per start.
+    pub(crate) fn observe(&mut self, counts: Vec<(CrashPoint, u64)>, elapsed: Duration, faults: usize) {
+        let (waits, starts) =
+            (elapsed.as_millis().div_ceil(SHORT_WAIT.as_millis()) as u64, faults as u64 + 1);
+        self.max_skips.clear();
+        for (point, count) in counts {
+            self.known.record(&point, Tries::default());
+            let skip = (count / waits.max(2 * starts)).min(MAX_SKIP) as u32;
+            self.max_skips.entry(point).and_modify(|other| *other = skip.min(*other)).or_insert(skip);
+        }
+    }
+
+    fn with_skip(&self, point: &CrashPoint, rng: &mut Rng) -> CrashPoint {
+        point.skipping(self.max_skips.get(point).map_or(0, |max| rng.random_range(0..=*max)))
     }
 
     /// Whether the cycles of the search cover all that mixed cycles could do.
@@ -149,7 +174,8 @@ impl CrashSearch {
         let expected = break_tie(due.map(|(point, _)| point.clone()).collect(), moment, rng);
         let missed =
             candidates(moment).filter(|(_, tries)| score(*tries) > level && crashes(*tries) <= level);
-        let points = expected.iter().chain(missed.map(|(point, _)| point)).cloned().collect();
+        let points = expected.iter().chain(missed.map(|(point, _)| point));
+        let points = points.map(|point| self.with_skip(point, rng)).collect();
         Some(Attempt { fault, breakpoint: Breakpoint { nodes, points }, expected })
     }
 
@@ -164,7 +190,7 @@ impl CrashSearch {
         points().filter(|(_, tries)| tries.crashes() > 0).count() * 2 < points().count()
     }
 
-    /// Records a crash at a point.
+    /// Records a crash at a point. A point with a skip always counts as new.
     pub(crate) fn hit(&mut self, point: &CrashPoint, kind: FaultKind) {
         let is_new = !self.known.iter().any(|(known, tries)| known == point && tries.kills > 0);
         self.only_kills |= kind == FaultKind::Kill && is_new && self.cycle.is_some();
@@ -185,10 +211,7 @@ impl CrashSearch {
 /// earliest.
 fn break_tie(mut points: Vec<CrashPoint>, moment: Moment, rng: &mut Rng) -> Vec<CrashPoint> {
     // Data is most at risk right after an older copy was destroyed.
-    let follows_removal = |point: &CrashPoint| {
-        let call = point.after.last().and_then(|operation| operation.split(' ').next());
-        matches!(call, Some("truncate" | "rename" | "unlink"))
-    };
+    let follows_removal = |point: &CrashPoint| point.after.last().is_some_and(|last| is_removal(last));
     if moment == Moment::FirstStart {
         return points.sample(rng, 2).cloned().collect();
     }
@@ -234,6 +257,19 @@ mod tests {
     use rashomon_core::{Roles, Seed};
 
     use super::*;
+
+    #[test]
+    fn only_frequent_classes_are_skipped() {
+        let mut search = CrashSearch::new(&Random::default());
+        let point: CrashPoint = serde_json::from_str(r#"{"operation": "write db"}"#).unwrap();
+        let rng = &mut Seed(1).rng();
+        for (count, faults, max) in [(300, 5, 3), (90, 5, 0), (300, 299, 0), (90_000, 5, 31)] {
+            search.observe(vec![(point.clone(), count)], Duration::from_secs(30), faults);
+            let skips: std::collections::BTreeSet<u32> =
+                (0..999).map(|_| search.with_skip(&point, rng).skip).collect();
+            assert_eq!(skips, (0..=max).collect());
+        }
+    }
 
     #[test]
     fn the_least_tried_points_come_first_and_a_missed_point_blocks_no_other() {

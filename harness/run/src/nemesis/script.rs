@@ -138,7 +138,9 @@ impl ScriptedFaults {
 
     pub(super) fn observe_crash_point(&mut self, now: Time, node: NodeId, point: &CrashPoint) {
         let mut attempts = self.attempts.iter();
-        if let Some((position, _)) = attempts.find(|(_, attempt)| attempt.breakpoint.matches(node, point)) {
+        if let Some((position, _)) = attempts.find(|(_, attempt)| {
+            attempt.breakpoint.matching(node, point).is_some_and(|own| own.skip == point.skip)
+        }) {
             // The crash comes before other steps that are due, which would let the node continue.
             self.steps[*position].1 = State::Armed { at: Time::ZERO, source: Some(node) };
             self.waits.entry(*position).and_modify(|(_, until)| *until = now.min(*until));

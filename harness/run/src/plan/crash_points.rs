@@ -10,6 +10,11 @@ pub(crate) fn takes_point(kind: FaultKind) -> bool {
     matches!(kind, FaultKind::Kill | FaultKind::PowerOff)
 }
 
+/// Whether an operation may destroy a copy of some data.
+pub(crate) fn is_removal(operation: &str) -> bool {
+    matches!(operation.split(' ').next(), Some("truncate" | "rename" | "unlink"))
+}
+
 /// Whether a fault with this point comes before the clients begin.
 pub(crate) fn is_first_start(point: Option<&CrashPoint>) -> bool {
     point.is_some_and(|point| point.during == NodePhase::FirstStart)

@@ -54,7 +54,7 @@ impl Choice {
             let fits = is_applicable(kind, system, nodes)
                 && programs::supports(kind, system).is_ok()
                 && (system.kind.is_program() || Capabilities::SIMULATION.supports(kind, false).is_ok());
-            fits.then_some(UntestedFault { kind, possible: false, reason })
+            fits.then_some(UntestedFault { kind, possible: false, partial: false, reason })
         };
         self.wanted.iter().filter_map(impossible).collect()
     }

@@ -33,7 +33,7 @@ use crate::{System, registry};
 pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
 pub(crate) use check::{LEAST_LATE, exists, recorded as check_recorded};
-pub(crate) use crash_points::{is_first_start, takes_point};
+pub(crate) use crash_points::{is_first_start, is_removal, takes_point};
 pub use file::{
     Nemesis, PlanError, PlanFile, ProbeMatch, Random, RecordedFault, Script, ScriptStep, Simulation, parse,
     read,

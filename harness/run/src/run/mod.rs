@@ -324,6 +324,8 @@ fn execute(
         return Err(RunError::NoService { reason, folder: folder.path().to_owned() });
     }
 
+    let mut untested = plan.impossible_faults.clone();
+    untested.extend(crate::verdict::untested_data(&record, world.as_mut()));
     let trace = world.take_trace();
     if !trace.events.is_empty() {
         folder.write_trace(trace)?;
@@ -373,7 +375,7 @@ fn execute(
         system_version: Some(settings.system_version.clone()),
         ..info(source.plan())
     };
-    let untested_faults = rashomon_results::untested::of_run(&verdict, &plan.impossible_faults);
+    let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);
     let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict };
 
     observer.event(&Event::Phase(Phase::Reporting));

@@ -1,10 +1,13 @@
 //! The ways in which a run can test too little to be valid.
 
-use rashomon_core::{Cause, Problem};
-use rashomon_results::{Note, NoteKind};
+use std::collections::BTreeSet;
+
+use rashomon_core::{Cause, FaultKind, NodeId, Problem};
+use rashomon_results::{Note, NoteKind, UntestedFault};
 
 use super::{Guarantees, Work};
 use crate::interpreter::Record;
+use crate::world::RunWorld;
 
 /// A run is vacuous if nodes executed fewer than one in this many operations, or writes.
 const MIN_EXECUTED: u64 = 20;
@@ -26,6 +29,16 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
     for gap in all_idle.into_iter().chain(too_little_work(record)) {
         record.problems.push(Problem::new(Cause::Vacuous, format!("vacuous: {gap}")));
     }
+}
+
+/// Reports data that the power failures of a run could not lose.
+pub(crate) fn untested_data(record: &Record, world: &mut dyn RunWorld) -> Option<UntestedFault> {
+    let kind = FaultKind::PowerOff;
+    let faults = record.faults.iter().filter(|fault| fault.kind == kind);
+    let nodes: BTreeSet<NodeId> = faults.flat_map(|fault| fault.nodes.iter().copied()).collect();
+    let signs: Vec<String> = nodes.into_iter().filter_map(|node| world.data_outside_disk(node)).collect();
+    let reason = format!("data outside {{dir}} is never lost, so it was not tested: {}", signs.join("; "));
+    (!signs.is_empty()).then_some(UntestedFault { kind, possible: true, partial: true, reason })
 }
 
 fn too_little_work(record: &Record) -> Option<String> {

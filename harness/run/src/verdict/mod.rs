@@ -26,6 +26,7 @@ use crate::check;
 use crate::interpreter::Record;
 use crate::plan::Plan;
 pub(crate) use excuses::excuse;
+pub(crate) use gaps::untested_data;
 pub(crate) use known::{Evidence, MAX_MATCHED, Triage};
 pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
 

@@ -7,6 +7,7 @@
 mod ext4;
 mod kind;
 mod snapshot;
+mod survey;
 
 use std::fs::File;
 use std::io;
@@ -156,6 +157,10 @@ impl Disk {
     /// Makes everything durable.
     pub(crate) fn sync(&self) -> io::Result<()> {
         sync(&self.folder, self.control().is_some())
+    }
+
+    pub(crate) fn survey(&self) -> io::Result<survey::Survey> {
+        survey::of(&self.folder)
     }
 
     /// Copies the files to a new folder. Returns false, and copies nothing, if they are too large.

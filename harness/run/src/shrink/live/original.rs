@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::{History, Time, Validity};
+use rashomon_core::{CrashPoint, History, Time, Validity};
 use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 
 use super::Trial;
@@ -32,6 +32,8 @@ pub struct Original {
     /// Whether its finding is new, and other runs must not confuse it with a known one.
     pub use_known: bool,
     pub(super) whole: Candidate,
+    /// The points that may replace the time of a crash.
+    pub(super) points: Vec<CrashPoint>,
 }
 
 impl Original {
@@ -120,6 +122,7 @@ impl Original {
             && plan.system.kind.program().is_none_or(|program| program.known.len() == entries);
         Some(Original {
             whole: Candidate { faults, end, clients: plan.concurrency },
+            points: super::points::guesses(&verdict.crash_points),
             plan,
             finding,
             use_known,

@@ -5,21 +5,29 @@ use std::cmp::Reverse;
 use std::iter::successors;
 use std::time::Duration;
 
+use rashomon_core::{CrashPoint, NodePhase};
+
 use super::candidate::{Candidate, Period};
 use super::script::on_leader_only;
 use super::search::{LiveShrinker, Threshold};
-use crate::plan::Plan;
+use crate::plan::{Plan, is_removal, takes_point};
 use crate::shrink::minimize::minimize;
 
 /// How many of the faults nearest to the anomaly are tried alone at first.
 const SINGLE_GUESSES: usize = 3;
+/// How many of the lowest skips are tried.
+const SKIP_GUESSES: u32 = 3;
 /// Minimum idle time left in place of removed faults.
 const MIN_RECOVERY: Duration = Duration::from_secs(3);
 /// A shorter period saves little, since the start of a cluster takes longer.
 const MIN_PERIOD: Duration = Duration::from_secs(1);
 
 /// The smallest candidate that fails repeatedly.
-pub(super) fn all(search: &mut LiveShrinker<'_>, whole: &Candidate) -> Option<Candidate> {
+pub(super) fn all(
+    search: &mut LiveShrinker<'_>,
+    whole: &Candidate,
+    points: &[CrashPoint],
+) -> Option<Candidate> {
     // The system never had more time to recover than this.
     let idle = whole.periods().into_iter().filter(|period| period.is_idle);
     let recovery = idle.map(|period| period.length).fold(MIN_RECOVERY, Duration::max);
@@ -27,6 +35,7 @@ pub(super) fn all(search: &mut LiveShrinker<'_>, whole: &Candidate) -> Option<Ca
     best = fewer_faults(search, &best, recovery);
     // The failure may need the time that the faults took, and not the faults.
     best = fewer_faults(search, &best, Duration::MAX);
+    best = at_a_point(search, &best, points).unwrap_or(best);
 
     // The other passes gain less, so they must not make the failure much rarer.
     let threshold = Threshold { failures: 3, misses: search.tally(&best).misses() + 1 };
@@ -88,9 +97,39 @@ fn fewer_faults(search: &mut LiveShrinker<'_>, from: &Candidate, idle: Duration)
     if left.len() == from.faults.len() { from.clone() } else { with(&left) }
 }
 
-/// Removes the operations that must come before each crash point.
+/// Moves the last crash to a point at which it always fails, if it has no point or fails only sometimes.
+fn at_a_point(search: &mut LiveShrinker<'_>, from: &Candidate, points: &[CrashPoint]) -> Option<Candidate> {
+    let last = from.faults.iter().rposition(|timed| takes_point(timed.fault.kind()))?;
+    if let Some(point) = &from.faults[last].point
+        && (point.during != NodePhase::Serving || search.tally(from).misses() == 0)
+    {
+        return None;
+    }
+    let mut candidates = vec![from.clone(); points.len()];
+    for (candidate, point) in candidates.iter_mut().zip(points) {
+        candidate.faults[last].point = Some(point.clone());
+    }
+    let found = search.accept("crash points", &candidates, Threshold { failures: 3, misses: 1 })?;
+    Some(candidates.swap_remove(found))
+}
+
+/// Lowers the skip of each crash point, and removes the operations that must come before it. A `write` or an
+/// `fsync` keeps an earlier removal, since it would otherwise match every request.
 fn simpler_points(_: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
     for position in 0..best.faults.len() {
+        let Some(point) = best.faults[position].point.clone() else { continue };
+        for skip in 0..point.skip.min(SKIP_GUESSES) {
+            let mut candidate = best.clone();
+            candidate.faults[position].point = Some(point.skipping(skip));
+            if attempt(best, candidate) {
+                break;
+            }
+        }
+        let is_common = point.during == NodePhase::Serving
+            && matches!(point.operation.split(' ').next(), Some("write" | "fsync"));
+        if is_common && point.after.iter().any(|operation| is_removal(operation)) {
+            continue;
+        }
         let mut candidate = best.clone();
         if let Some(point) = &mut candidate.faults[position].point {
             point.after.clear();

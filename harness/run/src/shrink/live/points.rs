@@ -4,15 +4,29 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Fault, FaultKind, NodePhase};
+use rashomon_core::{CrashPoint, Fault, FaultKind, NodePhase};
+use rashomon_results::CrashCoverage;
 
 use super::candidate::TimedFault;
-use crate::plan::{ScriptStep, is_first_start, takes_point};
+use crate::plan::{ScriptStep, is_first_start, is_removal, takes_point};
 
 /// A wait that begins this soon after the end of a crash covers the whole restart.
 const WITH_RESTART: Duration = Duration::from_millis(20);
 /// The length of a kill that only causes a recovery.
 const SHORT_KILL: Duration = Duration::from_millis(50);
+/// How many points are tried in place of a time.
+const GUESSES: usize = 6;
+
+/// The points to try in place of a time. Data is most at risk after an older copy was destroyed.
+pub(super) fn guesses(seen: &CrashCoverage) -> Vec<CrashPoint> {
+    let mut points: Vec<&CrashPoint> =
+        seen.iter().map(|(point, _)| point).filter(|point| point.during == NodePhase::Serving).collect();
+    points.sort_by_key(|point| {
+        let mut operations = point.after.iter().chain([&point.operation]);
+        operations.position(|operation| is_removal(operation)).unwrap_or(usize::MAX)
+    });
+    points.into_iter().take(GUESSES).cloned().collect()
+}
 
 /// `timed` has one step for each fault.
 pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptStep> {

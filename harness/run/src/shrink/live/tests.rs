@@ -258,3 +258,44 @@ fn names_of_leaders_and_links_must_exist() {
         [true, false, false, false]
     );
 }
+
+/// Shrinks one power failure of a system that fails if the sentence of its plan has one of these endings.
+fn shrink_crash(point: Value, endings: &[&str]) -> String {
+    struct Endings<'a>(&'a [&'a str]);
+    impl Runner for Endings<'_> {
+        fn run(&mut self, _: &str, plans: &[Plan]) -> Option<Vec<Trial>> {
+            let fails = |plan| self.0.iter().any(|ending| sentence(plan).ends_with(ending));
+            Some(plans.iter().map(|plan| if fails(plan) { Trial::Failed } else { Trial::Valid }).collect())
+        }
+
+        fn elapsed(&self) -> Duration {
+            Duration::ZERO
+        }
+
+        fn improved(&mut self, _: &Plan) {}
+    }
+    let seen = json!({"points": [
+        {"point": {"operation": "fsync log"}},
+        {"point": {"operation": "write log", "after": ["rename new"]}},
+    ]});
+    let mut original = Original { points: points::guesses(&from_value(seen).unwrap()), ..original() };
+    original.whole = original.whole.keeping(|rank| rank == 0);
+    original.whole.faults[0].fault = from_value(json!({"fault": "power-off", "target": "all"})).unwrap();
+    original.whole.faults[0].point = from_value(point).unwrap();
+    sentence(&shrink(&original, BUDGET, &mut Endings(endings)).plan.unwrap())
+}
+
+#[test]
+fn a_timed_crash_moves_to_a_point_only_if_it_fails_there() {
+    assert_eq!(shrink_crash(Value::Null, &["nodes for 8 s"]), "power off all nodes for 8 s");
+    assert_eq!(
+        shrink_crash(Value::Null, &["nodes for 8 s", "log`", "new`)"]),
+        "power off all nodes at `write log` (after `rename new`)"
+    );
+}
+
+#[test]
+fn a_skip_shrinks_to_the_lowest_that_fails() {
+    let point = json!({"operation": "write db", "skip": 7});
+    assert_eq!(shrink_crash(point, &["number 8", "number 2"]), "power off all nodes at `write db` number 2");
+}
