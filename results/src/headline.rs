@@ -78,7 +78,10 @@ fn last_error(evidence: &[String]) -> Option<String> {
     };
     // A Java server logs the exception, and then a general error about its exit.
     let exception = lines.iter().rev().take(LAST_LINES).find(|line| line.contains("Exception: "));
-    let error = exception.or_else(|| find(&FATAL, LAST_LINES)).or_else(|| find(&ERRORS, LAST_LINES)).or_else(|| find(&FATAL, lines.len()));
+    let error = exception
+        .or_else(|| find(&FATAL, LAST_LINES))
+        .or_else(|| find(&ERRORS, LAST_LINES))
+        .or_else(|| find(&FATAL, lines.len()));
     match error {
         Some(error) => Some(format!(": {}", error.trim())),
         None => lines.last().map(|line| format!("; its last output was: {line}")),
@@ -99,7 +102,10 @@ mod tests {
                 ": panic: bad log",
             ),
             ("Exception in thread \"main\" Bad\n\tat A.b", ": Exception in thread \"main\" Bad"),
-            ("Caused by: IOException: bad epoch\n\tat A.b\nINFO done\nERROR Exiting JVM", ": Caused by: IOException: bad epoch"),
+            (
+                "Caused by: IOException: bad epoch\n\tat A.b\nINFO done\nERROR Exiting JVM",
+                ": Caused by: IOException: bad epoch",
+            ),
             ("PANIC: no checkpoint\nLOG: startup failed\n[rashomon] error", ": PANIC: no checkpoint"),
             ("error: retrying\na\nb\nserving", "; its last output was: serving"),
             ("[rashomon] n1 starts: kv --fatal", ""),

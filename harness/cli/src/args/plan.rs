@@ -82,10 +82,11 @@ mod tests {
         let command = PlanArguments::definition().no_binary_name(true);
         for name in command.get_arguments().filter_map(Arg::get_long) {
             let flag = format!("--{name}");
-            let parsed = [None, Some("1s500ms"), Some("3"), Some("tun"), Some("ext4")].into_iter().find_map(|value| {
-                let words: Vec<&str> = [flag.as_str()].into_iter().chain(value).collect();
-                Some((command.clone().try_get_matches_from(&words).ok()?, words))
-            });
+            let parsed =
+                [None, Some("1s500ms"), Some("3"), Some("tun"), Some("ext4")].into_iter().find_map(|value| {
+                    let words: Vec<&str> = [flag.as_str()].into_iter().chain(value).collect();
+                    Some((command.clone().try_get_matches_from(&words).ok()?, words))
+                });
             let (matches, words) = parsed.unwrap_or_else(|| panic!("add a sample value for {flag}"));
             assert_eq!(PlanArguments::from_arg_matches(&matches).unwrap().words(), words);
         }
