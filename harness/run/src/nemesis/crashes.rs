@@ -231,7 +231,7 @@ pub(crate) fn planned(fault: Fault, point: &CrashPoint, cluster: &Cluster<'_>, r
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::{Roles, Seed};
+    use rashomon_core::{RoleInfo, Roles, Seed};
 
     use super::*;
 
@@ -249,7 +249,7 @@ mod tests {
             ..Random::default()
         });
         let nodes = &NodeId::first(1);
-        let roles = &Roles::assign(&[] as &[rashomon_core::Role], nodes).unwrap();
+        let roles = &Roles::assign(&[RoleInfo::PEER], nodes).unwrap();
         let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
         let mut miss = |moment| {
             let attempt = search.choose(moment, &cluster, &mut Seed(1).rng()).unwrap();
