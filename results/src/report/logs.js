@@ -30,6 +30,8 @@
     filter();
     scrollTo(row);
     form.parentElement.scrollIntoView({ behavior: "instant" });
+    // A small window does not show the whole section.
+    row.scrollIntoView({ behavior: "instant", block: "nearest" });
   }
 
   form.hidden = false;
