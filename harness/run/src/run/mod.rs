@@ -326,10 +326,7 @@ fn execute(
 
     let mut untested = plan.impossible_faults.clone();
     untested.extend(crate::verdict::untested_data(&record, world.as_mut()));
-    let trace = world.take_trace();
-    if !trace.events.is_empty() {
-        folder.write_trace(trace)?;
-    }
+    write_trace(world.as_mut(), &folder)?;
 
     observer.event(&Event::Phase(Phase::Stopping));
     let snapshot = (settings.afterwards == Afterwards::Hold).then(|| world.snapshot()).flatten();
@@ -381,6 +378,14 @@ fn execute(
     observer.event(&Event::Phase(Phase::Reporting));
     write_results(&folder, &verdict, is_excerpt.then_some(&history), &settings.out)?;
     Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned, held })
+}
+
+fn write_trace(world: &mut dyn RunWorld, folder: &RunFolder) -> Result<(), StoreError> {
+    let trace = world.take_trace();
+    if !trace.events.is_empty() {
+        folder.write_trace(trace)?;
+    }
+    Ok(())
 }
 
 /// Writes the verdict and the reports. `excerpt` replaces a history that is too long to draw.
