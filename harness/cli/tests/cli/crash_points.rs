@@ -124,6 +124,8 @@ fn a_skip_crashes_between_equal_operations_and_a_replay_keeps_it() {
         let folder = folder(overrides, &json!({"script": [step]}));
         let Some(outcome) = test(&folder, "") else { return };
         outcome.ended.exits(code);
+        let crashes = folder.path().join("runs/latest/nodes/n1/crashes");
+        assert!(code == 0 || crashes.read_dir().unwrap().count() == 1, "only the planned kill is a crash");
         run(&folder, "test --replay runs/latest").exits(code);
     }
 }

@@ -43,6 +43,7 @@ impl LiveWorld {
     pub(super) fn start_from_empty_folders(&mut self) -> Result<(), WorldError> {
         for node in self.nodes.clone().into_iter().rev() {
             self.kill_process(node, false)?;
+            self.forget_crash(node);
         }
         // A program may exit when it loses its peers.
         self.events.retain(|event| !matches!(event, Event::Exit { .. }));

@@ -70,6 +70,15 @@ impl LiveWorld {
         Ok(())
     }
 
+    /// Deletes the record of the last kill of a node that is still down, because it was no fault.
+    pub(super) fn forget_crash(&mut self, node: NodeId) {
+        let evidence = &mut self.state_mut(node).evidence;
+        if let Some(folder) = evidence.pending.take() {
+            evidence.crashes -= 1;
+            fs::remove_dir_all(folder).or_log("deleting the record of a kill");
+        }
+    }
+
     /// Copies the files of a node that is about to start after a crash. A copy at the crash itself would
     /// delay the crashes of other nodes.
     pub(super) fn copy_after_crash(&mut self, node: NodeId) -> io::Result<()> {
