@@ -182,7 +182,7 @@ impl Roles {
         self.0.iter().filter(|(info, _)| info.faults).flat_map(|(_, nodes)| nodes.iter().copied()).collect()
     }
 
-    /// The nodes that have this kind among their [operations](Role::operations).
+    /// The nodes that have this kind among their [operational faults](Role::operational_faults).
     pub fn supporting(&self, kind: FaultKind) -> Vec<NodeId> {
         self.iter()
             .filter(|(role, _)| role.operational_faults.contains(&kind))
