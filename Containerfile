@@ -1,10 +1,15 @@
-# A base for an image with your program and its system file: see docs/guide/ci.md.
-FROM rust:1.95-bookworm AS build
+# Rashomon in a container, also as a base for an image with your program: see docs/guide/container.md.
+ARG BUILDER=rust:1.95-trixie
+ARG BASE=debian:trixie-slim
+
+FROM $BUILDER AS build
 COPY . /sources
 RUN sh /sources/deploy/install.sh /out
 
-FROM debian:bookworm-slim
-RUN apt-get update && apt-get install -y --no-install-recommends e2fsprogs python3 && rm -rf /var/lib/apt/lists/*
+FROM $BASE
+# The clients of Docker build and export the images of a project, through the socket of the engine.
+RUN apt-get update && apt-get install -y --no-install-recommends docker-buildx docker-cli docker-compose e2fsprogs python3 && \
+    rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/rashomon /usr/local/bin/rashomon
 COPY deploy/explore.sh /usr/local/bin/rashomon-explore
 WORKDIR /tests

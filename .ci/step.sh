@@ -4,7 +4,7 @@ set -euo pipefail
 work=$(mktemp -d)
 # The folder of the ordinary user, who may be unable to reach `$work` and the repository.
 home=/tmp/home-${work##*/}
-trap 'rm -rf "$work" "$home"' EXIT
+trap 'rm -rf "$work" "$home" "/tmp/docker-${work##*/}"' EXIT
 trap 'echo "FAILED: $0, line $LINENO: $BASH_COMMAND"' ERR
 # The Debian packages of the programs in systems/programs.
 program_packages=(postgresql redis-server redis-sentinel etcd-server zookeeper libslf4j-java default-jre-headless python3-pip)
@@ -94,14 +94,14 @@ need_user() {
     chown -R nobody: "$home"
 }
 
-# as_user [--sudo] [--no-tun] [--no-fuse] COMMAND...: runs a command in `$home` as an ordinary user.
+# as_user [FLAG...] COMMAND...: runs a command in `$home` as an ordinary user. .ci/as-user has the flags.
 as_user() { env -C "$home" PATH="$home/bin:/usr/local/bin:/usr/bin:/bin" bash .ci/as-user "$@"; }
 
-# follow_as_user PAGE: follows a page as an ordinary user. Its files stay in `$home/pages/PAGE`.
+# follow_as_user PAGE [FLAG...]: follows a page as an ordinary user. Its files stay in `$home/pages/PAGE`.
 follow_as_user() {
     need_xtask
     install "$work/bin/xtask" "$home/bin"
-    as_user xtask follow "$1" --folder "pages/$1/files"
+    as_user "${@:2}" xtask follow "$1" --folder "pages/$1/files"
 }
 
 # took_effect KIND FOLDER: this kind of fault took effect in a run below the folder.
@@ -176,4 +176,23 @@ need_conda() {
     [ ! -d "$1/bin" ] || return 0
     command -v micromamba >/dev/null || skip "installing ${*:2} needs micromamba"
     expect 0 micromamba create --yes --prefix "$1" --channel conda-forge "${@:2}"
+}
+
+# Makes sure that there are a Docker engine, `docker compose` 2 or later, and a base image of Debian.
+need_docker() {
+    need_root
+    command -v docker >/dev/null || need docker.io
+    docker info >/dev/null 2>&1 || skip "it needs a running Docker engine"
+    if ! docker compose version >/dev/null 2>&1; then
+        need_conda "$tools/compose" docker-compose
+        # A copy in this folder can be reached by every user.
+        export DOCKER_CONFIG=/tmp/docker-${work##*/}
+        install -D "$tools/compose/bin/docker-compose" "$DOCKER_CONFIG/cli-plugins/docker-compose"
+    fi
+    export XDG_CACHE_HOME=$work/cache
+    ! docker image inspect debian:trixie-slim >/dev/null 2>&1 || return 0
+    need mmdebstrap debian-archive-keyring
+    expect 0 mmdebstrap --variant=apt --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
+        --dpkgopt='path-exclude=/usr/share/doc/*' trixie "$work/base.tar"
+    expect 0 docker import "$work/base.tar" debian:trixie-slim
 }

@@ -321,6 +321,7 @@ impl Suite {
         let info = RunInfo {
             system: common(&suites, |suite| suite.info.system.clone()).flatten(),
             system_version: common(&suites, |suite| suite.info.system_version.clone()).flatten(),
+            images: common(&suites, |suite| suite.info.images.clone()).unwrap_or_default(),
             workload: common(&suites, |suite| suite.info.workload.clone()).flatten(),
             bugs: common(&suites, |suite| suite.info.bugs.clone()).unwrap_or_default(),
             seed: suites.iter().filter_map(|suite| suite.info.seed).min(),

@@ -1,5 +1,7 @@
-//! Values that a system file takes from the environment. Results have `{env.NAME}` in their place.
+//! Values that a system file takes from the environment or from a Compose project. Results have `{env.NAME}`
+//! in their place.
 
+use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 
 use rashomon_core::Value;
@@ -14,19 +16,32 @@ const MIN_LENGTH: usize = 4;
 /// environment.
 static SECRETS: RwLock<Vec<(String, String)>> = RwLock::new(Vec::new());
 
-/// The value of a variable of the environment, which is a secret from now on.
+/// The variables of `.env` files. The environment takes precedence.
+static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
+
+/// The value of a variable, which is a secret from now on.
 pub fn read(name: &str) -> Result<String, MissingSecret> {
-    let value = std::env::var(name).map_err(|_| MissingSecret(name.to_owned()))?;
-    let json = Value::from(value.as_str()).to_string();
+    let defined = || DEFINED.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned();
+    let value = std::env::var(name).ok().or_else(defined).ok_or_else(|| MissingSecret(name.to_owned()))?;
+    hide(name, &value);
+    Ok(value)
+}
+
+/// Gives [`read`] a variable that the environment lacks.
+pub fn define(name: &str, value: &str) {
+    DEFINED.write().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), value.to_owned());
+}
+
+/// Makes a value a secret, with the placeholder `{env.NAME}`.
+pub fn hide(name: &str, value: &str) {
+    let json = Value::from(value).to_string();
     let mut secrets = SECRETS.write().unwrap_or_else(PoisonError::into_inner);
-    for form in [value.as_str(), &escaped(&value), &json[1..json.len() - 1]].into_iter().chain(value.lines())
-    {
+    for form in [value, &escaped(value), &json[1..json.len() - 1]].into_iter().chain(value.lines()) {
         if form.len() >= MIN_LENGTH && secrets.iter().all(|(known, _)| known != form) {
             let position = secrets.partition_point(|(known, _)| known.len() > form.len());
             secrets.insert(position, (form.to_owned(), format!("{{env.{name}}}")));
         }
     }
-    Ok(value)
 }
 
 /// Whether any secrets are registered.
@@ -34,11 +49,15 @@ pub fn exist() -> bool {
     !SECRETS.read().unwrap_or_else(PoisonError::into_inner).is_empty()
 }
 
-/// The placeholders of all secrets. Another process learns the same secrets when it [reveals](reveal) this
-/// text.
-pub fn placeholders() -> String {
-    let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
-    secrets.iter().map(|(_, placeholder)| placeholder.as_str()).collect()
+/// All secrets in plain text, for a child process that calls [`import`].
+pub fn export() -> String {
+    serde_json::json!(*SECRETS.read().unwrap_or_else(PoisonError::into_inner)).to_string()
+}
+
+/// Replaces the secrets of this process with the result of [`export`].
+pub fn import(text: &str) -> serde_json::Result<()> {
+    *SECRETS.write().unwrap_or_else(PoisonError::into_inner) = serde_json::from_str(text)?;
+    Ok(())
 }
 
 /// Replaces each secret in `text` with its placeholder.

@@ -52,6 +52,11 @@ impl Template {
         Ok(Template(parts))
     }
 
+    /// A text without placeholders.
+    pub fn literal(text: &str) -> Template {
+        Template(vec![Part::Text(text.to_owned())])
+    }
+
     /// The names of its placeholders.
     pub fn placeholders(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|part| match part {

@@ -25,7 +25,7 @@ mod mount;
 
 pub use control::{Control, Server};
 pub use evidence::{Crash, Fate, Operation};
-pub use model::Rules;
+pub use model::{LAYERS, Rules};
 pub use mount::{announce_start, mount, open_device, report_unsupported_fallocate, sync};
 pub use points::{Class, Pattern, Phase};
 pub use server::serve;

@@ -33,6 +33,7 @@ mod sdk;
 
 mod clients;
 mod machine;
+mod names;
 mod process;
 
 mod fabric;
@@ -54,5 +55,5 @@ pub use fabric::{FabricKind, JournalSummary};
 pub use log_watch::{LogFindings, LogMatches};
 pub use program::DiskKind;
 pub use sdk::{FalseAssertion, SdkFindings};
-pub use tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
+pub use tun::{Access, Ids, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
 pub use world::{LiveWorld, Network, cpu_time_below};

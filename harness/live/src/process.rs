@@ -62,9 +62,8 @@ impl StartRequest<'_> {
         notices: Notices,
     ) -> io::Result<(JoinHandle<()>, Sender<()>)> {
         let (node, clock, watch) = (self.node, self.clock, self.watch.clone());
-        let owner = program.command.account.as_ref().map(|account| account.uid);
         let (tail, running) =
-            Tail::create(self.dir.join(sdk::file_name(self.incarnation)), owner, watch.clone())?;
+            Tail::create(sdk::path(self.dir, self.incarnation), &program.command, watch.clone())?;
         let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), None, move |line| {
             for notice in watch.sdk(|findings| findings.observe(clock.now(), node, line)) {
                 // If the world has ended, the findings still record the violation.
@@ -114,7 +113,8 @@ impl NodeProcess {
         let mut command = piped(executable);
         command.arg("node").arg(system).arg("--config").arg(dir.join("config.json"));
         if let Some(SupervisedProgram { command: line, .. }) = program {
-            command.env(PROGRAM_VARIABLE, serde_json::to_string(&(&line.path, &line.env))?);
+            command.env(PROGRAM_VARIABLE, serde_json::to_string(line)?);
+            line.prepare_supervisor(&mut command);
         }
         let exit = notices.clone();
         // The world may have ended meanwhile.

@@ -1,5 +1,6 @@
 //! The system under test, as a plan holds it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use rashomon_core::{
     Roles, Scenario, Setup, SystemInfo, Tolerates, Unit, Value, WorldError,
 };
 use rashomon_live::program::Program;
+use rashomon_results::UsedImage;
 use rashomon_sim::{Config, SimWorld};
 use serde::Serialize;
 
@@ -144,9 +146,19 @@ impl System {
         if let SystemKind::Program { file, .. } = &self.kind { file } else { &self.name }
     }
 
-    /// The version that an external program reports.
+    /// The version that an external program reports, or else the names and short ids of its images.
     pub fn version(&self) -> Option<String> {
-        self.kind.program()?.installed().ok()?.map(str::to_owned)
+        let short =
+            |image: &UsedImage| format!("{} {:.12}", image.name, image.id.trim_start_matches("sha256:"));
+        let images: BTreeSet<String> = self.images().iter().map(short).collect();
+        let reported = self.kind.program()?.installed().ok()?.map(str::to_owned);
+        reported.or_else(|| (!images.is_empty()).then(|| Vec::from_iter(images).join(", ")))
+    }
+
+    /// The container images of an external program.
+    pub fn images(&self) -> Vec<UsedImage> {
+        let images = self.kind.program().into_iter().flat_map(|program| program.images());
+        images.map(|(role, name, id)| UsedImage { role, name, id }).collect()
     }
 
     /// Starts the system in virtual time.

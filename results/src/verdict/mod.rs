@@ -151,6 +151,19 @@ pub enum NoteKind {
     NeverHeld,
     /// Output of an SDK was malformed, or beyond a limit.
     IgnoredOutput,
+    /// Keys of a Compose file had no effect.
+    IgnoredKeys,
+}
+
+/// A container image that nodes of a run were started from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsedImage {
+    /// The role of the nodes.
+    pub role: String,
+    /// The name of the image.
+    pub name: String,
+    /// Its id: `sha256:` and 64 hexadecimal digits.
+    pub id: String,
 }
 
 /// The metadata needed to find and repeat a run. Every document about a run has these fields.
@@ -161,6 +174,9 @@ pub struct RunInfo {
     pub system: Option<String>,
     /// The version of the system: a release, or a commit.
     pub system_version: Option<String>,
+    /// The container images of the system.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<UsedImage>,
     /// The name of the workload.
     pub workload: Option<String>,
     /// The seed.

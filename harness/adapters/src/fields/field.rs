@@ -19,7 +19,8 @@ pub struct Field {
     /// The key in the table.
     pub name: String,
     pub(super) origin: Rc<str>,
-    pub(super) line: usize,
+    /// `None` if the field does not come from a TOML file.
+    pub(super) line: Option<usize>,
     /// The name of the TOML type.
     pub(super) kind: &'static str,
     pub(super) content: Content,
@@ -36,13 +37,37 @@ pub(super) enum Content {
 }
 
 impl Field {
+    /// A field whose value was derived from the file `origin`.
+    pub fn of_json(origin: &str, name: &str, value: &Value) -> Field {
+        let (kind, content) = match value {
+            Value::String(text) => ("string", Content::Text(text.clone())),
+            Value::Array(list) => (
+                "array",
+                Content::List(list.iter().map(|value| Field::of_json(origin, name, value)).collect()),
+            ),
+            Value::Object(fields) => {
+                let fields = fields.iter().map(|(name, value)| Field::of_json(origin, name, value));
+                ("table", Content::Table(fields.collect()))
+            }
+            scalar => ("scalar", Content::Scalar(scalar.clone())),
+        };
+        Field {
+            name: name.to_owned(),
+            origin: origin.into(),
+            line: None,
+            kind,
+            content,
+            scope: Rc::default(),
+        }
+    }
+
     /// Returns the field with the placeholders of `scope`.
     pub fn within(self, scope: &Rc<Scope>) -> Field {
         Field { scope: Rc::clone(scope), ..self }
     }
 
     fn at(&self, reason: &str) -> ProgramError {
-        ProgramError { origin: self.origin.to_string(), line: Some(self.line), reason: redact(reason) }
+        ProgramError { origin: self.origin.to_string(), line: self.line, reason: redact(reason) }
     }
 
     /// The file, line and name of the field, as a prefix for messages.

@@ -72,7 +72,7 @@ impl Parser {
         Field {
             name: name.to_owned(),
             origin,
-            line: self.line(offset),
+            line: Some(self.line(offset)),
             kind: value.type_str(),
             content,
             scope,
@@ -185,7 +185,7 @@ fn are_alternatives(path: &[&str], one: &str, other: &str) -> bool {
         // New roles replace the number of nodes, but a new number keeps the roles.
         [] if (one, other) == ("roles", "nodes") => return false,
         [] => &[&["node", "roles"], &["nodes", "roles"], &["isolation", "promised"]],
-        ["node"] | ["roles", _] => &[&["command", "hosts"], &["count", "hosts"]],
+        ["node"] | ["roles", _] => &[&["command", "hosts"], &["count", "hosts"], &["image", "hosts"]],
         ["defaults", "nemesis"] => &[&["kinds", "script"], &["interval", "script"]],
         ["client", "http", request] if *request != "headers" => {
             &[&["get", "put", "post", "delete", "patch"], &["json", "text"]]

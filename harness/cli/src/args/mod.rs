@@ -24,8 +24,8 @@ pub(crate) use maelstrom::{
 };
 pub(crate) use plan::PlanArguments;
 pub(crate) use programs::{
-    AfterArguments, ExecArguments, ExploreArguments, HealArguments, NewArguments, NodeArguments,
-    ShrinkArguments,
+    AfterArguments, ExecArguments, ExploreArguments, HealArguments, ImagesArguments, NewArguments,
+    NodeArguments, ShrinkArguments,
 };
 
 /// Published binaries name their commit as well: see `cargo xtask dist`.
@@ -98,6 +98,7 @@ pub(crate) enum Command {
     New(NewArguments),
     /// Print the JSON Schema of system files, with which an editor completes their keys.
     Schema,
+    Images(ImagesArguments),
     Exec(ExecArguments),
     Heal(HealArguments),
     Compare(CompareArguments),

@@ -10,11 +10,22 @@ use rashomon_run::Afterwards;
 
 use super::{OutputArguments, PlanArguments};
 
-/// Write a file that describes a program of yours, to test it as it is.
+/// Write a file that describes a program or a Compose project of yours, to test it as it is.
 #[derive(Debug, Args)]
 pub(crate) struct NewArguments {
     /// The file, such as `kv.toml`.
     pub(crate) file: PathBuf,
+    /// Describe a program, even if the folder has a Compose file.
+    #[arg(long)]
+    pub(crate) no_compose: bool,
+}
+
+/// List the container images that were exported for tests.
+#[derive(Debug, Args)]
+pub(crate) struct ImagesArguments {
+    /// Delete those that no running test uses. The images of Docker and Podman stay.
+    #[arg(long)]
+    pub(crate) clear: bool,
 }
 
 /// What becomes of the nodes after the verdict.

@@ -6,7 +6,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 use std::time::Instant;
 
-use rashomon_live::program;
+use rashomon_live::{Ids, program};
 use rashomon_results::terminal::{Align, Table};
 use rashomon_run::{Access, try_tun};
 use serde_json::json;
@@ -62,6 +62,8 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
         fault_of_programs("--disk ext4", "power-off and full-disk", program::DiskKind::Ext4.check()),
         fault_of_programs("syncs of programs", "slow-disk", program::check_slow_disks()),
         fault_of_programs("clocks of programs", "clock", program::check_clocks()),
+        engine(),
+        container_ids(),
         // This check may enter a user namespace, so it comes last.
         tun(),
     ];
@@ -195,6 +197,32 @@ fn tun() -> Finding {
             Err(error) => error.to_string(),
         },
         note: "`--fabric tun`: network faults for programs that run unchanged; reference systems do not need it",
+    }
+}
+
+fn engine() -> Finding {
+    let version = program::image::check_engine();
+    Finding {
+        what: "images",
+        status: if version.is_ok() { Status::Ok } else { Status::Limited },
+        seen: version.unwrap_or_else(|error| error.to_string()),
+        note: "`image` and `compose` in system files; they also need the tun fabric",
+    }
+}
+
+fn container_ids() -> Finding {
+    let (status, seen) = match Ids::of_user() {
+        Ids::All => (Status::Ok, "all ids"),
+        Ids::Subordinate { .. } => (Status::Ok, "subordinate ids"),
+        Ids::One => {
+            (Status::Limited, "one id, so an entrypoint cannot change its user; give its role that `user`")
+        }
+    };
+    Finding {
+        what: "users in images",
+        status,
+        seen: seen.to_owned(),
+        note: "without root, more ids need `newuidmap` (package uidmap) and a range in /etc/subuid and /etc/subgid",
     }
 }
 

@@ -13,6 +13,7 @@ mod embedded;
 mod events;
 mod formats;
 mod health;
+mod images;
 mod jepsen;
 mod known;
 mod machines;

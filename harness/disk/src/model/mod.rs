@@ -30,6 +30,7 @@ pub(crate) use names::Name;
 use names::{Entries, Names};
 use pages::Pages;
 pub(crate) use pages::{CAPACITY, PAGE};
+pub use tree::LAYERS;
 pub(crate) use tree::{MAX_INODES, MAX_NAME};
 
 pub(crate) type InodeId = u64;

@@ -13,6 +13,9 @@ use super::{Attributes, Inode, InodeId, Model, Name, ROOT, Rules, Tick, unsuppor
 /// Maximum length of a name in bytes.
 pub(crate) const MAX_NAME: usize = 255;
 pub(crate) const MAX_INODES: usize = 1 << 18;
+/// The folder of a disk for the upper layers of overlayfs. Directory operations in it always follow the
+/// default rules, because overlayfs creates names that a program cannot sync.
+pub const LAYERS: &str = "layers";
 
 impl Model {
     pub(crate) fn lookup(&self, name: &Name) -> io::Result<InodeId> {
@@ -75,6 +78,16 @@ impl Model {
         self.edit(vec![(from, None), (to, Some(moved))], replaced)
     }
 
+    /// Like [`Model::rename`], but atomically leaves a whiteout at the old name. That is how overlayfs hides
+    /// a file of an image.
+    pub(crate) fn rename_with_whiteout(&mut self, from: Name, to: Name) -> io::Result<()> {
+        let (moved, replaced) = (self.lookup(&from)?, self.lookup(&to).ok());
+        let Attributes { uid, gid, .. } = self.inode(ROOT)?.attributes;
+        let whiteout =
+            self.create(None, Attributes { mode: libc::S_IFCHR, uid, gid, ..Attributes::default() })?;
+        self.edit(vec![(from, Some(whiteout)), (to, Some(moved))], replaced)
+    }
+
     pub(crate) fn exchange(&mut self, first: Name, second: Name) -> io::Result<()> {
         let (one, other) = (self.lookup(&first)?, self.lookup(&second)?);
         self.edit(vec![(first, Some(other)), (second, Some(one))], None)
@@ -88,7 +101,7 @@ impl Model {
         // A folder is empty before it is removed, so the files that were moved out of it stay.
         let mut change =
             Change { needs: removed.map(Topic::EntriesOf).into_iter().collect(), ..Change::default() };
-        let (is_default, now) = (self.rules == Rules::Default, self.now);
+        let (is_default, now) = (self.has_default_names(edits[0].0.0), self.now);
         let changes_folder = edits.iter().any(|(name, _)| name.0 != edits[0].0.0);
         for (name, target) in &edits {
             change.topics.extend([Topic::Name(name.clone()), Topic::EntriesOf(name.0)]);
@@ -127,6 +140,11 @@ impl Model {
         folder.subfolders = folder.subfolders.saturating_add_signed(subfolders);
     }
 
+    /// Whether the default rules apply to the names at or below this inode.
+    fn has_default_names(&self, id: InodeId) -> bool {
+        self.rules == Rules::Default || self.ancestry(id).last().is_some_and(|name| name.1 == LAYERS)
+    }
+
     /// The operations that gave a folder its path.
     fn path_topics(&self, folder: InodeId) -> impl Iterator<Item = Topic> {
         self.ancestry(folder).map(|name| name.0).chain([folder]).map(Topic::NamesOf)
@@ -135,7 +153,7 @@ impl Model {
     /// Makes durable the directory operations that a sync of this inode covers.
     pub(super) fn sync_names(&mut self, id: InodeId) -> io::Result<()> {
         let mut topics = vec![Topic::EntriesOf(id)];
-        if self.rules == Rules::Default {
+        if self.has_default_names(id) {
             topics.push(Topic::NamesOf(id));
             topics.extend(self.inode(id)?.names.iter().flat_map(|name| self.path_topics(name.0)));
         }

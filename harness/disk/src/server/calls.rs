@@ -29,6 +29,7 @@ pub(super) fn stat(model: &Model, id: InodeId) -> io::Result<FileAttr> {
         libc::S_IFLNK => (FileType::Symlink, target.len() as u64),
         libc::S_IFSOCK => (FileType::Socket, 0),
         libc::S_IFIFO => (FileType::NamedPipe, 0),
+        libc::S_IFCHR => (FileType::CharDevice, 0),
         _ => (FileType::RegularFile, inode.contents.size()),
     };
     Ok(FileAttr {
@@ -76,9 +77,6 @@ impl Session {
     pub(super) fn make(&self, call: &str, name: &Name, mut new: Attributes) -> Result<FileAttr, Errno> {
         self.change(call, Subject::Name(name), String::new(), |model| {
             let (folder, kind) = (&model.inode(name.0)?.attributes, new.mode & libc::S_IFMT);
-            if matches!(kind, libc::S_IFBLK | libc::S_IFCHR) {
-                return Err(unsupported("`mknod` of a device"));
-            }
             if folder.mode & libc::S_ISGID != 0 {
                 new.gid = folder.gid;
                 new.mode |= if kind == libc::S_IFDIR { libc::S_ISGID } else { 0 };
@@ -95,10 +93,11 @@ impl Session {
     pub(super) fn move_name(&self, from: &Name, to: Name, flags: u32) -> Result<(), Errno> {
         let relation = if flags == libc::RENAME_EXCHANGE { "in exchange for" } else { "to" };
         let detail = format!("{relation} {}", self.state()?.model.path_of(&to));
-        self.change("rename", Subject::Name(from), detail, |model| match flags {
-            0 | libc::RENAME_NOREPLACE => model.rename(from.clone(), to),
+        self.change("rename", Subject::Name(from), detail, |model| match flags & !libc::RENAME_NOREPLACE {
+            0 => model.rename(from.clone(), to),
             libc::RENAME_EXCHANGE => model.exchange(from.clone(), to),
-            _ => Err(unsupported("`rename` with RENAME_WHITEOUT")),
+            libc::RENAME_WHITEOUT => model.rename_with_whiteout(from.clone(), to),
+            _ => Err(unsupported(&format!("`rename` with the flags {flags:#x}"))),
         })
     }
 

@@ -19,7 +19,7 @@ use fuser::{
 
 use super::calls::{attributes, list, refer, stat};
 use super::session::{Session, Subject};
-use crate::model::{Attributes, CAPACITY, MAX_INODES, MAX_NAME, PAGE};
+use crate::model::{Attributes, CAPACITY, MAX_INODES, MAX_NAME, PAGE, unsupported};
 
 /// The kernel may cache everything, since all changes pass through it.
 const TTL: Duration = Duration::from_hours(24);
@@ -156,10 +156,14 @@ impl Filesystem for Session {
         name: &OsStr,
         mode: u32,
         _: u32,
-        _: u32,
+        device: u32,
         owner: Owner,
         reply: ReplyEntry,
     ) {
+        // The character device 0 is a whiteout of overlayfs.
+        if device != 0 || mode & libc::S_IFMT == libc::S_IFBLK {
+            return entry(reply, self.with(|_| Err(unsupported("`mknod` of a device"))));
+        }
         entry(reply, self.make("create", &(folder.0, name.into()), attributes(mode, owner)));
     }
 

@@ -5,7 +5,10 @@ use std::process::Command;
 
 use serde::{Deserialize, Serialize};
 
+use super::image::enter::{CONTAINER, Entry};
 use super::user::Account;
+use crate::sdk;
+use crate::tun::namespace;
 
 /// Environment variable that passes a command to a supervisor. A file could expose the command's secrets.
 pub(crate) const PROGRAM_VARIABLE: &str = "RASHOMON_PROGRAM";
@@ -21,14 +24,39 @@ pub(crate) struct CommandLine {
     pub(crate) path: Vec<PathBuf>,
     pub(crate) env: Vec<(String, String)>,
     pub(crate) account: Option<Account>,
+    /// The container in which it runs. Then `folder` is a path in there, and `env` is the whole environment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) container: Option<Entry>,
 }
 
 impl CommandLine {
     pub(crate) fn new(words: Vec<String>, folder: PathBuf) -> CommandLine {
-        CommandLine { words, folder, path: Vec::new(), env: Vec::new(), account: None }
+        CommandLine { words, folder, path: Vec::new(), env: Vec::new(), account: None, container: None }
+    }
+
+    /// The user and group of the command, unless they are those of the harness.
+    pub(crate) fn owner(&self) -> Option<(u32, u32)> {
+        let account = self.account.as_ref().map(|account| (account.uid, account.gid));
+        self.container.as_ref().map(Entry::owner).or(account)
+    }
+
+    /// Gives a supervisor of this command the privileges that the command needs to start.
+    pub(crate) fn prepare_supervisor(&self, supervisor: &mut Command) {
+        if self.container.is_some() {
+            namespace::keep_capabilities(supervisor);
+        }
     }
 
     pub(super) fn command(&self) -> Command {
+        if self.container.is_some() {
+            let (mut command, line) = (Command::new("/proc/self/exe"), serde_json::json!(self).to_string());
+            command
+                .args(["node", CONTAINER, "--config", "-"])
+                .env(PROGRAM_VARIABLE, line)
+                .env_remove(sdk::VARIABLE);
+            namespace::keep_capabilities(&mut command);
+            return command;
+        }
         let name = self.words.first().map_or("", String::as_str);
         let mut command = Command::new(if name.contains('/') { self.folder.join(name) } else { name.into() });
         command.args(self.words.iter().skip(1)).current_dir(&self.folder).env_remove(PROGRAM_VARIABLE);

@@ -13,6 +13,10 @@ use super::file::Folder;
 use super::file::commands::{CommandTemplate, Pattern};
 use super::file::launch::ProcessSpec;
 use super::file::roles::Role;
+use super::image::container::{Container, DIR};
+use super::image::mount::Mount;
+use super::image::root::Place;
+use super::user::User;
 use crate::address::NodeAddresses;
 
 /// The folder of a run that has the files of a built-in program.
@@ -92,9 +96,55 @@ impl<'a> NodeContext<'a> {
         all.filter(|context| context.role().name == role).collect()
     }
 
-    /// Its data folder.
+    /// The container of the node's commands, if its role has an image.
+    pub(crate) fn container(self) -> Option<&'a Container> {
+        self.role().launch.container()
+    }
+
+    /// The node's disk, and the folder on which its container is mounted.
+    pub(crate) fn place(self) -> Place {
+        let folder = self.run.join(format!("nodes/{}", self.node));
+        Place { disk: folder.join("data"), stage: folder.join("container") }
+    }
+
+    /// Its data folder, as the node's machine sees it.
     pub(crate) fn dir(self) -> PathBuf {
-        self.run.join(format!("nodes/{}/data", self.node))
+        if self.container().is_some() { self.place().volume(DIR) } else { self.place().disk }
+    }
+
+    /// The name of a mount's source, if several nodes use it and one of them can change it.
+    pub(crate) fn shared_name(self, mount: &Mount) -> Option<&str> {
+        mount.origin().filter(|origin| self.program.shares(origin, self.addresses.len() as u16))
+    }
+
+    /// Whether clients or other roles wait for the node to accept connections.
+    pub(crate) fn is_awaited(self) -> bool {
+        let waits =
+            |role: &Role| role.after.iter().chain(&role.after_start).any(|other| *other == self.position().0);
+        self.role().clients && !self.uses_stdio() || self.program.roles.iter().any(waits)
+    }
+
+    /// Whether the node is a container that stays up, and has neither `ready` nor a health check.
+    pub(crate) fn is_ready_when_listening(self) -> bool {
+        self.role().ready.is_none()
+            && self.process().is_some_and(|process| !process.runs_once)
+            && self.container().is_some_and(|container| container.health_command().is_none())
+    }
+
+    pub(crate) fn host_name(self) -> String {
+        self.role().host_name.as_ref().map_or_else(|| self.value("node"), |name| self.expand(name))
+    }
+
+    /// All names of the node, its host name first.
+    pub(crate) fn names(self) -> impl Iterator<Item = String> {
+        let role = self.role();
+        let fixed = [
+            self.host_name(),
+            self.value("node"),
+            role.name.clone(),
+            format!("{}-{}", role.name, self.value("role-index")),
+        ];
+        fixed.into_iter().chain(role.aliases.iter().map(move |alias| self.expand(alias)))
     }
 
     /// The node's entry in lists of nodes.
@@ -127,6 +177,7 @@ impl<'a> NodeContext<'a> {
                 .get(index)
                 .cloned()
                 .unwrap_or_else(|| self.addresses[&self.node].to_string()),
+            "dir" if self.container().is_some() => DIR.to_owned(),
             "dir" => self.dir().to_string_lossy().into_owned(),
             "role" => role.name.clone(),
             "role-index" => (index + 1).to_string(),
@@ -150,11 +201,28 @@ impl<'a> NodeContext<'a> {
         self.program.command_in(self.run, words.iter().map(|word| self.expand(word)).collect())
     }
 
-    /// A command with the user and the environment of the node.
+    /// A command with the user, the environment and the container of the node.
     pub(crate) fn command(self, command: &CommandTemplate) -> CommandLine {
-        let (role, line) = (self.role(), self.client_command(&command.words));
-        let account = role.user().and_then(|user| user.for_folders(&self.dir(), &line.folder));
+        self.command_as(command, None)
+    }
+
+    /// Like [`NodeContext::command`], but `user` replaces the role's user.
+    pub(crate) fn command_as(self, command: &CommandTemplate, user: Option<&User>) -> CommandLine {
+        let role = self.role();
         let env = role.env.iter().map(|(name, value)| (name.clone(), self.expand(value))).collect();
+        if let Some(container) = self.container() {
+            // Reading the system file has checked that the image has this user.
+            let other = user.and_then(|user| container.as_user(&user.name).ok());
+            let words = command.words.iter().map(|word| self.expand(word)).collect();
+            return other.as_ref().unwrap_or(container).command(
+                words,
+                env,
+                &self.host_name(),
+                self.place().root(),
+            );
+        }
+        let line = self.client_command(&command.words);
+        let account = user.or(role.user()).and_then(|user| user.for_folders(&self.dir(), &line.folder));
         CommandLine { env, account, ..line }
     }
 }

@@ -81,6 +81,8 @@ pub struct Program {
     pub custom_workloads: Vec<CustomWorkload>,
     /// The accepted findings.
     pub known: Vec<super::KnownEntry>,
+    /// The keys of its Compose project that have no effect, as lines for the user.
+    pub notes: Vec<String>,
     /// Default values for plan fields.
     pub defaults: Vec<PlanDefault>,
     /// The variant and the settings that were asked for.
@@ -170,7 +172,7 @@ impl Program {
             .roles
             .iter()
             .map(Role::user)
-            .chain(self.faults.iter().map(|fault| fault.user.as_ref()))
+            .chain(self.faults.iter().map(|fault| fault.local_user(&self.roles)))
             .flatten();
         users.try_for_each(|user| user.account().map(drop))?;
         Ok(version)

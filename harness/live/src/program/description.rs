@@ -3,7 +3,8 @@
 use rashomon_core::{FaultKind, Serves, Wipes};
 
 use super::file::roles::Role;
-use super::{BackendCapabilities, Program};
+use super::image::mount::Mount;
+use super::{BackendCapabilities, Program, secrets};
 
 impl Program {
     /// The program's roles. The node count can vary only if there is a single role and the harness starts its
@@ -54,12 +55,37 @@ impl Program {
             supervised: roles().all(|role| role.supervised),
             exclusive: roles().any(|role| role.exclusive),
             tun: roles().all(|role| role.tun),
+            loopback: roles().all(|role| role.loopback),
         }
     }
 
     /// Whether a role has the key `after`.
     pub fn has_start_order(&self) -> bool {
-        self.roles.iter().any(|role| !role.after.is_empty())
+        self.roles.iter().any(|role| !role.after.is_empty() || !role.after_start.is_empty())
+    }
+
+    /// The name and the id of each role's image. Those of an upgrade have the role's name and `, upgraded`.
+    pub fn images(&self) -> Vec<(String, String, String)> {
+        let of_role = |role: &Role| {
+            let image = &role.launch.container()?.image;
+            Some((role.name.clone(), secrets::redact(&image.name), image.id.clone()))
+        };
+        let own: Vec<_> = self.roles.iter().filter_map(of_role).collect();
+        let upgraded =
+            self.upgrade.iter().flat_map(|next| next.images()).filter(|image| !own.contains(image));
+        own.iter().cloned().chain(upgraded.map(|(role, name, id)| (role + ", upgraded", name, id))).collect()
+    }
+
+    /// Whether several of this many nodes mount the volume or path `origin`, and one of them can change it.
+    pub(crate) fn shares(&self, origin: &str, nodes: u16) -> bool {
+        let uses = |role: &Role, writes: bool| {
+            role.mounts()
+                .iter()
+                .any(|mount| mount.origin() == Some(origin) && !(writes && mount.is_read_only))
+        };
+        let count = |role: &Role| if self.roles.len() == 1 { nodes } else { role.count };
+        self.roles.iter().any(|role| uses(role, true))
+            && self.roles.iter().filter(|role| uses(role, false)).map(count).sum::<u16>() > 1
     }
 
     /// Why a correct program with this file might not survive a crash in its first start, if there is a
@@ -73,6 +99,18 @@ impl Program {
             Some(process) if nodes > 1 && !process.init.is_empty() => {
                 Some("in a cluster, `init` may need the node that crashes")
             }
+            Some(process) if process.runs_once => {
+                Some("a role that runs `once` may need the node that crashes")
+            }
+            Some(_)
+                if role
+                    .mounts()
+                    .iter()
+                    .filter_map(Mount::origin)
+                    .any(|origin| self.shares(origin, nodes)) =>
+            {
+                Some("a volume that nodes share cannot be emptied for another first start")
+            }
             Some(_) => None,
         })
     }
@@ -80,7 +118,7 @@ impl Program {
     /// Whether a role or a fault has the key `user`.
     pub fn has_user(&self) -> bool {
         self.roles.iter().any(|role| role.user().is_some())
-            || self.faults.iter().any(|fault| fault.user.is_some())
+            || self.faults.iter().any(|fault| fault.local_user(&self.roles).is_some())
     }
 
     /// Whether its file says how to find the leader.

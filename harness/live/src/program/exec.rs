@@ -9,13 +9,15 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use rustix::thread::{ThreadNameSpaceType as Namespace, move_into_thread_name_spaces};
 
 use super::command_line::{CommandLine, PROGRAM_VARIABLE};
+use super::image::container::DIR;
 use crate::node::NodeConfig;
 
-const NAMESPACES: [(&str, Namespace); 5] = [
+const NAMESPACES: [(&str, Namespace); 6] = [
     ("user", Namespace::USER),
     ("net", Namespace::NETWORK),
     ("mnt", Namespace::MOUNT),
     ("pid", Namespace::PROCESS_ID),
+    ("uts", Namespace::HOST_NAME_AND_NIS_DOMAIN_NAME),
     ("ipc", Namespace::INTER_PROCESS_COMMUNICATION),
 ];
 
@@ -44,14 +46,19 @@ pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
         return Err(absent());
     }
     let ip = NodeConfig::read(&config).map_err(io::Error::other)?.clients.ip().to_string();
-    let dir = config.with_file_name("data");
-    let words = words.iter().map(|word| word.replace("{ip}", &ip).replace("{dir}", &dir.to_string_lossy()));
-    let mut line = CommandLine::new(words.collect(), std::env::current_dir()?);
-    if let Some(program) =
-        read("environ")?.split('\0').find_map(|entry| entry.strip_prefix(PROGRAM_VARIABLE)?.strip_prefix('='))
-    {
-        (line.path, line.env) = serde_json::from_str(program)?;
-    }
+    let environment = read("environ")?;
+    let program =
+        environment.split('\0').find_map(|entry| entry.strip_prefix(PROGRAM_VARIABLE)?.strip_prefix('='));
+    let here = CommandLine::new(Vec::new(), std::env::current_dir()?);
+    let (mut line, dir) = match program.map(serde_json::from_str::<CommandLine>).transpose()? {
+        Some(program) if program.container.is_some() => (program, DIR.into()),
+        Some(CommandLine { path, env, .. }) => {
+            (CommandLine { path, env, ..here }, config.with_file_name("data"))
+        }
+        None => (here, config.with_file_name("data")),
+    };
+    line.words =
+        words.iter().map(|word| word.replace("{ip}", &ip).replace("{dir}", &dir.to_string_lossy())).collect();
     let inode = |process: &str, name: &str| {
         fs::metadata(format!("/proc/{process}/ns/{name}")).map(|file| file.ino()).ok()
     };

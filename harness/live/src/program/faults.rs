@@ -1,13 +1,12 @@
 //! Faults of the disk and the clock of a program's machine, as the harness orders them.
 
 use std::io;
-use std::path::PathBuf;
 use std::process::{Child, Command};
 
 use rashomon_core::{TRUE_RATE, WallClock};
 
 use super::clock::ProgramClock;
-use super::sync_delay::{Event, Syncs};
+use super::sync_delay::{Event, FuseDisk, Syncs};
 use super::tree;
 use crate::clock::Clock;
 use crate::control::{ClockState, NodeCounters, Order, Report};
@@ -43,11 +42,11 @@ pub(super) struct MachineFaults {
 
 impl MachineFaults {
     /// Starts a program on a machine with the disk and the clock of `config`. `report` sends a report to the
-    /// harness. `fuse` is the data folder, if it is a FUSE file system.
+    /// harness.
     pub(super) fn start(
         command: &mut Command,
         config: &NodeConfig,
-        fuse: Option<PathBuf>,
+        fuse: Option<FuseDisk>,
         root: i32,
         report: fn(&Report),
     ) -> io::Result<(Child, MachineFaults)> {

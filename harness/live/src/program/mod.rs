@@ -19,6 +19,8 @@ macro_rules! log {
 }
 
 pub(crate) mod file;
+mod compose;
+pub mod image;
 
 pub(crate) mod command_line;
 mod definition;
@@ -53,6 +55,7 @@ mod clock;
 mod seccomp;
 mod vdso;
 
+pub use compose::{Project, Service};
 pub use definition::{Durable, PlanDefault, Program, WorkloadRequests};
 pub use disk::{DISK_SERVER, DiskKind, check_fuse, serve_disk};
 pub use faults::{check_clocks, check_slow_disks};

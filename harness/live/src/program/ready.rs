@@ -93,6 +93,22 @@ pub(crate) fn check_url(url: &str, tls: Option<&Tls>) -> Result<(), String> {
     }
 }
 
+/// Whether a TCP socket in the network of this thread accepts connections from other machines.
+pub(crate) fn is_listening() -> bool {
+    const LISTEN: &str = "0A";
+    let is_open = |line: &str| {
+        let [_, local, _, state, ..] = line.split_whitespace().collect::<Vec<_>>()[..] else { return false };
+        // The last word of an address is its IPv4 part, or 1 for `::1`.
+        let word = local
+            .split(':')
+            .next()
+            .and_then(|digits| u32::from_str_radix(digits.get(digits.len().checked_sub(8)?..)?, 16).ok());
+        state == LISTEN && word.is_some_and(|word| !matches!(word.to_ne_bytes(), [127, ..] | [0, 0, 0, 1]))
+    };
+    let table = |name| std::fs::read_to_string(format!("/proc/thread-self/net/{name}")).unwrap_or_default();
+    ["tcp", "tcp6"].into_iter().any(|name| table(name).lines().any(is_open))
+}
+
 /// The last bytes of a file.
 fn end_of(path: &Path) -> io::Result<String> {
     let mut file = File::open(path)?;

@@ -63,8 +63,16 @@ fn node_commands(context: NodeContext<'_>) -> Vec<(String, CommandLine)> {
         .chain([("to start", &process.command)])
         .chain(process.restart_command.iter().map(|restart| ("to restart", restart)))
         .map(|(when, command)| {
+            let image = context
+                .container()
+                .map(|container| format!(" in the image {} ({})", container.image.name, container.image.id));
             (
-                format!("{} at {}, {when}", context.node, secrets::redact(&context.value("ip"))),
+                secrets::redact(&format!(
+                    "{} at {}{}, {when}",
+                    context.node,
+                    context.value("ip"),
+                    image.unwrap_or_default()
+                )),
                 context.command(command),
             )
         })

@@ -46,7 +46,7 @@ impl Redactor {
         command.args(["node", REDACTOR, "--config", "-"]).process_group(0);
         let process = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
         let stdin = process.stdin.as_ref().expect("it has a pipe");
-        serde_json::to_writer(stdin, &(secrets::placeholders(), &nodes))?;
+        serde_json::to_writer(stdin, &(secrets::export(), &nodes))?;
         Ok(Redactor { process, nodes })
     }
 }
@@ -62,9 +62,9 @@ impl Drop for Redactor {
 /// The entry point of the redactor process.
 pub fn run() -> Result<(), NodeError> {
     let input = io::read_to_string(io::stdin()).map_err(doing("waiting for the harness"))?;
-    let (placeholders, nodes): (String, Vec<NodeFiles>) =
+    let (secrets, nodes): (String, Vec<NodeFiles>) =
         serde_json::from_str(&input).map_err(|error| NodeError::Config(error.to_string()))?;
-    secrets::reveal(&placeholders).map_err(|error| NodeError::Config(error.to_string()))?;
+    secrets::import(&secrets).map_err(|error| NodeError::Config(error.to_string()))?;
     for node in nodes {
         node.await_supervisor();
         node.redact();

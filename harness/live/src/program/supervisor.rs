@@ -14,6 +14,7 @@ use std::net::SocketAddrV4;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
@@ -30,8 +31,10 @@ use super::command_line::{CommandLine, PROGRAM_VARIABLE};
 use super::context::NodeContext;
 use super::faults::MachineFaults;
 use super::file::commands::NodeCondition;
+use super::image::container::DIR;
 use super::ready::Ready;
 use super::stdio::Bridge;
+use super::sync_delay::FuseDisk;
 use super::templates::RenderedFile;
 use super::tree;
 use crate::control::{Order, Report, report};
@@ -46,8 +49,12 @@ pub(crate) struct SupervisedProgram {
     pub(crate) init: Vec<(String, CommandLine)>,
     pub(crate) files: Vec<RenderedFile>,
     pub(crate) command: CommandLine,
-    /// The data folder.
+    /// The folder of `{dir}`, as the supervisor sees it.
     pub(crate) dir: PathBuf,
+    /// The root of the node's disk, which is or contains that folder.
+    pub(crate) disk: PathBuf,
+    /// Whether the node is ready when the program has exited with status 0.
+    pub(crate) runs_once: bool,
     /// Whether the prepared folder is synced, since the disk's power can fail.
     pub(crate) syncs: bool,
     /// Whether the data folder is a FUSE file system.
@@ -63,6 +70,13 @@ pub const SUPERVISOR: &str = "program-supervisor";
 /// The name of a supervisor that leaves standard input and output to the program:
 /// `PROGRAM node program-pipes --config FILE`.
 pub const PIPES: &str = "program-pipes";
+
+/// Advice for an entrypoint that fails in a container with a single user id.
+const ONLY_ROOT: &str = "this user has no subordinate ids, so `chown` and changing the user fail in a container. If the \
+    program needs them, set the role's `user` to the user that it changes to, or see `rashomon doctor`";
+
+/// Whether a program that runs once has succeeded. Its supervisor stays, as the node.
+static HAS_COMPLETED: AtomicBool = AtomicBool::new(false);
 
 /// A supervised program that inherits the supervisor's standard input and output.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -153,12 +167,13 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     log!("{start}: {}", shown(&program.command));
     let mut command = logged(&program.command).map_err(doing("preparing its output"))?;
     if program.command.env.iter().all(|(name, _)| name != sdk::VARIABLE) {
-        command.env(sdk::VARIABLE, output.with_file_name(sdk::file_name(config.incarnation)));
+        command.env(sdk::VARIABLE, sdk::path(&output.with_file_name(""), config.incarnation));
     }
     if program.stdio.is_some() {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
     }
-    let fuse = program.is_fuse.then_some(program.dir);
+    let has_layers = program.command.container.is_some();
+    let fuse = program.is_fuse.then_some(FuseDisk { root: program.disk, has_layers });
     let (mut child, mut machine) =
         started(MachineFaults::start(&mut command, &config, fuse, own_pid(), report), &command);
     let pipes = program.stdio.zip(child.stdin.take().zip(child.stdout.take()));
@@ -176,13 +191,29 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
             report(&Report::Ready);
         }
     })?;
-    thread("watcher", move || end_like(watch(child)))?;
+    let (runs_once, entry) =
+        (program.runs_once, program.command.container.filter(|_| config.incarnation == 1));
+    thread("watcher", move || {
+        let status = watch(child);
+        if runs_once && status.exit_status() == Some(0) {
+            log!("the program has completed");
+            HAS_COMPLETED.store(true, Ordering::Relaxed);
+            return report(&Report::Ready);
+        }
+        match (entry, status.exit_status()) {
+            (Some(_), Some(0)) => {
+                log!("if this role runs only once, as a migration does, give it `once = true`")
+            }
+            (Some(entry), Some(_)) if entry.is_only_root() => log!("{ONLY_ROOT}"),
+            _ => {}
+        }
+        end_like(status)
+    })?;
     for order in orders {
-        if let Order::Signal { signal, .. } = order
-            && let Some(signal) = Signal::from_named_raw(signal)
-        {
+        if let Order::Signal { signal, .. } = order {
+            exit_if_completed();
             // The program may have ended by itself.
-            let _ = kill_process(child, signal);
+            let _ = Signal::from_named_raw(signal).map(|signal| kill_process(child, signal));
         }
         report(&machine.carry_out(order));
     }
@@ -193,18 +224,19 @@ impl SupervisedProgram {
     /// Runs `init` and writes the files. Many programs initialise only an empty folder, so only the files
     /// that `init` names are written before `init` runs.
     fn prepare(&self) -> Result<(), String> {
-        let owner = self.command.account.as_ref();
+        let owner = self.command.owner();
         let of_dir = |error: io::Error| format!("{}: {error}", self.dir.display());
-        if let Some(owner) = owner {
-            std::os::unix::fs::lchown(&self.dir, Some(owner.uid), Some(owner.gid)).map_err(of_dir)?;
+        if let Some(account) = &self.command.account {
+            std::os::unix::fs::lchown(&self.dir, Some(account.uid), Some(account.gid)).map_err(of_dir)?;
         }
         let write = |file: &RenderedFile| {
             file.write(&self.dir, owner).map_err(|error| format!("writing {}: {error}", file.path.display()))
         };
         for (place, init) in &self.init {
             let strings = init.words.iter().chain(init.env.iter().map(|(_, value)| value));
+            let dir = if init.container.is_some() { Path::new(DIR) } else { &self.dir };
             let is_named = |file: &&RenderedFile| {
-                strings.clone().any(|text| text.contains(&*self.dir.join(&file.path).to_string_lossy()))
+                strings.clone().any(|text| text.contains(&*dir.join(&file.path).to_string_lossy()))
             };
             self.files.iter().filter(is_named).try_for_each(write)?;
             log!("{place}: {}", shown(init));
@@ -217,10 +249,10 @@ impl SupervisedProgram {
         }
         self.files.iter().try_for_each(write)?;
         if self.syncs {
-            super::disk::sync(&self.dir, self.is_fuse).map_err(of_dir)?;
+            super::disk::sync(&self.disk, self.is_fuse).map_err(of_dir)?;
         }
         if self.is_fuse {
-            rashomon_disk::announce_start(&self.dir).map_err(of_dir)?;
+            rashomon_disk::announce_start(&self.disk).map_err(of_dir)?;
         }
         Ok(())
     }
@@ -235,7 +267,7 @@ fn logged(line: &CommandLine) -> io::Result<Command> {
     let output = || io::stderr().as_fd().try_clone_to_owned();
     let mut command = line.command();
     command.stdin(Stdio::null()).stdout(output()?).stderr(output()?);
-    if line.account.is_some() {
+    if line.owner().is_some() {
         // Otherwise the user could not open `/dev/stderr`.
         let _ = rustix::fs::fchmod(io::stderr(), rustix::fs::Mode::from_raw_mode(0o622));
     }
@@ -253,10 +285,18 @@ fn started<T>(result: io::Result<T>, command: &Command) -> T {
 /// Kills all descendants of this process, because the harness has ended. The watcher then ends this process.
 fn end_tree() -> ! {
     loop {
+        exit_if_completed();
         if let Err(error) = tree::kill(own_pid()) {
             log!("{error}");
         }
         std::thread::park_timeout(Duration::from_millis(10));
+    }
+}
+
+/// Ends this process if it has no watcher any more.
+fn exit_if_completed() {
+    if HAS_COMPLETED.load(Ordering::Relaxed) {
+        std::process::exit(0);
     }
 }
 
@@ -345,6 +385,8 @@ impl NodeContext<'_> {
             files: files.map(|file| file.render(self)).collect::<Result<_, _>>()?,
             command: self.command(command),
             dir: self.dir(),
+            disk: self.place().disk,
+            runs_once: process.runs_once,
             syncs: false,
             is_fuse: false,
             ready: self.ready(),

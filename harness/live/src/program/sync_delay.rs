@@ -20,6 +20,7 @@ use std::thread::Builder;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{DurationRange, Seed};
+use rustix::fs::FsWord;
 
 use super::seccomp::{Condition, Observation, Observer, PendingCall, Rule};
 use super::vdso::MARK;
@@ -64,10 +65,17 @@ pub(super) enum Event {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Syncs(Arc<Shared>);
 
+/// The disk of a program, if it is a FUSE file system.
+#[derive(Debug)]
+pub(super) struct FuseDisk {
+    pub(super) root: PathBuf,
+    /// Whether the program also writes to the disk through overlayfs.
+    pub(super) has_layers: bool,
+}
+
 #[derive(Debug, Default)]
 struct Shared {
-    /// The data folder, if it is a FUSE file system.
-    fuse: Option<PathBuf>,
+    fuse: Option<FuseDisk>,
     delay: Mutex<Option<DurationRange>>,
     syncs: AtomicU64,
     slow_syncs: AtomicU64,
@@ -78,11 +86,14 @@ struct Shared {
 impl Shared {
     /// Lets a call continue, after reporting it to a FUSE disk that would otherwise miss it.
     fn proceed(&self, observer: &Observer, call: PendingCall) -> io::Result<()> {
-        let Some(root) = &self.fuse else { return observer.proceed(call) };
+        let Some(FuseDisk { root, has_layers }) = &self.fuse else { return observer.proceed(call) };
         let device = |path: &Path| path.metadata().ok().map(|file| file.dev());
         let is_on_disk = || {
             let file = format!("/proc/{}/fd/{}", call.thread, call.first_argument as i32);
-            device(file.as_ref()).is_none_or(|own| Some(own) == device(root))
+            *has_layers
+                && rustix::fs::statfs(&file)
+                    .is_ok_and(|system| system.f_type == libc::OVERLAYFS_SUPER_MAGIC as FsWord)
+                || device(file.as_ref()).is_none_or(|own| Some(own) == device(root))
         };
         match call.call {
             libc::SYS_sync => rashomon_disk::sync(root)?,
@@ -95,7 +106,7 @@ impl Shared {
 }
 
 impl Syncs {
-    pub(super) fn new(fuse: Option<PathBuf>) -> Syncs {
+    pub(super) fn new(fuse: Option<FuseDisk>) -> Syncs {
         Syncs(Arc::new(Shared { fuse, ..Shared::default() }))
     }
 

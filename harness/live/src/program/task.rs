@@ -157,6 +157,7 @@ impl Task {
                 namespace::isolate_processes(&mut command).map(|()| (0, false))?
             }
         };
+        self.line.prepare_supervisor(&mut command);
         let program = serde_json::to_string(&PipedProgram { parent, command: self.line.clone(), detaches })?;
         command.args(["node", PIPES, "--config", "-"]).env(PROGRAM_VARIABLE, program).process_group(0);
         let child = command.stdin(stdin).stdout(stdout).stderr(stderr.0.try_clone()?).spawn();

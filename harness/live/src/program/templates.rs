@@ -19,7 +19,6 @@ use super::context::NodeContext;
 use super::damage::{open_below, open_folder};
 use super::definition::Program;
 use super::file::Folder;
-use super::user::Account;
 
 /// Maximum number of steps for rendering a template.
 const FUEL: u64 = 1_000_000;
@@ -126,8 +125,8 @@ pub(crate) struct RenderedFile {
 
 impl RenderedFile {
     /// Writes the file and creates its parent folders. Never follows links.
-    pub(super) fn write(&self, dir: &Path, owner: Option<&Account>) -> io::Result<()> {
-        let give = |file: &File| fchown(file, owner.map(|owner| owner.uid), owner.map(|owner| owner.gid));
+    pub(super) fn write(&self, dir: &Path, owner: Option<(u32, u32)>) -> io::Result<()> {
+        let give = |file: &File| fchown(file, owner.map(|(uid, _)| uid), owner.map(|(_, gid)| gid));
         let root = open_folder(dir)?;
         let mut folder = root.try_clone()?;
         for name in self.path.parent().into_iter().flatten() {

@@ -328,7 +328,11 @@ fn the_schema_has_the_keys_of_the_parser() {
     let schema: Value = SCHEMA.parse().unwrap();
     for (table, mut keys) in [
         (&schema, file::KEYS.to_vec()),
-        (&schema["definitions"]["role"], [&file::roles::KEYS[..], &file::launch::PROCESS_KEYS].concat()),
+        (
+            &schema["definitions"]["role"],
+            [&file::roles::KEYS[..], &file::launch::PROCESS_KEYS, &super::image::container::Container::KEYS]
+                .concat(),
+        ),
         (&schema["definitions"]["fault"], file::commands::CustomFault::KEYS.to_vec()),
         (&schema["definitions"]["known"], super::KnownEntry::KEYS.to_vec()),
         (&schema["definitions"]["workload"], CustomWorkload::KEYS.to_vec()),

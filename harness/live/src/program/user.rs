@@ -13,7 +13,10 @@ use serde::{Deserialize, Serialize};
 /// The key `user`. An unknown user is an error only once the program is installed, since its package adds the
 /// user.
 #[derive(Clone, Debug)]
-pub(crate) struct User(Result<Account, ProgramError>);
+pub(crate) struct User {
+    pub(crate) name: String,
+    account: Result<Account, ProgramError>,
+}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(clippy::unsafe_derive_deserialize, reason = "the unsafe block relies on no field")]
@@ -37,11 +40,13 @@ impl User {
         });
         let ids = ids.or_else(|| name.parse().ok().filter(|id| *id != u32::MAX).map(|id| (id, id)));
         let ids = ids.ok_or_else(|| field.error(format!("unknown user `{name}`")));
-        Ok(User(ids.map(|(uid, gid)| Account { name, uid, gid, home: PathBuf::new(), reads_all: false })))
+        let account =
+            |(uid, gid)| Account { name: name.clone(), uid, gid, home: PathBuf::new(), reads_all: false };
+        Ok(User { account: ids.map(account), name })
     }
 
     pub(super) fn account(&self) -> Result<Account, ProgramError> {
-        self.0.clone()
+        self.account.clone()
     }
 
     /// The account of a command with this data folder and working folder; `None` if the user does not change.

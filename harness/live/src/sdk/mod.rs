@@ -9,6 +9,7 @@ mod message;
 mod tail;
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rashomon_core::{Assertion, AssertionStatus, NodeId, Time, Value};
@@ -32,8 +33,8 @@ const WINDOW: Duration = Duration::from_millis(100);
 
 /// The name of the file in the folder of a node. Some SDKs empty it when they start, so each incarnation has
 /// its own.
-pub(crate) fn file_name(incarnation: u32) -> String {
-    format!("sdk-{incarnation}.tmp")
+pub(crate) fn path(node: &Path, incarnation: u32) -> PathBuf {
+    node.join(format!("sdk-{incarnation}.tmp/output"))
 }
 
 /// The first violation of an assertion at a node.

@@ -1,9 +1,9 @@
 //! Reads a file while a program writes it. A pipe would not do: an SDK may truncate its file, and long lines
 //! would mix.
 
-use std::fs::File;
+use std::fs::{DirBuilder, File, Permissions};
 use std::io::{self, Read};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, PermissionsExt, fchown, lchown};
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
@@ -12,6 +12,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::log_watch::LogWatch;
 use crate::logging::OrLog;
+use crate::program::command_line::CommandLine;
 
 /// How often the file is polled, and how often while it is empty. Most programs have no SDK.
 const POLL: Duration = Duration::from_millis(1);
@@ -35,14 +36,21 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// Creates the file for a user. Reading ends at the end of the file, once the sender is dropped.
+    /// Creates the file for a command, in a new folder. Reading ends at the end of the file, once the sender is dropped.
     pub(crate) fn create(
         path: PathBuf,
-        owner: Option<u32>,
+        command: &CommandLine,
         watch: LogWatch,
     ) -> io::Result<(Tail, Sender<()>)> {
-        let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-        fchown(&file, owner, None)?;
+        let folder = path.parent().unwrap_or(&path);
+        DirBuilder::new().mode(0o700).create(folder)?;
+        let file = File::options().read(true).write(true).create_new(true).open(&path)?;
+        // An entrypoint may change its user, or make the file setuid. The folder keeps other users out.
+        file.set_permissions(Permissions::from_mode(0o666))?;
+        if let Some(account) = &command.account {
+            fchown(&file, Some(account.uid), None)?;
+            lchown(folder, Some(account.uid), None)?;
+        }
         let (sender, running) = channel();
         Ok((Tail { path, file, position: 0, freed: 0, running, has_ended: false, watch }, sender))
     }
@@ -94,6 +102,6 @@ impl Drop for Tail {
         if self.file.metadata().is_ok_and(|file| file.nlink() == 0) {
             self.watch.sdk(|findings| findings.is_incomplete = true);
         }
-        std::fs::remove_file(&self.path).or_log("removing the output of an SDK");
+        self.path.parent().map_or(Ok(()), std::fs::remove_dir_all).or_log("removing the output of an SDK");
     }
 }

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 use rustix::process::{Pid, WaitOptions, geteuid, waitpid};
 
-use super::{connect, namespace};
+use super::{Ids, connect, namespace};
 use crate::error::Unsupported;
 use crate::machine::{Isolation, Machine};
 
@@ -28,7 +28,7 @@ pub fn acquire() -> io::Result<Access> {
     if namespace::is_privileged() {
         return Ok(Access::Privileged);
     }
-    namespace::enter_user_namespace().map(|()| Access::UserNamespace).map_err(|error| {
+    namespace::enter_user_namespace(Ids::needed()).map(|()| Access::UserNamespace).map_err(|error| {
         let remedy = "run as root, or let users create namespaces: `sysctl user.max_user_namespaces` must not be 0, and \
                       `sysctl kernel.apparmor_restrict_unprivileged_userns`, where it exists, must be 0";
         io::Error::new(error.kind(), format!("a user namespace cannot be created: {error}; {remedy}"))

@@ -52,7 +52,7 @@ fn text(file: &mut File) -> io::Result<String> {
 
 fn parse(dev: &str, snmp: &str) -> MachineCounters {
     // After the name there are eight columns for packets received, and then: bytes, packets, errors, dropped.
-    let device = dev.lines().find_map(|line| line.trim_start().strip_prefix("tun0:"));
+    let device = dev.lines().find_map(|line| line.trim_start().strip_prefix("eth0:"));
     let unsent = device.and_then(|counts| counts.split_whitespace().nth(11)?.parse().ok());
     // Each protocol has a line of names, and then one of numbers.
     let count = |protocol: &str, name: &str| {
@@ -78,7 +78,7 @@ mod tests {
         let dev = "Inter-|   Receive                          |  Transmit\n \
                    face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop ...\n    \
                    lo:     168       2    0    9    0     0          0         0      168       2    0    9    0     0       0          0\n  \
-                   tun0:    1228      13    0    0    0     0          0         0     1676      21    0    7    0     0       0          0\n";
+                   eth0:    1228      13    0    0    0     0          0         0     1676      21    0    7    0     0       0          0\n";
         let snmp = "Ip: Forwarding DefaultTTL InReceives InHdrErrors\nIp: 2 64 100 4\n\
                     Tcp: RtoAlgorithm InErrs OutRsts InCsumErrors\nTcp: 1 5 0 5\n\
                     Udp: InDatagrams InErrors RcvbufErrors MemErrors\nUdp: 9 6 3 1\n\

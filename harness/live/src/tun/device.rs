@@ -63,7 +63,7 @@ impl InterfaceRequest {
     }
 }
 
-/// Creates the interface `tun0` in the network namespace of the calling thread, and brings it and `lo` up.
+/// Creates the interface `eth0` in the network namespace of the calling thread, and brings it and `lo` up.
 ///
 /// Its packets can be read and written from any thread, without waiting.
 pub(super) fn create(address: Ipv4Addr) -> io::Result<File> {
@@ -74,19 +74,19 @@ pub(super) fn create(address: Ipv4Addr) -> io::Result<File> {
         .custom_flags(NONBLOCK)
         .open("/dev/net/tun")
         .map_err(|error| unavailable(&error))?;
-    InterfaceRequest::new("tun0", &TUN_WITHOUT_HEADER.to_ne_bytes())
+    InterfaceRequest::new("eth0", &TUN_WITHOUT_HEADER.to_ne_bytes())
         .send::<SET_INTERFACE>(&device)
         .map_err(doing("creating a TUN device"))?;
     let control = socket(AddressFamily::INET, SocketType::DGRAM, None)?;
-    InterfaceRequest::address("tun0", address).send::<SET_ADDRESS>(&control)?;
-    InterfaceRequest::address("tun0", Ipv4Addr::new(255, 255, 255, 0)).send::<SET_NETMASK>(&control)?;
-    InterfaceRequest::new("tun0", &MTU.to_ne_bytes()).send::<SET_MTU>(&control)?;
+    InterfaceRequest::address("eth0", address).send::<SET_ADDRESS>(&control)?;
+    InterfaceRequest::address("eth0", Ipv4Addr::new(255, 255, 255, 0)).send::<SET_NETMASK>(&control)?;
+    InterfaceRequest::new("eth0", &MTU.to_ne_bytes()).send::<SET_MTU>(&control)?;
     // In a user namespace this is not allowed. Then the queue keeps its default length of 500.
-    InterfaceRequest::new("tun0", &QUEUE.to_ne_bytes())
+    InterfaceRequest::new("eth0", &QUEUE.to_ne_bytes())
         .send::<SET_QUEUE>(&control)
         .or_log("enlarging the queue of a TUN device");
     bring_up(&control, "lo")?;
-    bring_up(&control, "tun0")?;
+    bring_up(&control, "eth0")?;
     Ok(device)
 }
 

@@ -10,6 +10,7 @@
 mod access;
 mod counters;
 mod device;
+mod ids;
 pub(crate) mod namespace;
 mod packet;
 
@@ -29,6 +30,7 @@ pub use access::{Access, acquire, check, try_out};
 
 pub(crate) use counters::KernelCounters;
 pub use counters::MachineCounters;
+pub use ids::Ids;
 use packet::Packet;
 
 /// Adds context to an I/O error.

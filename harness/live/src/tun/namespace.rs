@@ -8,13 +8,13 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
-use rustix::process::{Signal, getegid, geteuid, set_parent_process_death_signal};
+use rustix::process::{Signal, geteuid, set_parent_process_death_signal};
 use rustix::thread::{
-    CapabilitySet, ThreadNameSpaceType, UnshareFlags, capabilities, move_into_thread_name_spaces,
-    unshare_unsafe,
+    CapabilitySet, CapabilitySets, ThreadNameSpaceType, UnshareFlags, capabilities,
+    configure_capability_in_ambient_set, move_into_thread_name_spaces, set_capabilities, unshare_unsafe,
 };
 
-use super::doing;
+use super::{Ids, doing};
 
 /// Moves the calling thread into new namespaces. Its later children inherit them.
 fn unshare(flags: UnshareFlags) -> io::Result<()> {
@@ -110,12 +110,38 @@ pub(super) fn await_single_thread() -> io::Result<()> {
 ///
 /// The user keeps its id, since some programs refuse to run as root. This works only while the process has
 /// one thread.
-pub(super) fn enter_user_namespace() -> io::Result<()> {
-    let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+pub(crate) fn enter_user_namespace(ids: Ids) -> io::Result<()> {
     await_single_thread()?;
-    unshare(UnshareFlags::NEWUSER)?;
-    // Without this, the kernel does not let an unprivileged process set its groups.
-    std::fs::write("/proc/self/setgroups", "deny")?;
-    std::fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
-    std::fs::write("/proc/self/gid_map", format!("{group} {group} 1"))
+    ids.map_own(new_user_namespace)
+}
+
+/// Moves this process into a user namespace that maps no id yet.
+pub(crate) fn new_user_namespace() -> io::Result<()> {
+    unshare(UnshareFlags::NEWUSER)
+}
+
+/// Gives the calling thread and its later children a host name of their own.
+pub(crate) fn set_host_name(name: &str) -> io::Result<()> {
+    unshare(UnshareFlags::NEWUTS)?;
+    Ok(rustix::system::sethostname(name.as_bytes())?)
+}
+
+/// Lets a command keep the capabilities of this process. Without root, executing a program drops them.
+pub(crate) fn keep_capabilities(command: &mut Command) {
+    if geteuid().is_root() {
+        return;
+    }
+    let keep = || {
+        let sets = capabilities(None)?;
+        set_capabilities(None, CapabilitySets { inheritable: sets.permitted, ..sets })?;
+        let all = (0..u64::BITS).map(|bit| CapabilitySet::from_bits_retain(1 << bit));
+        all.filter(|one| sets.permitted.contains(*one))
+            .try_for_each(|one| Ok(configure_capability_in_ambient_set(one, true)?))
+    };
+    #[expect(unsafe_code, reason = "other children of this thread must not get the capabilities")]
+    // SAFETY: Between fork and exec only system calls are allowed. These functions make one each, and
+    // allocate nothing.
+    unsafe {
+        command.pre_exec(keep);
+    }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use rashomon_core::{NodeId, WorldError};
 
-use super::LiveWorld;
 use super::node::ProcessState;
+use super::{LiveWorld, doing};
 use crate::control::Order;
 use crate::fabric::FabricKind;
 use crate::logging::OrLog;
@@ -30,7 +30,7 @@ pub(super) trait NodeBackend {
 impl LiveWorld {
     pub(super) fn backend(&self, node: NodeId) -> &'static dyn NodeBackend {
         match self.context(node).map(|context| &context.role().launch) {
-            None | Some(Launch::Command(_)) => &LocalProcess,
+            None | Some(Launch::Command(_) | Launch::Image(..)) => &LocalProcess,
             Some(Launch::Hosts(_)) => &ExistingHost,
         }
     }
@@ -47,7 +47,8 @@ impl LiveWorld {
     }
 }
 
-/// A child of the harness: a node of a reference system, or the supervisor of a program.
+/// A child of the harness: a node of a reference system, or the supervisor of a program. The commands of a
+/// role with an image enter their container themselves.
 struct LocalProcess;
 
 impl NodeBackend for LocalProcess {
@@ -58,6 +59,7 @@ impl NodeBackend for LocalProcess {
     fn start(&self, world: &mut LiveWorld, node: NodeId) -> Result<(), WorldError> {
         world.copy_after_crash(node).or_log(format_args!("copying the files of {node}"));
         let program = world.supervised(node)?;
+        world.mount_container(node).map_err(doing(format!("preparing the container of {node}")))?;
         world.spawn(node, program.as_ref())
     }
 

@@ -66,9 +66,7 @@ impl LiveWorld {
     fn fault_task(&self, fault: &CustomFault, command: &CommandTemplate, node: NodeId) -> Task {
         let context = self.context(node).expect("only programs have custom faults");
         let mut task = self.task(context, command);
-        if let Some(user) = &fault.user {
-            task.line.account = user.for_folders(&context.dir(), &task.line.folder);
-        }
+        task.line = context.command_as(command, fault.user.as_ref());
         task
     }
 

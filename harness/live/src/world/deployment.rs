@@ -1,17 +1,18 @@
 //! Brings a program up: its roles in order, the checks of readiness and leadership, and the setup of the
 //! cluster.
 
+use std::cell::OnceCell;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rashomon_core::{AnyProbe, Event, NodeId, WorldError};
 use rashomon_disk::Phase;
 
 use super::job::{Job, JobResult};
 use super::node::NodeState;
-use super::{LiveWorld, POLL, doing};
+use super::{LiveWorld, POLL};
 use crate::clock::Clock;
 use crate::control::Report;
 use crate::logging::OrLog;
@@ -19,14 +20,18 @@ use crate::notice::{Notice, OutputLine};
 use crate::output::LogFile;
 use crate::program::context::NodeContext;
 use crate::program::file::commands::NodeCondition;
-use crate::program::ready::check_url;
+use crate::program::ready::{check_url, is_listening};
 use crate::program::redactor::Redactor;
 use crate::program::supervisor::SupervisedProgram;
-use crate::program::{CommandTemplate, Task, damage, secrets};
+use crate::program::{CommandTemplate, Task, secrets};
 
 /// The interval between checks of a node, and the timeout of each check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a healthy container is expected to open a port. Some never do.
+const PORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// An earlier health check could get the process id that a program finds in its old lock file.
+const FIRST_HEALTH_CHECK: Duration = Duration::from_secs(1);
 
 type Check = Box<dyn Fn(&AtomicBool) -> Result<(), String> + Send>;
 
@@ -51,16 +56,25 @@ impl LiveWorld {
     /// Starts the nodes that have not run yet, and whose roles wait for no other role.
     pub(super) fn launch_unblocked(&mut self) -> Result<(), WorldError> {
         for node in self.unstarted.clone() {
-            let after = self.context(node).map_or(&[][..], |context| &context.role().after);
             let blocks = |state: &NodeState| {
-                !state.startup.is_ready()
-                    && self.context(state.node).is_some_and(|context| after.contains(&context.position().0))
+                let (Some(own), Some(other)) = (self.context(node), self.context(state.node)) else {
+                    return false;
+                };
+                let (own, position) = (own.role(), other.position().0);
+                let follows_start = own.after_start.contains(&position);
+                // A container without a health check is soon ready, and cannot be waiting for this node.
+                let awaits_ready =
+                    own.after.contains(&position) || follows_start && other.is_ready_when_listening();
+                awaits_ready && !state.startup.is_ready()
+                    || follows_start && self.unstarted.contains(&state.node)
             };
             if self.states.values().any(blocks) {
                 continue;
             }
             self.unstarted.retain(|other| *other != node);
             self.launch(node)?;
+            // An earlier node may have waited for this start.
+            return self.launch_unblocked();
         }
         Ok(())
     }
@@ -70,12 +84,9 @@ impl LiveWorld {
         let (Some(context), state) = (self.context(node), &self.states[&node]) else { return Ok(None) };
         if !state.storage.is_prepared() && context.process().is_some_and(|process| !process.init.is_empty()) {
             // A fault may have interrupted `init`.
-            let dir = context.dir();
-            state
-                .machine
-                .run(move || damage::wipe(&dir))
-                .map_err(doing(format!("emptying the folder of {node}")))?;
+            self.empty_folder(node)?;
         }
+        let (Some(context), state) = (self.context(node), &self.states[&node]) else { return Ok(None) };
         let supervised = context.supervised(state.startup.incarnation() == 0, !state.storage.is_prepared());
         let supervised = supervised.map_err(|error| WorldError::Node { node, reason: error.to_string() })?;
         let (syncs, mut watch) =
@@ -105,6 +116,31 @@ impl LiveWorld {
         Some(Box::new(move |_| check_url(&url, tls.as_ref()).map_err(|reason| secrets::redact(&reason))))
     }
 
+    /// The readiness of a container whose role has no `ready`.
+    ///
+    /// It must also listen on a port, because entrypoints start a private server while they initialise it.
+    /// That passes many health checks, and Docker checks too rarely to notice.
+    fn container_check(&self, context: NodeContext<'_>) -> Option<Check> {
+        let container =
+            context.container().filter(|_| context.process().is_some_and(|process| !process.runs_once))?;
+        let health = container
+            .health_command()
+            .and_then(|command| self.check(context, &NodeCondition::Command(command)));
+        let (needs_port, start, healthy_since) = (context.is_awaited(), Instant::now(), OnceCell::new());
+        Some(Box::new(move |cancelled| {
+            // Asked in this order, a port cannot belong to a later server than the healthy one.
+            let has_port = is_listening();
+            match &health {
+                Some(_) if !has_port && start.elapsed() < FIRST_HEALTH_CHECK => Err("it has just started")?,
+                Some(health) => health(cancelled)?,
+                None => {}
+            }
+            let listens = has_port || !needs_port;
+            let is_ready = listens || healthy_since.get_or_init(Instant::now).elapsed() > PORT_TIMEOUT;
+            if is_ready { Ok(()) } else { Err("it listens on no TCP port".to_owned()) }
+        }))
+    }
+
     /// Polls a node for readiness, unless its supervisor does so. Then keeps polling whether the node leads.
     pub(super) fn start_checks(&mut self, node: NodeId) {
         let (Some(context), state) = (self.context(node), &self.states[&node]) else { return };
@@ -115,17 +151,21 @@ impl LiveWorld {
             .filter(|_| !self.backend(node).capabilities().supervised || context.ready().is_none());
         let [ready, leader] =
             [ready, context.role().leader.as_ref()].map(|condition| self.check(context, condition?));
+        let ready = if context.role().ready.is_none() { self.container_check(context) } else { ready };
         let (notices, incarnation) = (self.notices_sender.clone(), state.startup.incarnation());
         let job = Job::start(&state.machine, move |cancelled| {
             let is_cancelled = || cancelled.load(Ordering::Relaxed);
             if let Some(ready) = ready {
-                let mut earlier = None;
+                let (mut earlier, start) = (None, Instant::now());
                 while let Err(missing) = ready(cancelled) {
                     if is_cancelled() {
                         return Err(earlier.unwrap_or(missing));
                     }
                     earlier = Some(missing);
-                    std::thread::park_timeout(CHECK_INTERVAL);
+                    // A program that starts quickly is checked more often.
+                    std::thread::park_timeout(
+                        (start.elapsed() / 4).clamp(CHECK_INTERVAL / 10, CHECK_INTERVAL),
+                    );
                 }
                 let _ = notices.blocking_send(Notice::Output {
                     node,
@@ -135,7 +175,7 @@ impl LiveWorld {
             }
             let mut leads = false;
             while let Some(leader) = leader.as_ref().filter(|_| !is_cancelled()) {
-                let start = std::time::Instant::now();
+                let start = Instant::now();
                 if leader(cancelled).is_ok() != leads && !is_cancelled() {
                     leads = !leads;
                     let _ = notices.blocking_send(Notice::Leads(node, incarnation, leads));
@@ -169,9 +209,8 @@ impl LiveWorld {
 
     /// Runs `setup` on the machine of the clients, with the placeholders of the first node that serves them.
     pub(super) fn run_setup(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
-        let contexts = || self.nodes.iter().filter_map(|node| self.context(*node));
         let Some(context) =
-            contexts().find(|context| context.role().clients && !context.program.setup.is_empty())
+            self.contexts().find(|context| context.role().clients && !context.program.setup.is_empty())
         else {
             return Ok(());
         };
@@ -205,7 +244,8 @@ impl LiveWorld {
             return Ok(());
         };
         let variants = [Some(program), program.upgrade.as_deref()].into_iter().flatten();
-        let contexts = self.nodes.iter().filter_map(|node| self.context(*node));
+        // The files of a container end with its mounts.
+        let contexts = self.contexts().filter(|context| context.container().is_none());
         let contexts = contexts
             .flat_map(|context| variants.clone().map(move |program| NodeContext { program, ..context }));
         self.redactor = Some(Redactor::start(&self.config.executable, contexts)?);

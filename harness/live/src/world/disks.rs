@@ -66,7 +66,11 @@ impl LiveWorld {
         let seed = self.loss_seed(node);
         let state = self.state_mut(node);
         let crash = match state.storage.control() {
-            _ if power_fails => state.with_disk(move |disk| disk.power_off(seed)).map(Some),
+            // Unmounting a container would sync a disk that still works.
+            _ if power_fails => state
+                .with_disk(move |disk| disk.shut_down(seed))
+                .and_then(|()| state.unmount_container())
+                .and_then(|()| state.with_disk(move |disk| disk.power_off(seed)).map(Some)),
             Some(control) => control.killed().map(Some),
             None => Ok(state.storage.has_disk().then(Crash::default)),
         };
@@ -76,6 +80,17 @@ impl LiveWorld {
 
     /// A sign that this node keeps data where no power failure can lose it. Removes its crash points.
     pub fn data_outside_disk(&mut self, node: NodeId) -> std::io::Result<Option<String>> {
+        if let Some(context) = self.context(node).filter(|context| context.container().is_some()) {
+            // All other files of a container are on its disk, or in memory that a restart loses.
+            let shared = context
+                .role()
+                .mounts()
+                .iter()
+                .find(|mount| !mount.is_read_only && context.shared_name(mount).is_some());
+            return Ok(shared.map(|mount| {
+                secrets::redact(&format!("{node} shares {} with other nodes", mount.target.display()))
+            }));
+        }
         let Some(state) = self.states.get_mut(&node).filter(|state| state.storage.has_disk()) else {
             return Ok(None);
         };

@@ -11,7 +11,6 @@ use rashomon_core::{
 use super::node::ProcessState;
 use super::{LiveWorld, doing};
 use crate::control::Order;
-use crate::program::damage;
 use crate::wal;
 
 /// How long the nodes may take to acknowledge a new setting of their disk or clock.
@@ -119,16 +118,12 @@ impl FaultActions for LiveWorld {
 
     fn wipe_disk(&mut self, node: NodeId) -> Result<(), WorldError> {
         let state = self.state_mut(node);
-        let (log, data) = (state.dir.join("wal"), state.dir.join("data"));
+        let log = state.dir.join("wal");
         state.storage.mark_wiped();
-        let wiped = if log.exists() {
-            std::fs::remove_dir_all(log)
-        } else if state.storage.has_disk() {
-            state.with_disk(move |disk| damage::wipe(&data).and_then(|()| disk.sync()))
-        } else {
-            state.machine.run(move || damage::wipe(&data))
-        };
-        wiped.map_err(doing(format!("wiping the disk of {node}")))
+        if !log.exists() {
+            return self.empty_folder(node);
+        }
+        std::fs::remove_dir_all(log).map_err(doing(format!("wiping the disk of {node}")))
     }
 
     fn set_slowdown(&mut self, node: NodeId, factor: u8) {

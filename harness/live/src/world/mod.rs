@@ -1,6 +1,7 @@
 //! The cluster of real processes, on the side of the harness.
 
 mod backend;
+mod containers;
 mod crash_points;
 mod disks;
 mod evidence;
@@ -98,6 +99,7 @@ pub struct LiveWorld {
     next_order: u64,
     ips: NodeAddresses,
     clients_machine: Arc<Machine>,
+    name_server: Option<crate::names::Server>,
     redactor: Option<Redactor>,
     operational: operational::OperationalFaults,
     commands: commands::Commands,
@@ -152,6 +154,7 @@ impl LiveWorld {
             return Err(doing("starting the cluster")(io::Error::other(limit)));
         }
         let mut world = LiveWorld::prepare(config)?;
+        world.install_names().map_err(doing("giving the nodes their names"))?;
         if let Some(kind) = world.config.disk {
             world.create_disks(kind)?;
         }
@@ -257,6 +260,7 @@ impl LiveWorld {
             reports_events: config.program.is_some(),
             ips,
             clients_machine,
+            name_server: None,
             redactor: None,
             config,
             nodes,
@@ -518,6 +522,7 @@ impl Drop for LiveWorld {
         self.heal_external();
         self.end_processes();
         drop(self.redactor.take());
+        self.remove_stages();
         // `shutdown` reports errors of the journal.
         if self.fabric.is_running() {
             self.fabric.stop().or_log("stopping the network");

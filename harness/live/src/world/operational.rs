@@ -183,8 +183,14 @@ impl LiveWorld {
             && let Some(upgrade) =
                 self.states[&node].program.as_deref().and_then(|program| program.upgrade.clone())
         {
+            let image = |world: &LiveWorld| Some(world.context(node)?.container()?.image.id.clone());
+            let before = image(self);
             self.state_mut(node).program = Some(upgrade.clone());
-            self.count(id, |impact| impact.details.push(format!("{node} was upgraded to {}", upgrade.name)));
+            let layer =
+                if image(self) == before { "" } else { ", whose image starts with an empty writable layer" };
+            self.count(id, |impact| {
+                impact.details.push(format!("{node} was upgraded to {}{layer}", upgrade.name))
+            });
         }
         self.operational.turn = Some((id, node, Time::MAX));
     }
@@ -206,14 +212,15 @@ impl LiveWorld {
         self.kill_process(node, false)?;
         let Some(context) = self.context(node) else { return Ok(()) };
         let (dir, pattern) = (
-            context.dir(),
+            context.place().disk,
             context
                 .process()
                 .and_then(|process| process.data_files.as_ref())
                 .map(|pattern| context.regex(pattern)),
         );
+        let own = context.dir().strip_prefix(&dir).map(Path::to_owned).unwrap_or_default();
         let rendered: Vec<PathBuf> =
-            context.role().files().iter().map(|file| context.expand(&file.path).into()).collect();
+            context.role().files().iter().map(|file| own.join(context.expand(&file.path))).collect();
         let is_data = move |path: &Path| match &pattern {
             Some(pattern) => pattern.is_match(&path.to_string_lossy()),
             None => rendered.iter().all(|other| other != path),

@@ -89,6 +89,14 @@ pub(super) fn complete(
     if !program.capabilities().tun && *asked.fabric.get_or_insert(FabricKind::Loopback) == FabricKind::Tun {
         return refuse("has `hosts`, which cannot be reached from the tun fabric");
     }
+    if !program.capabilities().loopback && faults.environment == Environment::Processes {
+        if *asked.fabric.get_or_insert(FabricKind::Tun) != FabricKind::Tun {
+            return refuse("has images, which run only on the tun fabric");
+        }
+        if let Err(error) = rashomon_live::check_tun(program.has_user()) {
+            return refuse(&format!("has images, which need the tun fabric: {error}"));
+        }
+    }
     if faults.environment == Environment::Simulation && !program.custom_workloads.is_empty() {
         return refuse("is a program; only reference systems can be simulated");
     }

@@ -13,7 +13,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::RegisterError;
 use rashomon_core::{AnySystem, System};
 use rashomon_live::node::{self, NodeError};
-use rashomon_live::program::{DISK_SERVER, redactor, serve_disk, supervisor};
+use rashomon_live::program::{DISK_SERVER, image, redactor, serve_disk, supervisor};
 use rashomon_workloads::WorkloadInfo;
 
 pub use rashomon_checkers::registry::ExternalChecker;
@@ -147,6 +147,11 @@ pub fn run_node(system: &str, config: &Path) -> Result<Result<(), NodeError>, Un
         supervisor::PIPES => supervisor::run_piped(config).map(|never| match never {}),
         DISK_SERVER => serve_disk(config),
         redactor::REDACTOR => redactor::run(),
+        image::enter::CONTAINER => image::enter::run(),
+        image::unpack::EXPORTER => {
+            image::unpack::run();
+            Ok(())
+        }
         name => node::run(&self::system(name)?, config),
     })
 }

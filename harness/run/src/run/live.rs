@@ -109,7 +109,10 @@ pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::Defau
 }
 
 fn needs_own_disk(plan: &Plan) -> bool {
+    // Without one, the files of containers are in memory.
+    let has_images = plan.system.kind.program().is_some_and(|program| !program.images().is_empty());
     plan.nemesis.has_crash_points()
+        || has_images && plan.disk.check().is_ok()
         || plan.kinds().into_iter().map(FaultKind::spec).any(|spec| {
             matches!(spec.needs, Need::Power | Need::Space)
                 || spec.destroys == DataLoss::Unsynced && plan.disk.check().is_ok()

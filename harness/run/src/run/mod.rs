@@ -335,6 +335,7 @@ fn execute(
     let logs = world.logs();
     let held = is_held.then_some(world);
     record.notes.extend(plan.unused_value_size());
+    record.notes.extend(notes::ignored_keys(&plan));
     assertions::check(&logs, &mut record);
     notes::logs(logs.clone(), &mut record);
     let server_messages = record_end(finished, &roles, &folder, &mut record)?;
@@ -455,6 +456,7 @@ pub fn info(plan: &Plan) -> RunInfo {
         workload: Some(plan.workload.clone()),
         seed: Some(plan.seed.0),
         bugs: plan.bugs.clone(),
+        images: plan.system.images(),
         ..RunInfo::default()
     }
 }

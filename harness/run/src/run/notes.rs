@@ -38,6 +38,12 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
     record.notes.push(Note::new(NoteKind::LittleTested, text));
 }
 
+/// The keys of a Compose project that had no effect.
+pub(super) fn ignored_keys(plan: &Plan) -> impl Iterator<Item = Note> {
+    let lines = plan.system.kind.program().into_iter().flat_map(|program| &program.notes);
+    lines.map(|line| Note::new(NoteKind::IgnoredKeys, line.clone()))
+}
+
 /// Reports the fatal lines of the logs, and points out the suspicious ones.
 pub(super) fn logs(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
     // Show each excerpt once, even if a crash report or another node's log has the same lines.

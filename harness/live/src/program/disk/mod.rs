@@ -35,17 +35,17 @@ pub use kind::{DiskKind, check_fuse};
 /// The system name that selects the server of a disk: `PROGRAM node program-disk --config FOLDER`.
 pub const DISK_SERVER: &str = "program-disk";
 
-/// The variable that gives the server the placeholders of all secrets.
-const PLACEHOLDERS: &str = "RASHOMON_PLACEHOLDERS";
+/// The variable that gives the server all secrets.
+const SECRETS: &str = "RASHOMON_SECRETS";
 
 /// How long the last descriptor of an ended process may keep the disk busy.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The entry point of the process that serves a disk.
 pub fn serve_disk(folder: &Path) -> Result<(), NodeError> {
-    secrets::reveal(&std::env::var(PLACEHOLDERS).unwrap_or_default())
+    secrets::import(&std::env::var(SECRETS).unwrap_or_default())
         .map_err(io::Error::other)
-        .and_then(|_| rashomon_disk::serve(folder, secrets::redact))
+        .and_then(|()| rashomon_disk::serve(folder, secrets::redact))
         .map_err(doing("serving a disk"))
 }
 
@@ -56,6 +56,9 @@ pub(crate) struct Disk {
     file_system: FileSystem,
     /// The disk is also mounted here, since `setup` and client programs may use `{dir}`.
     clients: Arc<Machine>,
+    is_full: bool,
+    /// Whether the program ran out of space before the harness last needed some.
+    has_lacked_space: bool,
 }
 
 #[derive(Debug)]
@@ -74,10 +77,7 @@ impl FileSystem {
     ) -> io::Result<FileSystem> {
         let Some(rules) = kind.rules() else { return Ext4::create(folder).map(FileSystem::Ext4) };
         let mut command = Command::new(executable);
-        command
-            .args(["node", DISK_SERVER, "--config"])
-            .arg(folder)
-            .env(PLACEHOLDERS, secrets::placeholders());
+        command.args(["node", DISK_SERVER, "--config"]).arg(folder).env(SECRETS, secrets::export());
         Server::start(command, rules, on_hold).map(FileSystem::Fuse)
     }
 }
@@ -91,7 +91,8 @@ impl Disk {
         clients: Arc<Machine>,
     ) -> io::Result<Disk> {
         own_mounts()?;
-        let disk = Disk { folder: folder.clone(), file_system, clients };
+        let disk =
+            Disk { folder: folder.clone(), file_system, clients, is_full: false, has_lacked_space: false };
         disk.clients.run(move || {
             // A client program may have a copy of the namespace. A shared mount propagates changes to it.
             mount_bind(&folder, &folder)?;
@@ -148,10 +149,22 @@ impl Disk {
 
     /// Sets whether the disk is full. Returns whether the program has run out of space since it was filled.
     pub(crate) fn set_full(&mut self, is_full: bool) -> io::Result<bool> {
-        match &mut self.file_system {
+        let has_lacked_space = match &mut self.file_system {
             FileSystem::Fuse(server) => server.control().set_full(is_full),
             FileSystem::Ext4(ext4) => ext4.set_full(is_full),
+        }?;
+        self.is_full = is_full;
+        Ok(std::mem::take(&mut self.has_lacked_space) || has_lacked_space)
+    }
+
+    /// Runs an action of the harness that needs space, even while the disk is full.
+    pub(crate) fn with_space(&mut self, act: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        if !self.is_full {
+            return act();
         }
+        let (has_lacked_space, result) = (self.set_full(false)?, act());
+        self.has_lacked_space = self.set_full(true)? || has_lacked_space;
+        result
     }
 
     /// Makes everything durable.

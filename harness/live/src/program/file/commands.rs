@@ -37,7 +37,16 @@ impl CommandTemplate {
         Ok(CommandTemplate::new(field, words))
     }
 
-    fn new(field: &Field, words: Vec<Template>) -> CommandTemplate {
+    /// A command of an image, which has no placeholders.
+    pub(in crate::program) fn literal(place: &str, words: &[String]) -> CommandTemplate {
+        CommandTemplate {
+            words: words.iter().map(|word| Template::literal(word)).collect(),
+            place: place.to_owned(),
+            missing: None,
+        }
+    }
+
+    pub(in crate::program) fn new(field: &Field, words: Vec<Template>) -> CommandTemplate {
         CommandTemplate { missing: field.check_executable(&words[0]).err(), words, place: field.place() }
     }
 }
@@ -117,6 +126,20 @@ pub(crate) struct CustomFault {
 impl CustomFault {
     pub(in crate::program) const KEYS: [&str; 5] = ["role", "start", "heal", "user", "timeout"];
 
+    fn targets(role: Option<usize>, all: &[Role]) -> impl Iterator<Item = &Role> {
+        all.iter()
+            .enumerate()
+            .filter(move |(position, own)| role.map_or(own.faults, |role| role == *position))
+            .map(|(_, role)| role)
+    }
+
+    /// Its user, if that must be an account of this machine.
+    pub(in crate::program) fn local_user(&self, roles: &[Role]) -> Option<&User> {
+        self.user
+            .as_ref()
+            .filter(|_| CustomFault::targets(self.role, roles).any(|role| role.launch.container().is_none()))
+    }
+
     pub(super) fn read(field: &Field, all: &[Role]) -> Result<CustomFault, ProgramError> {
         let name = super::plain_name(field, &field.name)?;
         // Externally started nodes have no built-in faults, so custom faults may reuse the built-in names.
@@ -127,12 +150,21 @@ impl CustomFault {
         }
         let mut table = field.table(format!("[faults.{name}]"))?;
         let names: Vec<&str> = all.iter().map(|role| role.name.as_str()).collect();
+        let role = table.read("role", |role| roles::position(role, &names))?;
+        let read_user = |field: &Field| {
+            let user = User::read(field)?;
+            let mut containers = CustomFault::targets(role, all).filter_map(|role| role.launch.container());
+            containers
+                .try_for_each(|container| container.as_user(&user.name).map(drop))
+                .map_err(|reason| field.error(reason))?;
+            Ok(user)
+        };
         let fault = CustomFault {
             kind: FaultKind::custom(&name).map_err(|error| field.error(error.to_string()))?,
-            role: table.read("role", |role| roles::position(role, &names))?,
+            role,
             start: CommandTemplate::read(&table.need("start")?)?,
             heal: table.read("heal", CommandTemplate::read)?,
-            user: table.read("user", User::read)?,
+            user: table.read("user", read_user)?,
             timeout: table.read("timeout", Field::duration)?.unwrap_or(Duration::from_secs(30)),
         };
         table.end(&CustomFault::KEYS).map(|()| fault)

@@ -5,17 +5,20 @@ use std::time::Duration;
 
 use rashomon_adapters::Template;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
-use rashomon_core::Wipes;
+use rashomon_core::{Wipes, unknown};
 
 use super::commands::{CommandTemplate, Pattern};
 use super::layers::Folder;
 use crate::address::MAX_NODES;
+use crate::program::image::container::{Container, Options};
 use crate::program::templates::FileTemplate;
 use crate::program::user::User;
 
 /// The keys of a role whose nodes the harness starts.
-pub(in crate::program) const PROCESS_KEYS: [&str; 16] = [
+pub(in crate::program) const PROCESS_KEYS: [&str; 18] = [
     "command",
+    "once",
+    "hostname",
     "first-command",
     "restart-command",
     "init",
@@ -32,13 +35,16 @@ pub(in crate::program) const PROCESS_KEYS: [&str; 16] = [
     "survives-wipes",
     "data-files",
 ];
-const SIGNALS: [(&str, i32); 6] = [
+const SIGNALS: [(&str, i32); 9] = [
     ("SIGTERM", libc::SIGTERM),
     ("SIGINT", libc::SIGINT),
     ("SIGQUIT", libc::SIGQUIT),
     ("SIGHUP", libc::SIGHUP),
     ("SIGUSR1", libc::SIGUSR1),
     ("SIGUSR2", libc::SIGUSR2),
+    ("SIGWINCH", libc::SIGWINCH),
+    ("SIGPWR", libc::SIGPWR),
+    ("SIGKILL", libc::SIGKILL),
 ];
 
 /// How the nodes of a role are started.
@@ -46,12 +52,15 @@ const SIGNALS: [(&str, i32); 6] = [
 pub(crate) enum Launch {
     /// The harness runs a command on this machine.
     Command(Box<ProcessSpec>),
+    /// The harness runs a command in the files of an image.
+    Image(Box<ProcessSpec>, Box<Container>),
     /// The nodes are already running at these addresses.
     Hosts(Vec<String>),
 }
 
 /// The properties of a backend on which plans and the world depend.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent properties")]
 pub struct BackendCapabilities {
     /// The harness reads the nodes' output and resource usage, and can inject built-in faults.
     pub supervised: bool,
@@ -59,25 +68,51 @@ pub struct BackendCapabilities {
     pub exclusive: bool,
     /// The nodes can be reached from the `tun` fabric.
     pub tun: bool,
+    /// The nodes run on the `loopback` fabric too.
+    pub loopback: bool,
 }
 
 impl BackendCapabilities {
-    pub(crate) const LOCAL: Self = Self { supervised: true, exclusive: false, tun: true };
-    pub(crate) const HOSTS: Self = Self { supervised: false, exclusive: true, tun: false };
+    pub(crate) const LOCAL: Self = Self { supervised: true, exclusive: false, tun: true, loopback: true };
+    pub(crate) const IMAGE: Self = Self { loopback: false, ..Self::LOCAL };
+    pub(crate) const HOSTS: Self = Self { supervised: false, exclusive: true, tun: false, loopback: true };
 }
 
 impl Launch {
-    /// Takes the launch and the number of nodes from the table of a role.
+    /// Takes the launch and the number of nodes from the table of a role. `service` has the settings of its
+    /// Compose service.
     pub(super) fn read(
         table: &mut Table,
         common: &Common,
         folder: &Folder,
+        service: Options,
     ) -> Result<(Launch, u16), ProgramError> {
         let hosts = table.read("hosts", hosts)?;
         check_keys(table.clone(), hosts.is_some())?;
         let Some(hosts) = hosts else {
             let count = table.read("count", count)?.unwrap_or(common.count);
-            return Ok((Launch::Command(Box::new(ProcessSpec::read(table, count, common, folder)?)), count));
+            let Some(image) = table.take("image") else {
+                let command = CommandTemplate::read(&table.need("command")?)?;
+                let process = ProcessSpec::read(table, command, libc::SIGTERM, count, common, folder)?;
+                return Ok((Launch::Command(Box::new(process)), count));
+            };
+            let container = Container::read(&image, table, service)?;
+            let command = container.start_command(&image, table.take("command").as_ref())?;
+            let of_image = container
+                .image
+                .config
+                .stop_signal
+                .as_deref()
+                .filter(|name| !name.is_empty() && !table.has("stop-signal"));
+            let stop_signal = of_image
+                .map_or(Ok(libc::SIGTERM), signal)
+                .map_err(|reason| image.error(format!("its stop signal: {reason}")))?;
+            let mut process = ProcessSpec::read(table, command, stop_signal, count, common, folder)?;
+            // Another command replaces the arguments of the entrypoint, as `command` does.
+            for other in process.first_command.iter_mut().chain(&mut process.restart_command) {
+                other.words.splice(..0, container.entrypoint());
+            }
+            return Ok((Launch::Image(Box::new(process), Box::new(container)), count));
         };
         let nodes = hosts.len() as u16;
         if let Some(field) = table.take("count")
@@ -91,6 +126,7 @@ impl Launch {
     pub(crate) fn capabilities(&self) -> BackendCapabilities {
         match self {
             Launch::Command(_) => BackendCapabilities::LOCAL,
+            Launch::Image(..) => BackendCapabilities::IMAGE,
             Launch::Hosts(_) => BackendCapabilities::HOSTS,
         }
     }
@@ -98,15 +134,22 @@ impl Launch {
     /// The settings of the process, if the harness starts one.
     pub(crate) fn process(&self) -> Option<&ProcessSpec> {
         match self {
-            Launch::Command(process) => Some(process),
+            Launch::Command(process) | Launch::Image(process, _) => Some(process),
             Launch::Hosts(_) => None,
+        }
+    }
+
+    pub(crate) fn container(&self) -> Option<&Container> {
+        match self {
+            Launch::Image(_, container) => Some(container),
+            Launch::Command(_) | Launch::Hosts(_) => None,
         }
     }
 
     /// The fixed addresses of the nodes. Empty if the fabric assigns them.
     pub(crate) fn addresses(&self) -> &[String] {
         match self {
-            Launch::Command(_) => &[],
+            Launch::Command(_) | Launch::Image(..) => &[],
             Launch::Hosts(hosts) => hosts,
         }
     }
@@ -116,6 +159,7 @@ impl Launch {
 #[derive(Clone, Debug)]
 pub(crate) struct ProcessSpec {
     pub(crate) command: CommandTemplate,
+    pub(crate) runs_once: bool,
     pub(crate) first_command: Option<CommandTemplate>,
     pub(crate) restart_command: Option<CommandTemplate>,
     pub(crate) init: Vec<CommandTemplate>,
@@ -149,9 +193,17 @@ pub(super) struct Common {
 }
 
 impl ProcessSpec {
-    fn read(table: &mut Table, count: u16, common: &Common, folder: &Folder) -> Result<Self, ProgramError> {
+    fn read(
+        table: &mut Table,
+        command: CommandTemplate,
+        stop_signal: i32,
+        count: u16,
+        common: &Common,
+        folder: &Folder,
+    ) -> Result<Self, ProgramError> {
         Ok(ProcessSpec {
-            command: CommandTemplate::read(&table.need("command")?)?,
+            command,
+            runs_once: table.read("once", Field::flag)?.unwrap_or(false),
             first_command: table.read("first-command", CommandTemplate::read)?,
             restart_command: table.read("restart-command", CommandTemplate::read)?,
             init: table.read("init", CommandTemplate::read_list)?.unwrap_or_default(),
@@ -169,8 +221,8 @@ impl ProcessSpec {
             restart: table.read("restart", restart)?.unwrap_or(common.restart),
             fatal_log: table.read("fatal-log", Pattern::read)?.or_else(|| common.fatal_log.clone()),
             stop_signal: table
-                .read("stop-signal", |field| field.choice("signal", SIGNALS))?
-                .unwrap_or(libc::SIGTERM),
+                .read("stop-signal", |field| signal(&field.text()?).map_err(|reason| field.error(reason)))?
+                .unwrap_or(stop_signal),
             stop_timeout: table.read("stop-timeout", Field::duration)?.unwrap_or(Duration::from_secs(10)),
             join: table.read("join", CommandTemplate::read)?,
             leave: table.read("leave", CommandTemplate::read)?,
@@ -192,14 +244,24 @@ impl ProcessSpec {
 /// Checks the keys that need or exclude each other.
 fn check_keys(mut table: Table, has_hosts: bool) -> Result<(), ProgramError> {
     if has_hosts {
-        let field = PROCESS_KEYS.iter().find_map(|key| table.take(key));
+        let field = PROCESS_KEYS.iter().chain(&Container::KEYS).find_map(|key| table.take(key));
         return field.map_or(Ok(()), |field| {
             Err(field.error("a role with `hosts` runs already, so it cannot have this"))
         });
     }
-    let command = table.need("command")?;
+    let has_image = table.has("image");
+    if !has_image && let Some(field) = Container::KEYS.iter().find_map(|key| table.take(key)) {
+        return Err(field.error("only a role with `image` can have this"));
+    }
+    let command = if has_image {
+        table.take("command").filter(|command| command.raw() != Ok(""))
+    } else {
+        Some(table.need("command")?)
+    };
     let names_others = |name: &&str| !table.has("peer") && ["peers", "all"].contains(name);
-    if let Some(name) = command.command(&[])?.iter().flat_map(Template::placeholders).find(names_others) {
+    if let Some(command) = command
+        && let Some(name) = command.command(&[])?.iter().flat_map(Template::placeholders).find(names_others)
+    {
         return Err(command.error(format!(
             "`{{{name}}}` needs a line `peer` that says how one node is written, such as \"{{ip}}:8000\""
         )));
@@ -208,7 +270,22 @@ fn check_keys(mut table: Table, has_hosts: bool) -> Result<(), ProgramError> {
         table.need("join")?;
         table.need("leave")?;
     }
-    table.need("ready").map(drop)
+    match (table.read("once", Field::flag)?, table.take("ready")) {
+        (Some(true), Some(ready)) => {
+            Err(ready.error("a role that runs `once` is ready when its command has succeeded"))
+        }
+        (Some(false) | None, None) if !has_image => table.need("ready").map(drop),
+        _ => Ok(()),
+    }
+}
+
+/// Parses a signal as Docker does: `SIGTERM`, `TERM` or `15`.
+fn signal(text: &str) -> Result<i32, String> {
+    let name = text.to_uppercase();
+    let found = SIGNALS
+        .iter()
+        .find(|(known, number)| [*known, &known[3..], &number.to_string()].contains(&name.as_str()));
+    found.map(|(_, number)| *number).ok_or_else(|| unknown("signal", text, SIGNALS.map(|(name, _)| name)))
 }
 
 pub(super) fn restart(field: &Field) -> Result<Restart, ProgramError> {

@@ -22,8 +22,9 @@ use layers::Selected;
 pub use layers::{Folder, Selection};
 use workload::CustomWorkload;
 
-pub(super) const KEYS: [&str; 26] = [
+pub(super) const KEYS: [&str; 27] = [
     "name",
+    "compose",
     "known",
     "summary",
     "install",
@@ -79,7 +80,6 @@ fn parse_variant(
     known: &[WorkloadRequests<'_>],
 ) -> Result<(Program, Option<Field>), ProgramError> {
     let Selected { table: mut file, suffix, scalars } = layers::select(folder, name, selection)?;
-    let scope = file.scope.clone();
     let strings = file.clone().rest().flat_map(|field| super::sources::strings(&field)).collect();
     let system_files = folder.with_base_names(name);
     if let Some(field) =
@@ -87,6 +87,8 @@ fn parse_variant(
     {
         return Err(field.unknown("field of the file", &KEYS));
     }
+    let project = super::compose::merge(&mut file)?;
+    let scope = file.scope.clone();
     let name = file.need("name")?;
     let name = plain_name(&name, &public(&name)?)? + &suffix;
     let custom: Vec<_> =
@@ -114,7 +116,13 @@ fn parse_variant(
         let wrong = |reason| listed.as_ref().unwrap_or(&client_field).error(format!("`{name}`: {reason}"));
         requests.iter().try_for_each(|example| client.expresses(example)).map_err(wrong)?;
     }
-    let roles = roles::read(&mut file, folder, &client, &workloads)?;
+    let roles = roles::read(
+        &mut file,
+        folder,
+        &client,
+        &workloads,
+        project.as_ref().map_or(&[], |project| &project.services),
+    )?;
     let missing =
         roles.iter().flat_map(roles::Role::commands).find_map(|command| command.missing.clone()).or(missing);
     let (setup, setup_timeout) = file.read("cluster", read_cluster)?.unwrap_or_default();
@@ -125,6 +133,7 @@ fn parse_variant(
     let mut program = Program {
         name,
         known: Vec::new(),
+        notes: project.as_ref().map(super::Project::notes).unwrap_or_default(),
         summary: file
             .read("summary", public)?
             .unwrap_or_else(|| "a program that a system file describes".to_owned()),

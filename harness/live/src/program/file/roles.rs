@@ -10,13 +10,16 @@ use super::Folder;
 use super::commands::{CommandTemplate, NodeCondition, Pattern};
 use super::launch::{Common, Launch, PROCESS_KEYS, ProcessSpec, Restart, count, restart};
 use crate::address::MAX_NODES;
+use crate::program::Service;
 use crate::program::definition::WorkloadRequests;
+use crate::program::image::container::{Container, Options};
+use crate::program::image::mount::Mount;
 use crate::program::templates::FileTemplate;
 use crate::program::user::User;
 
 /// The keys that every role can have.
-pub(in crate::program) const KEYS: [&str; 10] =
-    ["hosts", "count", "clients", "serves", "after", "env", "peer", "ready", "timeout", "leader"];
+pub(in crate::program) const KEYS: [&str; 11] =
+    ["hosts", "aliases", "count", "clients", "serves", "after", "env", "peer", "ready", "timeout", "leader"];
 
 /// A role. Its fields are the keys in `docs/reference/system-files.md`.
 #[derive(Clone, Debug)]
@@ -30,6 +33,10 @@ pub(crate) struct Role {
     pub(crate) faults: bool,
     /// The positions of the roles that must be ready before this role starts.
     pub(crate) after: Vec<usize>,
+    /// The positions of the roles that must only have started.
+    pub(crate) after_start: Vec<usize>,
+    pub(crate) host_name: Option<Template>,
+    pub(crate) aliases: Vec<Template>,
     pub(crate) env: Vec<(String, Template)>,
     pub(crate) peer: Option<Template>,
     pub(crate) ready: Option<NodeCondition>,
@@ -43,6 +50,7 @@ pub(super) fn read(
     folder: &Folder,
     client: &ClientProtocol,
     workloads: &[WorkloadRequests<'_>],
+    services: &[Service],
 ) -> Result<Vec<Role>, ProgramError> {
     let mut fields = file.entries("roles")?;
     let is_short = fields.is_empty();
@@ -71,7 +79,14 @@ pub(super) fn read(
         let order = table.read("after", Field::list)?.unwrap_or_default();
         let after = order.iter().map(|role| position(role, &names)).collect::<Result<_, _>>()?;
         let serves = table.read("serves", |field| served(field, &requests))?;
-        let role = Role { name, serves, after, ..Role::read(table, &common, folder, client)? };
+        let service = services.iter().find(|service| service.role == name).cloned().unwrap_or_default();
+        let mut role =
+            Role { name, serves, after, ..Role::read(table, &common, folder, client, service.options)? };
+        // The file may have left out a service that others depend on.
+        for (other, is_ready) in service.dependencies {
+            let awaited = if is_ready { &mut role.after } else { &mut role.after_start };
+            awaited.extend(names.iter().position(|name| *name == other));
+        }
         if !role.clients && role.serves.is_some() {
             return Err(field.error("it has both `serves` and `clients = false`"));
         }
@@ -90,9 +105,10 @@ pub(super) fn read(
     }
     if let Some(cycle) = cycle(&roles) {
         let names: Vec<&str> = cycle.iter().map(|role| names[*role]).collect();
-        return Err(
-            orders[cycle[0]][0].error(format!("the roles wait in a cycle: {}", names.join(" after ")))
-        );
+        return Err(orders[cycle[0]]
+            .first()
+            .unwrap_or(&fields[cycle[0]])
+            .error(format!("the roles wait in a cycle: {}", names.join(" after "))));
     }
     if !roles.iter().any(|role| role.clients) {
         return Err(fields[0].error("every role has `clients = false`, so no node gets a request"));
@@ -104,6 +120,11 @@ pub(super) fn read(
         && !roles.iter().any(|role| role.faults && role.launch.capabilities().supervised)
     {
         return Err(fields[0].error("`faults = false` leaves no node for faults"));
+    }
+    if let Some(position) = roles.iter().position(|role| !role.launch.capabilities().tun)
+        && roles.iter().any(|role| !role.launch.capabilities().loopback)
+    {
+        return Err(fields[position].error("`hosts` cannot be reached from the network in which images run"));
     }
     Ok(roles)
 }
@@ -126,7 +147,12 @@ fn served(field: &Field, requests: &[String]) -> Result<Vec<String>, ProgramErro
 fn cycle(roles: &[Role]) -> Option<Vec<usize>> {
     let mut waiting: Vec<usize> = (0..roles.len()).collect();
     let awaited = |role: usize, waiting: &[usize]| {
-        roles[role].after.iter().copied().find(|other| waiting.contains(other))
+        roles[role]
+            .after
+            .iter()
+            .chain(&roles[role].after_start)
+            .copied()
+            .find(|other| waiting.contains(other))
     };
     while let Some(free) = waiting.iter().position(|role| awaited(*role, &waiting).is_none()) {
         waiting.remove(free);
@@ -157,8 +183,18 @@ impl Role {
         common: &Common,
         folder: &Folder,
         client: &ClientProtocol,
+        service: Options,
     ) -> Result<Role, ProgramError> {
-        let (launch, count) = Launch::read(&mut table, common, folder)?;
+        let (launch, count) = Launch::read(&mut table, common, folder, service)?;
+        let stays = launch.process().is_none_or(|process| !process.runs_once);
+        let timeout = launch.container().map_or(Duration::from_secs(30), Container::timeout);
+        let mut flag = |key| match table.take(key) {
+            Some(field) if !stays && field.flag()? => {
+                Err(field.error("a role that runs `once` has ended when the test begins"))
+            }
+            field => field.map_or(Ok(stays), |field| field.flag()),
+        };
+        let (faults, clients) = (flag("faults")?, flag("clients")?);
         let condition = |field: &Field| match NodeCondition::read(field, client)? {
             NodeCondition::Log(_) if !launch.capabilities().supervised => {
                 Err(field.error("the harness has no log of `hosts`"))
@@ -169,17 +205,25 @@ impl Role {
             name: String::new(),
             after: Vec::new(),
             serves: None,
-            faults: table.read("faults", Field::flag)?.unwrap_or(true),
-            clients: table.read("clients", Field::flag)?.unwrap_or(true),
+            after_start: Vec::new(),
+            faults,
+            clients,
+            host_name: table.read("hostname", host_name)?,
+            aliases: table
+                .read("aliases", Field::list)?
+                .unwrap_or_default()
+                .iter()
+                .map(host_name)
+                .collect::<Result<_, _>>()?,
             env: table.entries("env")?.iter().map(variable).collect::<Result<_, _>>()?,
             peer: table.read("peer", peer)?,
             ready: table.read("ready", condition)?,
-            timeout: table.read("timeout", Field::duration)?.unwrap_or(Duration::from_secs(30)),
+            timeout: table.read("timeout", Field::duration)?.unwrap_or(timeout),
             leader: table.read("leader", condition)?,
             count,
             launch,
         };
-        table.end(&[&KEYS[..], &PROCESS_KEYS].concat()).map(|()| role)
+        table.end(&[&KEYS[..], &PROCESS_KEYS, &Container::KEYS].concat()).map(|()| role)
     }
 
     pub(crate) fn user(&self) -> Option<&User> {
@@ -190,14 +234,18 @@ impl Role {
         self.launch.process().map_or(&[], |process| &process.files)
     }
 
+    pub(crate) fn mounts(&self) -> &[Mount] {
+        self.launch.container().map_or(&[], |container| &container.options.mounts)
+    }
+
     fn gets(&self, request: &String) -> bool {
         self.clients && self.serves.as_ref().is_none_or(|types| types.contains(request))
     }
 
-    /// The commands that start the role's nodes; empty if the role sets its own `PATH`.
+    /// The commands that start the role's nodes; empty if the role has its own `PATH` or an image.
     pub(in crate::program) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
         let all = self.launch.process().into_iter().flat_map(ProcessSpec::commands);
-        all.filter(|_| self.env.iter().all(|(name, _)| name != "PATH"))
+        all.filter(|_| self.launch.container().is_none() && self.env.iter().all(|(name, _)| name != "PATH"))
     }
 }
 
@@ -206,6 +254,16 @@ fn variable(field: &Field) -> Result<(String, Template), ProgramError> {
         return Err(field.error("no variable can have this name"));
     }
     Ok((field.name.clone(), field.parse_template(&field.word()?, &[])?))
+}
+
+fn host_name(field: &Field) -> Result<Template, ProgramError> {
+    let name = field.template(&[])?;
+    let example =
+        name.expand(|name| if ["index", "node", "role", "role-index"].contains(&name) { "1" } else { "?" });
+    if example.is_empty() || !example.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
+        return Err(field.error(format!("`{}` is not a host name", field.raw()?)));
+    }
+    Ok(name)
 }
 
 fn peer(field: &Field) -> Result<Template, ProgramError> {

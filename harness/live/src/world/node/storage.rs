@@ -8,6 +8,7 @@ use super::NodeState;
 use crate::logging::OrLog;
 use crate::program::damage::Damage;
 use crate::program::disk::Disk;
+use crate::program::image::root::Place;
 
 #[derive(Debug, Default)]
 pub(crate) struct Storage {
@@ -15,6 +16,10 @@ pub(crate) struct Storage {
     is_prepared: bool,
     damage: Vec<Damage>,
     is_beyond_repair: bool,
+    /// The id of the image that the writable layer belongs to.
+    pub(crate) image: Option<String>,
+    /// Where the node's container is mounted now.
+    pub(crate) stage: Option<Place>,
 }
 
 impl Storage {
@@ -82,6 +87,11 @@ impl NodeState {
         })?;
         self.storage.disk = Some(disk);
         result
+    }
+
+    /// Unmounts the container of a node that is down, if there is one.
+    pub(crate) fn unmount_container(&mut self) -> io::Result<()> {
+        self.storage.stage.take().map_or(Ok(()), |place| self.machine.run(move || place.unmount()))
     }
 
     /// Restores the damaged files. Returns whether any was restored.

@@ -1,14 +1,18 @@
 //! `rashomon new`: writes a system file to start from.
 
+mod compose;
+
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
+
+use rashomon_live::program::Project;
 
 use super::plan::{program, quoted};
 use crate::args::NewArguments;
 use crate::exit::{Exit, fail};
 
-const TEMPLATE: &str = include_str!("new.toml");
+const TEMPLATE: &str = include_str!("program.toml");
 
 pub(crate) fn run(arguments: &NewArguments) -> Exit {
     let path = &arguments.file;
@@ -16,11 +20,33 @@ pub(crate) fn run(arguments: &NewArguments) -> Exit {
     if path.extension().is_none_or(|extension| extension != "toml") {
         return fail(Exit::Usage, &format!("{shown}: the name of a system file ends with .toml"));
     }
-    let written = File::create_new(path).and_then(|mut file| file.write_all(text(path).as_bytes()));
+    let folder = std::path::absolute(path).unwrap_or_default().with_file_name("");
+    let (text, advice) = match Project::find(&folder).filter(|_| !arguments.no_compose) {
+        None => (text(path), "Change `command` in it to that of your program".to_owned()),
+        Some(file) => match Project::read(&[folder.join(file)], name(path)) {
+            Ok(project) => {
+                project.notes().iter().for_each(|note| errln!("note: {note}"));
+                project
+                    .refusals()
+                    .iter()
+                    .for_each(|reason| errln!("warning: {file} cannot be tested as it is: {reason}"));
+                let advice =
+                    format!("Each service of {file} is a role. Check which ones get requests, and how");
+                (compose::text(name(path), file, &project.services), advice)
+            }
+            Err(error) => {
+                return fail(
+                    Exit::Usage,
+                    &format!("{file}: {error}\n`--no-compose` writes a file for a program instead"),
+                );
+            }
+        },
+    };
+    let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
     match written {
         Ok(()) => {
             let command = format!("{} test {}", program(), quoted(&shown.to_string()));
-            outln!("{shown} is written. Change `command` in it to that of your program, then run: {command}");
+            outln!("{shown} is written. {advice}, then run: {command}");
             Exit::Valid
         }
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
@@ -36,16 +62,19 @@ pub(crate) fn schema() -> Exit {
     Exit::Valid
 }
 
-/// The text of a file that describes a system of the same name.
-fn text(path: &Path) -> String {
-    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+/// The name of the system in a file of this name.
+fn name(path: &Path) -> &str {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
-    let name = if stem.starts_with(|c: char| c.is_ascii_alphanumeric()) && stem.chars().all(is_plain) {
-        &*stem
-    } else {
-        "my-system"
-    };
-    TEMPLATE.replace("NAME", name).replace("rashomon test FILE", &format!("rashomon test {}", path.display()))
+    let stem = path.file_stem().and_then(|stem| stem.to_str());
+    stem.filter(|stem| stem.starts_with(|c: char| c.is_ascii_alphanumeric()) && stem.chars().all(is_plain))
+        .unwrap_or("my-system")
+}
+
+/// The text of a file that describes a program.
+fn text(path: &Path) -> String {
+    TEMPLATE
+        .replace("NAME", name(path))
+        .replace("rashomon test FILE", &format!("rashomon test {}", path.display()))
 }
 
 #[cfg(test)]

@@ -1,0 +1,216 @@
+//! Roles with images, and Compose projects. A script stands in for Docker; `.ci/steps/images` uses the real
+//! one. On a machine without the tun fabric or FUSE, the tests check that such a plan is refused.
+
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::support::store::{self, Outcome};
+use crate::support::{command, example, run, wait};
+
+const ENGINE: &str = r#"#!/bin/sh
+cd "$(dirname "$0")"
+echo "$*" >>calls
+case "$*" in
+    "image inspect store") cat image.json ;;
+    create* | rm*) echo container ;;
+    export*) cat image.tar ;;
+    "compose version"*) echo 2.0.0 ;;
+    "compose --file - "*) echo '{"services": {"all": {"environment": {"TOKEN": "top-secret"}}}}' ;;
+    compose*config*) cat project.json ;;
+    *) echo "no such image" >&2 && exit 1 ;;
+esac"#;
+
+const CLIENT: &str = r#"
+name = "store"
+workloads = ["read-write"]
+defaults.rate = 40
+client.http.base = "http://{ip}:8000"
+client.http.read = { get = "/{key}", value = "/value" }
+client.http.write = { put = "/{key}/{value}", expect = { "/done" = true } }
+"#;
+
+/// A folder with the engine, an image of the store and a few tools, and a system file with these lines.
+fn folder(lines: &str) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let mut archive = tar::Builder::new(File::create(folder.path().join("image.tar")).unwrap());
+    let tools = ["sh", "cat", "mv", "rm", "mkdir"].map(|name| Path::new("/bin").join(name));
+    for program in tools.into_iter().chain([example("test-store")]) {
+        let libraries =
+            String::from_utf8(Command::new("ldd").arg(&program).output().unwrap().stdout).unwrap();
+        for library in libraries.split_whitespace().filter(|word| word.starts_with('/')) {
+            archive.append_path_with_name(library, &library[1..]).unwrap();
+        }
+        archive.append_path_with_name(&program, Path::new("bin").join(program.file_name().unwrap())).unwrap();
+    }
+    for (path, text) in [("volume/seed", "from the image"), ("layer/old", "old"), ("layer/gone/file", "")] {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(text.len() as u64);
+        header.set_mode(0o644);
+        header.set_uid(0);
+        header.set_gid(0);
+        archive.append_data(&mut header, path, text.as_bytes()).unwrap();
+    }
+    archive.finish().unwrap();
+    let config = json!({
+        "Entrypoint": ["sh", "-c", "exec test-store $BEHAVIOUR n1 0.0.0.0 $0 0.0.0.0"], "Cmd": ["/volume"],
+        "Env": ["BEHAVIOUR=correct"], "Volumes": {"/volume": {}}, "WorkingDir": "/layer",
+        "Healthcheck": {"Test": ["CMD-SHELL", "[ -e /volume/log ] || [ -e log ]"]},
+    });
+    let image = json!([{"Id": "ab".repeat(32), "Config": config}]).to_string();
+    let system = format!("{CLIENT}{lines}");
+    for (name, text) in
+        [("engine", ENGINE), ("image.json", &image), ("store.toml", &system), ("own/file", "mine")]
+    {
+        fs::create_dir_all(folder.path().join(name).parent().unwrap()).unwrap();
+        fs::write(folder.path().join(name), text).unwrap();
+    }
+    fs::set_permissions(folder.path().join("engine"), Permissions::from_mode(0o755)).unwrap();
+    folder
+}
+
+fn with_engine(folder: &TempDir, arguments: &str) -> Command {
+    let mut command = command(folder, arguments);
+    command.env("RASHOMON_ENGINE", folder.path().join("engine")).env("XDG_CACHE_HOME", folder.path());
+    command
+}
+
+/// Tests the system with these faults, each a time, a kind and perhaps a point.
+fn test(folder: &TempDir, script: &[Value]) -> Option<Outcome> {
+    let plan = json!({"version": 1, "time-limit": "2s", "seed": 1, "disk": "default", "nemesis": {"script": script}});
+    fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
+    let outcome = store::run(&mut with_engine(folder, "test store.toml --plan plan.json"));
+    let doctor: Vec<Value> = run(folder, "doctor --json").json();
+    let has = |check| doctor.iter().any(|row| row["check"] == check && row["status"] == "ok");
+    if has("tun fabric") && (script.is_empty() || has("disks of programs")) {
+        return Some(outcome);
+    }
+    outcome.ended.exits(254);
+    None
+}
+
+fn power_failures() -> [Value; 3] {
+    ["500ms", "1s", "1500ms"].map(|at| json!({"at": at, "do": {"fault": "power-off"}, "for": "50ms"}))
+}
+
+fn log(folder: &TempDir, node: &str) -> String {
+    fs::read_to_string(folder.path().join(format!("runs/latest/nodes/{node}/stderr.log"))).unwrap()
+}
+
+#[test]
+fn a_power_failure_loses_only_unsynced_writes_of_a_volume_and_of_the_layer() {
+    for data in ["/volume", "/layer"] {
+        for (behaviour, code) in [("correct", 0), ("no-fsync", 1)] {
+            let role = format!("image = 'store'\ncommand = '{data}'\nenv.BEHAVIOUR = '{behaviour}'");
+            let folder = folder(&format!("nodes = 1\n[node]\n{role}"));
+            let Some(Outcome { ended, verdicts }) = test(&folder, &power_failures()) else { return };
+            ended.exits(code);
+            assert_eq!(verdicts[0]["images"][0]["id"], format!("sha256:{}", "ab".repeat(32)));
+        }
+    }
+}
+
+#[test]
+fn the_layer_has_crash_points_and_keeps_what_was_deleted_from_the_image() {
+    let script =
+        "[ -e new ] && [ ! -e old ] && [ ! -e gone/file ] && exec test-store correct n1 0.0.0.0 . 0.0.0.0";
+    let init = "sh -c 'mv old new && rm -r gone && mkdir gone'";
+    let folder = folder(&format!(
+        "nodes = 1\n[node]\nimage = 'store'\ninit = \"{init}\"\nentrypoint = \"sh -c '{script}'\""
+    ));
+    let point = json!({"at": "500ms", "point": {"operation": "fsync layers/root/layer/log"}, "do": {"fault": "power-off"}, "for": "50ms"});
+    let Some(outcome) = test(&folder, &[point]) else { return };
+    outcome.ended.exits(0);
+    assert!(log(&folder, "n1").contains("incarnation 2"));
+}
+
+#[test]
+fn a_node_has_names_and_changes_nothing_of_the_machine() {
+    let folder = folder(
+        r#"[node]
+image = "store"
+count = 1
+hostname = "host{index}"
+aliases = ["other"]
+volumes = ["./own:/rw", "./own:/ro:ro", "./own/file:/single"]
+init = '''sh -c 'cat /etc/hosts /proc/sys/kernel/hostname /volume/seed /proc/self/status
+    echo new >/rw/file && echo new >/rw/more && echo new >/single && [ "$(cat /rw/file)" = new ] &&
+    ! (echo new >/ro/file) && ! (echo 1 >/proc/sys/vm/drop_caches) && ! cat /proc/1/root/etc/hosts' '''"#,
+    );
+    let Some(outcome) = test(&folder, &[]) else { return };
+    outcome.ended.exits(0);
+    for text in [
+        "10.77.0.1 host1 n1 node node-1 other\n",
+        "] host1\n",
+        "from the image",
+        "CapBnd:\t00000000a00425fb",
+        "NoNewPrivs:\t1",
+    ] {
+        assert!(log(&folder, "n1").contains(text), "no `{text}` in {}", log(&folder, "n1"));
+    }
+    let own = folder.path().join("own");
+    assert_eq!(
+        (fs::read_to_string(own.join("file")).unwrap().as_str(), own.read_dir().unwrap().count()),
+        ("mine", 1)
+    );
+
+    test(&folder, &[]).unwrap().ended.exits(0);
+    assert_eq!(fs::read_to_string(folder.path().join("calls")).unwrap().matches("export").count(), 1);
+    wait(with_engine(&folder, "images").spawn().unwrap()).exits(0).prints("abababababab");
+    wait(with_engine(&folder, "images --clear").spawn().unwrap()).exits(0).prints("has no images");
+}
+
+fn project(folder: &TempDir, services: &Value) {
+    fs::write(folder.path().join("project.json"), json!({"name": "shop", "services": services}).to_string())
+        .unwrap();
+    for name in ["compose.yaml", ".env"] {
+        fs::write(folder.path().join(name), "TOKEN=top-secret").unwrap();
+    }
+}
+
+#[test]
+fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
+    let folder = folder("compose = 'compose.yaml'");
+    let shared = json!([{"type": "volume", "source": "notes", "target": "/notes"}]);
+    project(
+        &folder,
+        &json!({
+            "app": {
+                "image": "store", "volumes": shared, "ports": [{"target": 8000}],
+                "entrypoint": ["sh", "-c", "cat /notes/token && exec test-store correct n1 0.0.0.0 /volume 0.0.0.0"],
+                "depends_on": {"job": {"condition": "service_completed_successfully"}},
+            },
+            "job": {
+                "image": "store", "volumes": shared, "environment": {"TOKEN": "top-secret"},
+                "entrypoint": ["sh", "-c", "echo \"it is $$TOKEN\" >/notes/token"],
+            },
+        }),
+    );
+    let Some(outcome) = test(&folder, &power_failures()[..1]) else { return };
+    outcome.ended.exits(0).prints("`ports` of app").prints("shares /notes");
+    assert!(log(&folder, "n1").contains("it is {env.TOKEN}"));
+    let found =
+        Command::new("grep").args(["-r", "top-secret", "runs"]).current_dir(&folder).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&found.stdout), "");
+}
+
+#[test]
+fn mistakes_name_the_service_the_key_and_the_reason() {
+    for (lines, error) in [
+        ("compose = 'compose.yaml'", "service agent: `network_mode`: each node has its own network"),
+        ("compose = 'compose.yaml'\nroles.ap.clients = true", "unknown service `ap`; did you mean `app`?"),
+        ("compose = 'compose.yaml'\nroles.agent = false\nroles.app.user = 'web'", "there is no user `web`"),
+        ("node.image = 'other'", "no such image"),
+    ] {
+        let folder = folder(lines);
+        project(
+            &folder,
+            &json!({"app": {"image": "store"}, "agent": {"image": "store", "network_mode": "host"}}),
+        );
+        wait(with_engine(&folder, "test store.toml").spawn().unwrap()).exits(254).logs(error);
+    }
+}

@@ -1,0 +1,86 @@
+//! The host names of a program's nodes, and their resolution on each machine of the `tun` fabric.
+//!
+//! A machine has the names in `/etc/hosts`, and a DNS server at 127.0.0.11 as a container of Docker does.
+//! Names are fixed for a run: they also resolve while a node is down or cut off.
+
+mod dns;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs::{self, Permissions};
+use std::io;
+use std::net::{Ipv4Addr, UdpSocket};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use rustix::mount::{UnmountFlags, mount_bind, unmount};
+
+use crate::logging::OrLog;
+use crate::program::image::root::mount_private;
+use crate::tun::namespace;
+pub(crate) use dns::Server;
+
+const SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
+pub(crate) const RESOLV_CONF: &str = "nameserver 127.0.0.11\noptions ndots:0\n";
+
+/// The names of each address, its host name first. Names are in lower case.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Names(BTreeMap<Ipv4Addr, Vec<String>>);
+
+impl Names {
+    pub(crate) fn add(&mut self, address: Ipv4Addr, names: impl IntoIterator<Item = String>) {
+        let own = self.0.entry(address).or_default();
+        for name in names.into_iter().map(|name| name.to_ascii_lowercase()) {
+            if !own.contains(&name) {
+                own.push(name);
+            }
+        }
+    }
+
+    fn addresses(&self, name: &str) -> Vec<Ipv4Addr> {
+        self.0
+            .iter()
+            .filter(|(_, names)| names.iter().any(|own| own == name))
+            .map(|(address, _)| *address)
+            .collect()
+    }
+
+    /// The text of `/etc/hosts` for a container. A name with several addresses is left to DNS, since a
+    /// resolver would take only the first from the file. The container's own host name is always there.
+    pub(crate) fn hosts_of_container(&self, own: Ipv4Addr) -> String {
+        self.hosts(|address, position, name| {
+            (address, position) == (own, 0) || self.addresses(name).len() == 1
+        })
+    }
+
+    fn hosts(&self, includes: impl Fn(Ipv4Addr, usize, &str) -> bool) -> String {
+        let mut text = "127.0.0.1 localhost\n".to_owned();
+        for (address, names) in &self.0 {
+            let names =
+                names.iter().enumerate().filter(|(position, name)| includes(*address, *position, name));
+            let names: Vec<&str> = names.map(|(_, name)| name.as_str()).collect();
+            writeln!(text, "{address} {}", names.join(" ")).expect("a string has room");
+        }
+        text
+    }
+
+    /// Gives the calling machine its host name and these names, and returns its socket for DNS. `scratch` is
+    /// any folder, which stays unchanged.
+    pub(crate) fn install(&self, host_name: Option<&str>, scratch: &Path) -> io::Result<UdpSocket> {
+        if let Some(name) = host_name {
+            namespace::set_host_name(name)?;
+        }
+        // The resolver of this machine may ask a local service instead of DNS, so the file has all names.
+        let hosts = self.hosts(|_, _, _| true) + &fs::read_to_string("/etc/hosts").unwrap_or_default();
+        mount_private(scratch)?;
+        for (name, text) in [("hosts", hosts.as_str()), ("resolv.conf", RESOLV_CONF)] {
+            let file = scratch.join(name);
+            fs::write(&file, text)?;
+            fs::set_permissions(&file, Permissions::from_mode(0o644))?;
+            // Either file is enough to resolve names.
+            mount_bind(&file, Path::new("/etc").join(name)).or_log(format_args!("replacing /etc/{name}"));
+        }
+        unmount(scratch, UnmountFlags::DETACH)?;
+        dns::bind(SERVER)
+    }
+}

@@ -1,0 +1,194 @@
+//! Compose projects. Each service becomes a role, whose keys the system file can override.
+//!
+//! Compose itself merges the files, substitutes variables and builds the images. The harness reads only the
+//! JSON that Compose prints, and starts no container of the engine.
+
+mod tool;
+
+mod keys;
+mod service;
+mod variables;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use rashomon_adapters::fields::{Field, ProgramError, Scope, Table};
+use rashomon_core::unknown;
+use serde_json::{Value, json};
+
+use super::image::{Image, Memo};
+pub use service::Service;
+use tool::Compose;
+
+/// The files that Compose looks for, in its order of preference.
+const FILE_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+/// Maximum number of nodes in a plan. It is checked here as well, before any image is built.
+const MAX_NODES: u64 = 32;
+
+/// A Compose project.
+#[derive(Clone, Debug)]
+pub struct Project {
+    compose: Compose,
+    /// The services of the active profiles, by name.
+    pub services: Vec<Service>,
+}
+
+impl Project {
+    /// The name of the file that Compose would use in this folder.
+    pub fn find(folder: &Path) -> Option<&'static str> {
+        FILE_NAMES.into_iter().find(|name| folder.join(name).is_file())
+    }
+
+    /// Reads a project, and makes the values of its variables secrets. `public` is a text that results
+    /// contain anyway. An error has the message of Compose.
+    pub fn read(files: &[PathBuf], public: &str) -> io::Result<Project> {
+        static PROJECTS: Memo<Project> = Memo::new();
+        PROJECTS.get(&format!("{files:?}"), || {
+            let compose = Compose::find(with_override(files))?;
+            let (config, raw) = compose.configs()?;
+            variables::hide(&compose, &config, &raw, public)?;
+            let services = config["services"].as_object().into_iter().flatten();
+            Ok(Project {
+                compose,
+                services: services.map(|(name, keys)| Service::read(name, keys, &config)).collect(),
+            })
+        })
+    }
+
+    /// One line for each key that has no effect, with its services and the reason.
+    pub fn notes(&self) -> Vec<String> {
+        let mut ignored: BTreeMap<&str, BTreeMap<&str, Vec<&str>>> = BTreeMap::new();
+        for service in &self.services {
+            for (key, reason) in &service.ignored {
+                ignored.entry(reason).or_default().entry(key).or_default().push(&service.name);
+            }
+        }
+        let line = |(reason, keys): (&str, BTreeMap<&str, Vec<&str>>)| {
+            let keys: Vec<String> =
+                keys.iter().map(|(key, services)| format!("`{key}` of {}", services.join(", "))).collect();
+            format!("ignored in the Compose file: {} ({reason})", keys.join("; "))
+        };
+        ignored.into_iter().map(line).collect()
+    }
+
+    /// Why the project cannot be tested as it is: one line for each service and key.
+    pub fn refusals(&self) -> Vec<String> {
+        let line = |service: &Service, (key, reason): &(String, String)| {
+            format!("service {}: `{key}`: {reason}", service.name)
+        };
+        let lines = self
+            .services
+            .iter()
+            .flat_map(|service| service.refused.iter().map(move |refused| line(service, refused)));
+        let nodes = self.services.iter().map(|service| service.count).fold(0, u64::saturating_add);
+        lines
+            .chain(
+                (nodes > MAX_NODES)
+                    .then(|| format!("it has {nodes} containers, and a run has at most {MAX_NODES} nodes")),
+            )
+            .collect()
+    }
+
+    /// Builds the images of the services for which `is_wanted` holds.
+    fn build(&mut self, is_wanted: impl Fn(&Service) -> bool) -> io::Result<()> {
+        static BUILDS: Memo<BTreeMap<String, Arc<Image>>> = Memo::new();
+        let built: Vec<&Service> =
+            self.services.iter().filter(|service| service.is_built && is_wanted(service)).collect();
+        let names: Vec<&str> = built.iter().map(|service| service.name.as_str()).collect();
+        if names.is_empty() {
+            return Ok(());
+        }
+        // Two variants may build different images under one name, so a build keeps its own results.
+        let images = BUILDS.get(&format!("{:?} {names:?}", self.compose), || {
+            self.compose.build(&names)?;
+            built.iter().map(|service| Ok((service.image.clone(), Image::load(&service.image)?))).collect()
+        })?;
+        for service in self.services.iter_mut().filter(|service| is_wanted(service)) {
+            // A service may use the image that another service builds.
+            service.options.built = images.get(&service.image).cloned();
+        }
+        Ok(())
+    }
+}
+
+/// Adds the override file that a plain `docker compose up` would read.
+fn with_override(files: &[PathBuf]) -> Vec<PathBuf> {
+    let mut all = files.to_vec();
+    if let [file] = files
+        && FILE_NAMES.iter().any(|name| file.ends_with(name))
+    {
+        let overrides = FILE_NAMES.map(|name| file.with_file_name(name.replace('.', ".override.")));
+        all.extend(overrides.into_iter().find(|file| file.is_file()));
+    }
+    all
+}
+
+/// Takes the key `compose` out of a system file, and puts a role for each service below the file's `roles`.
+/// Builds the images of the project.
+pub(super) fn merge(file: &mut Table) -> Result<Option<Project>, ProgramError> {
+    let Some(field) = file.take("compose") else { return Ok(None) };
+    if let Some(other) = ["node", "nodes"].into_iter().find_map(|key| file.take(key)) {
+        return Err(other.error("with `compose`, each service is a role, which [roles.NAME] can change"));
+    }
+    let names = field.list().unwrap_or_else(|_| vec![field.clone()]);
+    let names: Vec<String> = names.iter().map(Field::checked_text).collect::<Result<_, _>>()?;
+    let paths: Vec<PathBuf> = names.iter().map(|name| file.scope.folder.join(name)).collect();
+    let origin = names.first().ok_or_else(|| field.error("it is empty"))?;
+    let public = file.clone().read("name", Field::text)?.unwrap_or_default();
+    let mut project = Project::read(&paths, &public).map_err(|error| field.error(error))?;
+
+    let own = file.clone().entries("roles")?;
+    let keys = |service: &Service| {
+        own.iter().find(|role| role.name == service.role).and_then(|role| role.table("").ok())
+    };
+    for role in own.iter().filter(|role| project.services.iter().all(|service| service.role != role.name)) {
+        if !role.table("").is_ok_and(|keys| keys.has("image") || keys.has("command")) {
+            return Err(role.error(unknown(
+                "service",
+                &role.name,
+                project.services.iter().map(|service| service.role.as_str()),
+            )));
+        }
+    }
+    let is_removed =
+        |service: &Service| own.iter().any(|role| role.name == service.role && role.flag() == Ok(false));
+    // The file's `false` removes these empty roles.
+    let removed = project.services.iter().filter(|service| is_removed(service));
+    let mut roles: Vec<(String, Value)> = removed.map(|service| (service.role.clone(), json!({}))).collect();
+    project.services.retain(|service| !is_removed(service) && (service.count > 0 || keys(service).is_some()));
+    let refusals = project.refusals();
+    if !refusals.is_empty() {
+        let advice =
+            "`roles.NAME = false` leaves a service out, and a second file in `compose` can change it";
+        return Err(field
+            .error(format!("{origin} cannot be tested as it is:\n  {}\n{advice}", refusals.join("\n  "))));
+    }
+    project
+        .build(|service| keys(service).is_none_or(|keys| !keys.has("image")))
+        .map_err(|error| field.error(error))?;
+
+    // Once the file names roles that get requests, the other services get none.
+    let serves = |role: &Field| {
+        role.table("")
+            .is_ok_and(|mut keys| keys.has("serves") || keys.read("clients", Field::flag) == Ok(Some(true)))
+    };
+    let names_servers = own.iter().any(serves);
+    for service in &project.services {
+        let mut keys = service.keys.clone();
+        if names_servers && !own.iter().any(|role| role.name == service.role && serves(role)) {
+            keys["clients"] = false.into();
+        }
+        roles.push((service.role.clone(), keys));
+    }
+    // The roles of a base come first.
+    for (role, keys) in roles.into_iter().rev() {
+        let base = Field::of_json(&format!("{origin}, service {role}"), "", &json!({"roles": {role: keys}}));
+        *file = file.clone().based_on(base.table("the file")?);
+    }
+    let roles = file.clone().entries("roles")?.into_iter().map(|role| role.name).collect();
+    file.scope = Rc::new(Scope { roles, ..Scope::clone(&file.scope) });
+    Ok(Some(project))
+}

@@ -1,0 +1,164 @@
+//! The command-line program of Docker or Podman.
+
+use std::io::{self, IsTerminal};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use rashomon_adapters::secrets;
+use serde::{Deserialize, Serialize};
+
+use super::{HealthCheck, ImageConfig, doing};
+use crate::output::excerpt;
+use crate::process::describe;
+
+/// The variable that names the engine.
+const VARIABLE: &str = "RASHOMON_ENGINE";
+/// Number of trailing output lines shown in an error.
+const LAST_LINES: usize = 20;
+
+/// Creates a container that never starts, and prints its files. The shell removes the container also if the
+/// reader is killed.
+const EXPORT: &str = r#"
+container=$("$0" create --network none --entrypoint /none "$1") || exit
+"$0" export "$container"
+status=$?
+"$0" rm --volumes "$container" >/dev/null
+exit $status"#;
+
+/// The path of `docker` or `podman`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Engine(pub(crate) PathBuf);
+
+/// What the engine knows of an image.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Description {
+    pub(super) id: String,
+    /// Bytes; an estimate of the size of the exported files.
+    #[serde(default)]
+    pub(super) size: u64,
+    #[serde(default)]
+    architecture: String,
+    #[serde(default)]
+    pub(super) config: ImageConfig,
+    /// Podman has it outside `config`.
+    #[serde(default)]
+    healthcheck: Option<HealthCheck>,
+}
+
+impl Engine {
+    pub(crate) fn find() -> io::Result<Engine> {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let installed =
+            |name| std::env::split_paths(&path).map(|folder| folder.join(name)).find(|file| file.is_file());
+        let program = std::env::var_os(VARIABLE)
+            .map(PathBuf::from)
+            .or_else(|| ["docker", "podman"].into_iter().find_map(installed));
+        program
+            .map(Engine)
+            .ok_or_else(|| io::Error::other("images need `docker` or `podman`, and neither is installed"))
+    }
+
+    /// The first line of the engine's version, if it is ready for use.
+    pub(crate) fn version(&self) -> io::Result<String> {
+        output(Command::new(&self.0).args(["image", "ls", "--quiet"]))?;
+        Ok(output(Command::new(&self.0).arg("--version"))?.lines().next().unwrap_or_default().to_owned())
+    }
+
+    pub(super) fn inspect_or_pull(&self, name: &str) -> io::Result<Description> {
+        if name.is_empty() || name.starts_with('-') {
+            return Err(io::Error::other(format!("`{name}` is not the name of an image")));
+        }
+        let inspect = || output(Command::new(&self.0).args(["image", "inspect", name]));
+        let text = inspect().or_else(|_| {
+            with_progress(&format!("pulling {name}"), || output(Command::new(&self.0).args(["pull", name])))?;
+            inspect()
+        })?;
+        Description::parse(&text).map_err(doing(format!("the description of {name}")))
+    }
+
+    /// Starts a process that prints the files of an image as a tar archive.
+    pub(super) fn export(&self, id: &str) -> io::Result<Child> {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", EXPORT]).arg(&self.0).arg(id).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()
+    }
+}
+
+impl Description {
+    fn parse(text: &str) -> io::Result<Description> {
+        let [mut image]: [Description; 1] = serde_json::from_str(text)?;
+        let digits = image.id.trim_start_matches("sha256:");
+        if digits.len() != 64 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+            return Err(io::Error::other(format!("`{digits:.80}` is not an id")));
+        }
+        let own = match std::env::consts::ARCH {
+            "x86_64" => "amd64",
+            "aarch64" => "arm64",
+            other => other,
+        };
+        // The harness cannot control the clock and the syncs of an emulated program.
+        if !["", own].contains(&image.architecture.as_str()) {
+            return Err(io::Error::other(format!(
+                "it is for {}, but this machine is {own}",
+                image.architecture
+            )));
+        }
+        image.id = format!("sha256:{digits}");
+        image.config.healthcheck = image.config.healthcheck.or(image.healthcheck.take());
+        Ok(image)
+    }
+}
+
+/// Runs a command and returns its standard output. An error has its last lines.
+pub(crate) fn output(command: &mut Command) -> io::Result<String> {
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let shown = words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
+    let output = command.output().map_err(doing(format!("`{shown}` cannot be run")))?;
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    if output.status.success() {
+        return Ok(stdout.into_owned());
+    }
+    let lines: Vec<String> = stdout.lines().chain(stderr.lines()).map(secrets::redact).collect();
+    let last = excerpt("its output", &lines[lines.len().saturating_sub(LAST_LINES)..]);
+    Err(io::Error::other(format!("`{shown}` {}{last}", describe(output.status))))
+}
+
+/// Shows a spinner during slow work, or prints one line if standard error is no terminal.
+pub(crate) fn with_progress<T>(what: &str, work: impl FnOnce() -> T) -> T {
+    let spinner = progress(ProgressBar::new_spinner(), what);
+    spinner.enable_steady_tick(Duration::from_millis(100));
+    let result = work();
+    // This joins the thread of the spinner, which would keep the process out of a user namespace.
+    spinner.disable_steady_tick();
+    spinner.finish_and_clear();
+    result
+}
+
+pub(super) fn progress(bar: ProgressBar, what: &str) -> ProgressBar {
+    let what = secrets::redact(what);
+    if !io::stderr().is_terminal() {
+        // The work goes on without standard error.
+        let _ = io::Write::write_all(&mut io::stderr(), format!("{what}\n").as_bytes());
+    }
+    bar.with_message(what)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn descriptions_of_docker_and_podman_are_read() {
+        let parse = |id: &str, rest: &str| Description::parse(&format!(r#"[{{"Id": "{id}", {rest}}}]"#));
+        let (digits, check) = ("0a".repeat(32), r#""Healthcheck": {"Test": ["CMD", "true"]}"#);
+        let docker = parse(&format!("sha256:{digits}"), &format!(r#""Config": {{"Cmd": null, {check}}}"#));
+        for image in [docker.unwrap(), parse(&digits, check).unwrap()] {
+            assert_eq!(image.id, format!("sha256:{digits}"));
+            assert_eq!(image.config.healthcheck.unwrap().test, ["CMD", "true"]);
+        }
+        assert!(parse("../../etc", check).unwrap_err().to_string().contains("not an id"));
+        assert!(parse(&digits, r#""Architecture": "vax""#).unwrap_err().to_string().contains("for vax"));
+    }
+}

@@ -1,0 +1,345 @@
+//! Mounts the files of a container, in the thread of a machine.
+//!
+//! ```text
+//! DISK/layers/root        the writable layer           STAGE/layers/NAME   an overlay of image and layer
+//! DISK/layers/NAME        changes to a user's folder   STAGE/files         /etc/hosts and other small files
+//! DISK/volumes/NAME       a volume                     STAGE/root          all of it, as the container sees it
+//! ```
+//!
+//! The stage is a file system in memory. Its `root` is mounted anew for each start, which empties `/dev/shm`.
+//! Overlays stay mounted until the power fails, since unmounting one syncs its disk.
+
+use std::ffi::CString;
+use std::fs::{self, File, FileTimes, Permissions};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
+use std::path::{Path, PathBuf};
+
+use rashomon_disk::LAYERS;
+use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
+use rustix::io::Errno;
+use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags};
+
+use super::container::{Container, DIR};
+use super::doing;
+use super::enter::SDK_FILE;
+use super::mount::{Mount, Source};
+use crate::tun::Ids;
+
+pub(super) const READ_ONLY: u64 = libc::MOUNT_ATTR_RDONLY;
+const HARMLESS: u64 = libc::MOUNT_ATTR_NOSUID | libc::MOUNT_ATTR_NODEV;
+const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
+/// Docker's size of `/dev/shm` in bytes.
+const SHARED_MEMORY: u64 = 64 << 20;
+/// Maximum number of links in the path of a mount.
+const MAX_LINKS: u32 = 40;
+
+/// The two folders that hold the files of containers.
+#[derive(Clone, Debug)]
+pub(crate) struct Place {
+    pub(crate) disk: PathBuf,
+    pub(crate) stage: PathBuf,
+}
+
+impl Place {
+    pub(crate) fn root(&self) -> PathBuf {
+        self.stage.join("root")
+    }
+
+    /// The folder of the volume with this target.
+    pub(crate) fn volume(&self, target: &str) -> PathBuf {
+        self.disk.join("volumes").join(flat_name(target))
+    }
+
+    pub(crate) fn mount_stage(&self) -> io::Result<()> {
+        mount_private(&self.stage)?;
+        ["root", "files", "layers"].into_iter().try_for_each(|name| fs::create_dir(self.stage.join(name)))
+    }
+
+    /// Unmounts the stage with all overlays.
+    pub(crate) fn unmount(&self) -> io::Result<()> {
+        Ok(rustix::mount::unmount(&self.stage, UnmountFlags::DETACH)?)
+    }
+
+    /// Deletes the writable layer, as replacing a container does. The stage must not be mounted.
+    pub(crate) fn remove_layer(&self) -> io::Result<()> {
+        let layer = self.disk.join(LAYERS).join("root");
+        if layer.exists() { fs::remove_dir_all(layer) } else { Ok(()) }
+    }
+
+    /// Mounts the root of a container on the stage. `shared` has the sources of the mounts that other nodes
+    /// use too, by position. `etc` has the name and text of files in `/etc`.
+    pub(crate) fn mount_root(
+        &self,
+        container: &Container,
+        mut shared: Vec<Option<OwnedFd>>,
+        etc: &[(&str, String)],
+    ) -> io::Result<()> {
+        match rustix::mount::unmount(self.root(), UnmountFlags::DETACH) {
+            Ok(()) | Err(Errno::INVAL) => {}
+            Err(error) => return Err(error.into()),
+        }
+        let layer = self.overlay("root", &container.image.root).map_err(doing("mounting the image"))?;
+        attach(clone_tree(&layer, HARMLESS)?, &File::open(self.root())?)?;
+        let root = File::open(self.root())?;
+        create_inside(&root, Path::new("/proc"), true, 0)?;
+        mount_devices(&root, container.options.shared_memory.unwrap_or(SHARED_MEMORY))
+            .map_err(doing("/dev"))?;
+        // A user namespace may not be allowed to mount it. Programs read only hints about the hardware there.
+        let _ = mount_new(&root, "/sys", "sysfs", MountFlags::RDONLY | MountFlags::NODEV, "");
+        mount_new(&root, "/rashomon", "tmpfs", MountFlags::NODEV, "mode=755")?;
+        create_inside(&root, Path::new(SDK_FILE), false, 0)?;
+        for (name, text) in etc {
+            bind(
+                &root,
+                &Path::new("/etc").join(name),
+                clone_tree(&self.write_file(name, text, 0o644)?, HARMLESS)?,
+            )?;
+        }
+        for (mount, shared) in container.options.mounts.iter().zip(&mut shared) {
+            let mounted = match (&mount.source, shared.take()) {
+                (Source::Memory(options), _) => {
+                    mount_new(&root, &mount.target, "tmpfs", MountFlags::NODEV, options)
+                }
+                (_, Some(source)) => bind(&root, &mount.target, source),
+                (_, None) => {
+                    self.source(container, mount, None).and_then(|source| bind(&root, &mount.target, source))
+                }
+            };
+            mounted.map_err(doing(format!("mounting {}", mount.target.display())))?;
+        }
+        create_inside(&root, &container.working_dir(), true, 0).map_err(doing("the working directory"))?;
+        if container.options.is_read_only {
+            set_attributes(&root, READ_ONLY, 0)?;
+        }
+        Ok(())
+    }
+
+    /// A detached mount with the source of `mount`, which is created if necessary. A source that nodes share
+    /// has a `shared_name`.
+    pub(crate) fn source(
+        &self,
+        container: &Container,
+        mount: &Mount,
+        shared_name: Option<&str>,
+    ) -> io::Result<OwnedFd> {
+        let target = mount.target.to_string_lossy();
+        let name = shared_name.unwrap_or(&target);
+        let volume = self.volume(name);
+        fs::create_dir_all(self.disk.join("volumes"))?;
+        let path = match &mount.source {
+            Source::Bind(path) if mount.is_read_only && shared_name.is_none() && path.exists() => {
+                path.clone()
+            }
+            Source::Bind(path) if path.is_dir() => self.overlay(&format!("at-{}", flat_name(name)), path)?,
+            Source::Text(text, mode) => self.write_file(&flat_name(name), text, *mode)?,
+            _ if volume.symlink_metadata().is_ok() => volume,
+            Source::Bind(path) if path.exists() => copy(&path.canonicalize()?, &volume).map(|()| volume)?,
+            Source::Volume { starts_empty: false, .. }
+                if let Ok(files) =
+                    open_inside(&File::open(&container.image.root)?, &mount.target, OFlags::DIRECTORY) =>
+            {
+                copy(&path_of(&files).join("."), &volume).map(|()| volume)?
+            }
+            // For a path that does not exist, Docker creates an empty folder too.
+            Source::Volume { .. } | Source::Bind(_) | Source::Memory(_) => {
+                let (uid, gid) =
+                    if target == DIR { (container.user.uid, container.user.gid) } else { (0, 0) };
+                let (uid, gid) = Ids::of_user().outside(uid, gid);
+                fs::create_dir(&volume)?;
+                fs::set_permissions(&volume, Permissions::from_mode(0o755))?;
+                lchown(&volume, Some(uid), Some(gid)).map(|()| volume)?
+            }
+        };
+        clone_tree(&path, if mount.is_read_only { HARMLESS | READ_ONLY } else { HARMLESS })
+            .map_err(doing(path.display()))
+    }
+
+    /// Mounts a writable layer over a folder, unless it is mounted already. Returns the path of the overlay.
+    fn overlay(&self, name: &str, lower: &Path) -> io::Result<PathBuf> {
+        let (merged, layers) = (self.stage.join("layers").join(name), self.disk.join(LAYERS));
+        if merged.exists() {
+            return Ok(merged);
+        }
+        let (upper, work) = (layers.join(name), layers.join(".work").join(name));
+        fs::create_dir_all(&work)?;
+        if !upper.exists() {
+            fs::create_dir(&upper)?;
+            copy_attributes(&lower.metadata()?, &upper)?;
+        }
+        // Descriptors need no escaping in the options.
+        let folders =
+            [File::open(lower).map_err(doing(lower.display()))?, File::open(upper)?, File::open(work)?];
+        let [lower, upper, work] = folders.each_ref().map(|folder| path_of(folder).display().to_string());
+        let options =
+            CString::new(format!("lowerdir={lower},upperdir={upper},workdir={work},userxattr,index=off"))?;
+        fs::create_dir(&merged)?;
+        let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOATIME;
+        rustix::mount::mount("overlay", &merged, "overlay", flags, Some(options.as_c_str()))
+            .map_err(doing("overlayfs"))?;
+        Ok(merged)
+    }
+
+    fn write_file(&self, name: &str, text: &str, mode: u32) -> io::Result<PathBuf> {
+        let path = self.stage.join("files").join(name);
+        fs::write(&path, text)?;
+        fs::set_permissions(&path, Permissions::from_mode(mode)).map(|()| path)
+    }
+}
+
+/// Mounts an empty file system in memory, which only this user can enter.
+pub(crate) fn mount_private(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    Ok(rustix::mount::mount(
+        "tmpfs",
+        folder,
+        "tmpfs",
+        MountFlags::NOSUID | MountFlags::NODEV,
+        Some(c"mode=700"),
+    )?)
+}
+
+/// A file name for a path. Different paths get different names.
+fn flat_name(path: &str) -> String {
+    path.trim_start_matches('/').replace('%', "%25").replace('+', "%2B").replace('/', "+")
+}
+
+fn mount_devices(root: &File, shared_memory: u64) -> io::Result<()> {
+    mount_new(root, "/dev", "tmpfs", MountFlags::NODEV, "mode=755")?;
+    for device in DEVICES.map(|name| Path::new("/dev").join(name)).iter().filter(|device| device.exists()) {
+        // A read-only mount of a device allows writes, but keeps its owner and permissions.
+        bind(root, device, clone_tree(device, READ_ONLY)?)?;
+    }
+    mount_new(root, "/dev/shm", "tmpfs", MountFlags::NODEV, &format!("size={shared_memory}"))?;
+    mount_new(root, "/dev/pts", "devpts", MountFlags::NOEXEC, "newinstance,ptmxmode=666")?;
+    let folder = open_inside(root, Path::new("/dev"), OFlags::PATH)?;
+    let links = [
+        ("fd", "/proc/self/fd"),
+        ("stdin", "fd/0"),
+        ("stdout", "fd/1"),
+        ("stderr", "fd/2"),
+        ("ptmx", "pts/ptmx"),
+    ];
+    Ok(links.into_iter().try_for_each(|(name, target)| rustix::fs::symlinkat(target, &folder, name))?)
+}
+
+/// Opens a path as a process with this root would.
+pub(super) fn open_inside(root: &File, path: &Path, flags: OFlags) -> io::Result<File> {
+    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
+    loop {
+        match rustix::fs::openat2(root, path, flags | OFlags::CLOEXEC, Mode::empty(), resolve) {
+            // Any rename or mount on this machine interrupts a lookup that contains `..`.
+            Err(Errno::AGAIN) => {}
+            result => return Ok(result?.into()),
+        }
+    }
+}
+
+/// Like [`open_inside`], but creates a missing folder or file. `links` counts the links followed so far.
+fn create_inside(root: &File, path: &Path, is_folder: bool, links: u32) -> io::Result<File> {
+    let (parent, name) = match (open_inside(root, path, OFlags::PATH), path.parent().zip(path.file_name())) {
+        (Err(error), Some(parts)) if error.kind() == io::ErrorKind::NotFound && links < MAX_LINKS => parts,
+        (result, _) => return result,
+    };
+    let folder = create_inside(root, parent, true, links)?;
+    if let Ok(target) = fs::read_link(path_of(&folder).join(name)) {
+        return create_inside(root, &parent.join(target), is_folder, links + 1);
+    }
+    let (kind, mode) = (rustix::fs::FileType::RegularFile, Mode::from_raw_mode(0o755));
+    if is_folder {
+        rustix::fs::mkdirat(&folder, name, mode)
+    } else {
+        rustix::fs::mknodat(&folder, name, kind, mode, 0)
+    }?;
+    // The umask of the harness must not apply.
+    rustix::fs::chmodat(&folder, name, mode, rustix::fs::AtFlags::empty())?;
+    open_inside(root, path, OFlags::PATH)
+}
+
+fn path_of(file: &File) -> PathBuf {
+    format!("/proc/thread-self/fd/{}", file.as_raw_fd()).into()
+}
+
+fn mount_new(
+    root: &File,
+    target: impl AsRef<Path>,
+    kind: &str,
+    flags: MountFlags,
+    options: &str,
+) -> io::Result<()> {
+    let (target, options) = (create_inside(root, target.as_ref(), true, 0)?, CString::new(options)?);
+    Ok(rustix::mount::mount(
+        kind,
+        path_of(&target),
+        kind,
+        flags | MountFlags::NOSUID,
+        Some(options.as_c_str()),
+    )?)
+}
+
+fn bind(root: &File, target: &Path, source: OwnedFd) -> io::Result<()> {
+    let source = File::from(source);
+    let target = create_inside(root, target, source.metadata()?.is_dir(), 0)?;
+    attach(source.into(), &target)
+}
+
+/// A detached copy of the mounts at a path, with more attributes.
+pub(super) fn clone_tree(path: &Path, attributes: u64) -> io::Result<OwnedFd> {
+    let flags =
+        OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC | OpenTreeFlags::AT_RECURSIVE;
+    let tree = rustix::mount::open_tree(CWD, path, flags)?;
+    set_attributes(&tree, attributes, libc::AT_RECURSIVE).map(|()| tree)
+}
+
+pub(super) fn attach(tree: OwnedFd, target: &File) -> io::Result<()> {
+    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_EMPTY_PATH;
+    Ok(rustix::mount::move_mount(tree, "", target, "", flags)?)
+}
+
+#[expect(unsafe_code, reason = "`mount_setattr` has no safe wrapper")]
+fn set_attributes(mount: impl AsFd, attributes: u64, flags: i32) -> io::Result<()> {
+    let change = libc::mount_attr { attr_set: attributes, attr_clr: 0, propagation: 0, userns_fd: 0 };
+    let (mount, flags) = (mount.as_fd().as_raw_fd(), flags | libc::AT_EMPTY_PATH);
+    // SAFETY: The kernel reads the path and `change`, which outlive the call.
+    let result = unsafe {
+        libc::syscall(
+            libc::SYS_mount_setattr,
+            mount,
+            c"".as_ptr(),
+            flags,
+            &raw const change,
+            size_of_val(&change),
+        )
+    };
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+/// Copies files, folders and links with their attributes. Follows no link.
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let file = from.symlink_metadata()?;
+    if file.is_symlink() {
+        symlink(fs::read_link(from)?, to)?;
+    } else if file.is_dir() {
+        fs::create_dir(to)?;
+        fs::read_dir(from)?
+            .try_for_each(|entry| entry.and_then(|entry| copy(&entry.path(), &to.join(entry.file_name()))))?;
+    } else if file.is_file() {
+        let mut copy = File::create_new(to)?;
+        io::copy(&mut File::open(from)?, &mut copy)?;
+        // Faults damage the newest files, which should be those that the program has written.
+        copy.set_times(FileTimes::new().set_modified(file.modified()?))?;
+    } else {
+        return Ok(());
+    }
+    copy_attributes(&file, to)
+}
+
+fn copy_attributes(from: &fs::Metadata, to: &Path) -> io::Result<()> {
+    match lchown(to, Some(from.uid()), Some(from.gid())) {
+        // A user namespace lacks the ids of other users.
+        Err(error) if error.raw_os_error() != Some(libc::EINVAL) => Err(error),
+        _ if from.is_symlink() => Ok(()),
+        _ => fs::set_permissions(to, from.permissions()),
+    }
+}
