@@ -22,4 +22,9 @@ jobs:
       - uses: actions/checkout@v4
       # The step `action` installs its linters from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
+      # The tests of images mount folders into containers, so the engine must run in here.
+      - run: |
+          apt-get update && apt-get install -y --no-install-recommends docker.io
+          dockerd --data-root "$RUNNER_TEMP/docker" --host unix:///run/inner.sock >dockerd.log 2>&1 &
+          echo DOCKER_HOST=unix:///run/inner.sock >>"$GITHUB_ENV"
       - run: bash .ci/run

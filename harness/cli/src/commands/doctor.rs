@@ -46,6 +46,8 @@ impl Status {
 }
 
 pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
+    // A later check may enter a user namespace, which has all capabilities.
+    let container = container_flags();
     let findings = [
         self_exec(),
         loopback(),
@@ -67,6 +69,7 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
         // This check may enter a user namespace, so it comes last.
         tun(),
     ];
+    let findings: Vec<Finding> = findings.into_iter().chain(container).collect();
     if arguments.json {
         let rows: Vec<_> = findings
             .iter()
@@ -198,6 +201,36 @@ fn tun() -> Finding {
         },
         note: "`--fabric tun`: network faults for programs that run unchanged; reference systems do not need it",
     }
+}
+
+/// The flags of `docker run` that all faults need, if this process is in a container.
+fn container_flags() -> Option<Finding> {
+    ["/.dockerenv", "/run/.containerenv"].into_iter().find(|mark| Path::new(mark).exists())?;
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let granted =
+        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapBnd:")?.trim(), 16).ok())?;
+    let profile = fs::read_to_string("/proc/self/attr/current").unwrap_or_default();
+    let lacks = |capability: u32| granted & (1 << capability) == 0;
+    let flags = [
+        ("--cap-add SYS_ADMIN", lacks(21)),
+        ("--cap-add NET_ADMIN", lacks(12)),
+        ("--cap-add SYS_PTRACE", lacks(19)),
+        ("--device /dev/net/tun", !Path::new("/dev/net/tun").exists()),
+        ("--device /dev/fuse", !Path::new("/dev/fuse").exists()),
+        ("--security-opt apparmor=unconfined", profile.contains("(enforce)")),
+    ];
+    let missing: Vec<&str> =
+        flags.into_iter().filter_map(|(flag, is_missing)| is_missing.then_some(flag)).collect();
+    Some(Finding {
+        what: "container",
+        status: if missing.is_empty() { Status::Ok } else { Status::Limited },
+        seen: if missing.is_empty() {
+            "no flag is missing".to_owned()
+        } else {
+            format!("missing: {}", missing.join(" "))
+        },
+        note: "flags of `docker run` for all faults of programs; see docs/guide/container.md",
+    })
 }
 
 fn engine() -> Finding {

@@ -43,9 +43,7 @@ pub fn try_out() -> io::Result<Access> {
     let (own, other) = (Ipv4Addr::new(10, 77, 0, 1), Ipv4Addr::new(10, 77, 0, 2));
     let mut uplink = connect(&machine, own)?.wait()?;
     machine.run(move || UdpSocket::bind((own, 0))?.send_to(b"trial", (other, 9)))?;
-    if !uplink.has_packet_for(other)? {
-        return Err(io::Error::other("the TUN device does not pass packets on"));
-    }
+    uplink.expect_packet_for(other).map_err(super::doing("the TUN device does not pass packets on"))?;
     let mut process = machine.spawn(Command::new("true"), || {})?;
     let status = process.child.wait()?;
     machine.stop();

@@ -50,21 +50,27 @@ pub(crate) struct Uplink {
 pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pending<Uplink>> {
     machine.submit(move || {
         namespace::enter_machine().map_err(doing("creating a network namespace"))?;
+        // A container covers these settings with a read-only mount. Elsewhere there is no such mount.
+        let _ = rustix::mount::unmount("/proc/sys", rustix::mount::UnmountFlags::DETACH);
         // Otherwise the kernel sends IPv6 packets as soon as the device is up. It may lack IPv6, and then
         // there is no file.
         std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1").or_log("disabling IPv6");
-        // Programs may use every port without root. A container may have this file read-only.
+        // Programs may use every port without root.
         std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0").or_log("allowing low ports");
         Ok(Uplink { address, device: device::create(address)?, counters: KernelCounters::open()? })
     })
 }
 
 impl Uplink {
-    /// Whether the next packet that the machine has sent is for this address.
-    fn has_packet_for(&mut self, address: Ipv4Addr) -> io::Result<bool> {
+    /// Returns an error unless the machine has sent a packet for this address.
+    fn expect_packet_for(&mut self, address: Ipv4Addr) -> io::Result<()> {
         let mut buffer = [0; 2048];
-        let count = self.device.read(&mut buffer)?;
-        Ok(Packet::parse(&buffer[..count]).is_some_and(|packet| packet.destination == address))
+        loop {
+            let count = self.device.read(&mut buffer)?;
+            if Packet::parse(&buffer[..count]).is_some_and(|packet| packet.destination == address) {
+                return Ok(());
+            }
+        }
     }
 }
 

@@ -1,0 +1,5 @@
+# The store of store.toml as a project.
+services:
+  node:
+    image: rashomon-ci:one
+    volumes: ["./store.py:/store.py:ro"]
