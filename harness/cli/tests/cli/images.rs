@@ -117,8 +117,8 @@ fn a_power_failure_loses_only_unsynced_writes_of_a_volume_and_of_the_layer() {
 #[test]
 fn the_layer_has_crash_points_and_keeps_what_was_deleted_from_the_image() {
     let script =
-        "[ -e new ] && [ ! -e old ] && [ ! -e gone/file ] && exec test-store correct n1 0.0.0.0 . 0.0.0.0";
-    let init = "sh -c 'mv old new && rm -r gone && mkdir gone'";
+        "[ -e moved ] && [ ! -e old ] && [ ! -e gone/file ] && exec test-store correct n1 0.0.0.0 . 0.0.0.0";
+    let init = "sh -c 'mv old moved && rm -r gone && mkdir gone'";
     let folder = folder(&format!(
         "nodes = 1\n[node]\nimage = 'store'\ninit = \"{init}\"\nentrypoint = \"sh -c '{script}'\""
     ));
