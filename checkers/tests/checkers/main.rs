@@ -14,6 +14,7 @@ mod cluster_oracle;
 mod consensus;
 mod consensus_oracle;
 mod consumer_group;
+mod corruption;
 mod counters;
 mod critical_sections;
 mod critical_sections_oracle;
