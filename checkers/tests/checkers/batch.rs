@@ -1,10 +1,12 @@
 //! Batch jobs: histories written by hand, and the definitions read literally.
 
 use proptest::prelude::*;
-use rashomon_core::{Class, Validity};
+use rashomon_core::{Class, Kind, Validity, Value};
 use serde_json::json;
 
 use crate::cases::cases;
+use crate::corruption::Edit::{Accept, Decrement, Increment, Insert, Invent, Refuse, Replace, Swap};
+use crate::corruption::{Change, assert_catches_corruption, harmless, recording};
 use crate::verdicts::{assert_invalid, assert_respects_budget, assert_unknown, assert_valid, check};
 
 const JOB: &str = r#"{"rows":3,"splits":2,"steps":[["key",2],["group",2]]}"#;
@@ -34,7 +36,7 @@ fn succeeded() -> String {
 fn the_output_after_a_success_is_that_of_a_serial_run() {
     assert_valid(
         "batch",
-        &[submit(JOB), output("[[1,[1,1]]]"), status("succeeded", 3), output(RIGHT)].concat(),
+        &[submit(JOB), output("[[1,[1]]]"), status("succeeded", 3), output(RIGHT)].concat(),
     );
     for (rows, name) in [
         ("[[1,[1]],[0,[2]]]", "lost"),
@@ -66,7 +68,36 @@ fn only_a_submit_that_may_have_happened_starts_a_job() {
             + &output(RIGHT)
     };
     assert_valid("batch", &text("info"));
-    assert_invalid("batch", &text("fail"), &[("phantom", &[2, 3])]);
+    assert_invalid("batch", &text("fail"), &[("phantom", &[0, 1, 2, 3])]);
+    let running = status("running", 0);
+    let refused_later = format!("1 invoke submit {JOB} key=1\n{running}1 fail submit key=1");
+    assert_invalid("batch", &refused_later, &[("phantom", &[0, 1, 2, 3])]);
+    assert_invalid("batch", &(output(RIGHT) + &succeeded()), &[("phantom", &[0, 1])]);
+    assert_valid("batch", &[output("[]"), succeeded(), output(RIGHT)].concat());
+}
+
+#[test]
+fn partial_output_is_a_part_of_the_result() {
+    for (rows, name) in
+        [("[[1,[1,1]]]", "duplicate"), ("[[1,[0]]]", "wrong-rows"), ("[[1,[]]]", "wrong-rows")]
+    {
+        assert_invalid("batch", &(submit(JOB) + &output(rows)), &[(name, &[0, 1, 2, 3])]);
+    }
+}
+
+#[test]
+fn an_id_has_one_content() {
+    let other =
+        |outcome| format!("1 invoke submit {} key=1\n1 {outcome} submit key=1\n", JOB.replace('3', "4"));
+    let right = succeeded() + &output(RIGHT);
+    for outcome in ["fail", "info"] {
+        assert_valid("batch", &(other(outcome) + &right));
+        assert_valid("batch", &(right.clone() + &other(outcome)));
+        assert_valid("batch", &(other(outcome) + &right.replace("ok submit", "info submit")));
+    }
+    assert_invalid("batch", &(right + &other("ok")), &[("reused", &[0, 1, 6, 7])]);
+    let upload = |text| op("upload", &json!({"file": 0, "part": 0, "text": text}).to_string(), "null");
+    assert_invalid("batch", &(upload("a") + &upload("b")), &[("reused", &[0, 1, 2, 3])]);
 }
 
 #[test]
@@ -75,12 +106,13 @@ fn after_the_faults_jobs_end_and_new_ones_succeed() {
     let closing = submit(&JOB.replace('}', r#","closing":true}"#));
     let other = (succeeded() + &output(RIGHT)).replace("key=1", "key=2");
     for good in [
-        submit(JOB) + &status("running", 0),
         submit(JOB) + &overdue(status("failed", 0)),
-        closing.clone() + &status("succeeded", 3),
+        closing.clone() + &status("succeeded", 3) + &output(RIGHT),
     ] {
         assert_valid("batch", &(good + &other));
     }
+    assert_unknown("batch", &(submit(JOB) + &status("running", 0) + &other), "the end of job 1");
+    assert_unknown("batch", &(succeeded() + &other), "after the success of job 1");
     for (bad, name) in
         [(submit(JOB) + &overdue(status("running", 0)), "stuck"), (closing + &status("failed", 0), "failed")]
     {
@@ -116,6 +148,65 @@ fn what_cannot_be_checked_is_unknown() {
     assert_respects_budget("batch", &succeeded());
 }
 
+/// The other replies to `f` about the job of a change, each with the index of its completion.
+fn about_job<'h>(change: &Change<'h>, f: &'h str) -> impl Iterator<Item = (u64, &'h Value)> {
+    let others = change.others(f).filter(|(pair, _)| pair.invoke.key == change.invoke.key);
+    others.map(|(pair, result)| (pair.completion.unwrap().index, result))
+}
+
+fn is_before_success(change: &Change<'_>) -> bool {
+    !about_job(change, "status")
+        .any(|(at, status)| status["state"] == "succeeded" && at < change.invoke.index)
+}
+
+fn is_submitted_again(change: &Change<'_>) -> bool {
+    change.history.pairs().any(|other| {
+        other.invoke.index != change.invoke.index
+            && other.invoke.value == change.invoke.value
+            && other.outcome() != Kind::Fail
+    })
+}
+
+#[test]
+fn corrupted_histories_are_not_valid() {
+    let harmless = [
+        harmless("submit", &[Refuse, Accept], "another submit of this job may have started it")
+            .when(is_submitted_again),
+        harmless("status", &[Refuse], "a read may fail"),
+        harmless("output", &[Refuse], "a read may fail"),
+        harmless("counts", &[Refuse], "a read may fail"),
+        harmless("status", &[Accept], "the job had this status")
+            .when(|change| about_job(change, "status").any(|(_, status)| *status == change.new)),
+        harmless(
+            "status/counter",
+            &[Increment, Decrement, Invent],
+            "only the counter of a success means anything",
+        )
+        .when(|change| change.at(0)["state"] != "succeeded"),
+        harmless("status/state", &[Replace], "the job may end sooner or later, in the same way").when(
+            |change| {
+                let states = [change.old(), &change.new];
+                states.contains(&&json!("running"))
+                    && about_job(change, "status")
+                        .any(|(_, other)| other["state"] != "running" && states.contains(&&other["state"]))
+            },
+        ),
+        harmless("status/state", &[Replace], "under faults, a job may fail after it has written its output")
+            .when(|change| {
+                change.new == "failed"
+                    && about_job(change, "status").all(|(_, other)| other["state"] == "running")
+            }),
+        harmless("output/*", &[Swap], "rows have no order"),
+        harmless("output/*/1/*", &[Swap], "ids have no order"),
+        harmless("counts/*", &[Swap], "words have no order"),
+        harmless("output", &[Insert], "partial output may have more rows of the result").when(|change| {
+            is_before_success(change)
+                && about_job(change, "output").any(|(_, rows)| rows.as_array().unwrap().contains(&change.new))
+        }),
+    ];
+    assert_catches_corruption("batch", &["mapreduce", "spark", "word-count"].map(recording), &harmless);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases(1000)))]
 
@@ -141,17 +232,19 @@ proptest! {
                 2 => rows[0].0 += 1,
                 _ => {}
             }
+            let is_part = damage == 0 && !rows[0].1.is_empty();
             let (is_wrong, kind) = (damage < 3, *["running", "failed", "succeeded", "succeeded", "succeeded"].get(kind).unwrap_or(&"output"));
             let (f, result) = if kind == "output" { (kind, json!(rows)) } else { ("status", json!({"state": kind, "counter": counter + usize::from(is_wrong)})) };
             let (start, end) = ((start, process), (start + length, process));
             events.extend([(start, format!("{process} invoke {f} key=1\n")), (end, format!("{process} ok {f} {result} key=1\n"))]);
-            seen.push((start, end, kind, is_wrong));
+            seen.push((start, end, kind, is_wrong, is_part));
         }
         events.sort();
         text.extend(events.into_iter().map(|(_, line)| line));
-        let is_invalid = seen.iter().any(|(_, end, first, _)| seen.iter().any(|(start, _, second, is_wrong)| match (*first, *second) {
+        let is_invalid = seen.iter().any(|(_, end, first, ..)| seen.iter().any(|(start, _, second, is_wrong, is_part)| match (*first, *second) {
             (_, "succeeded") => *is_wrong || *first == "failed",
             ("succeeded" | "failed", "running") => end < start,
+            (_, "output") if *is_wrong && !is_part => true,
             ("succeeded", "output") => end < start && *is_wrong,
             _ => false,
         }));

@@ -83,7 +83,9 @@ impl<'h> Change<'h> {
         let index = self.invoke.index;
         self.history
             .pairs()
-            .filter(move |pair| pair.invoke.f == f && pair.invoke.index != index && pair.outcome() == Kind::Ok)
+            .filter(move |pair| {
+                pair.invoke.f == f && pair.invoke.index != index && pair.outcome() == Kind::Ok
+            })
             .filter_map(|pair| Some((pair, &pair.completion?.value)))
     }
 
@@ -253,7 +255,8 @@ fn edits(value: &Value, parent: &Value, name: Option<&String>, similar: &[&Value
         }
         Value::String(text) => edits.extend(replacements.chain([(Edit::Invent, json!(format!("{text}9")))])),
         Value::Array(list) => {
-            let foreign = || others.clone().filter_map(Value::as_array).flatten().filter(|new| !list.contains(new));
+            let foreign =
+                || others.clone().filter_map(Value::as_array).flatten().filter(|new| !list.contains(new));
             let mut ends: Vec<&Value> = foreign().next().into_iter().chain(foreign().last()).collect();
             ends.dedup();
             edits.extend(ends.into_iter().map(|new| (Edit::Insert, new.clone())));
@@ -274,9 +277,16 @@ fn edits(value: &Value, parent: &Value, name: Option<&String>, similar: &[&Value
 fn places(root: &Value) -> Vec<(Vec<String>, &Value, &Value)> {
     let (mut places, mut next) = (vec![(Vec::new(), &Value::Null, root)], 0);
     while let Some((path, _, value)) = places.get(next).cloned() {
-        let elements = value.as_array().into_iter().flatten().zip(0..).map(|(child, n): (_, u32)| (n.to_string(), child));
+        let elements = value
+            .as_array()
+            .into_iter()
+            .flatten()
+            .zip(0..)
+            .map(|(child, n): (_, u32)| (n.to_string(), child));
         let fields = value.as_object().into_iter().flatten().map(|(name, child)| (name.clone(), child));
-        places.extend(elements.chain(fields).map(|(name, child)| ([&path[..], &[name]].concat(), value, child)));
+        places.extend(
+            elements.chain(fields).map(|(name, child)| ([&path[..], &[name]].concat(), value, child)),
+        );
         next += 1;
     }
     places
@@ -304,7 +314,8 @@ fn a_missed_change_and_an_unused_entry_are_problems() {
                   0 ok echo "a"
                   0 invoke echo "b"
                   0 ok echo "b""#;
-    let problems = |harmless: &[Harmless]| problems("echo", &[rashomon_checkers::notation::history(text)], harmless);
+    let problems =
+        |harmless: &[Harmless]| problems("echo", &[rashomon_checkers::notation::history(text)], harmless);
     let refused = || harmless("echo", &[Edit::Refuse], "a request may fail");
     assert_eq!(problems(&[refused()]), "");
     assert_eq!(

@@ -171,6 +171,10 @@ impl Generator<Invocation> for Batch {
                 self.succeeded.push(job.id);
                 self.joinable.extend((op.value["counter"].as_u64() <= Some(MAX_JOINED)).then_some(job.id));
             }
+            // The final reads verify a job that has succeeded at the last moment.
+            (Phase::Ended, Some("succeeded")) if !self.succeeded.contains(&job.id) => {
+                self.succeeded.push(job.id)
+            }
             (Phase::Succeeded, _) => {
                 job.phase = Phase::Ended;
                 self.counts = (op.f == "counts").then(|| op.value.clone());

@@ -1,23 +1,46 @@
 //! Whether batch jobs end, and have the result of a serial run.
+//!
+//! # Specification
+//!
+//! **Where a reply comes from.** A job exists only through a `submit` that was not refused, and that began
+//! before the reply ended (`phantom`). An id has one content: a `submit` or `upload` that reuses it for
+//! another is refused, and has no effect (`reused`). Every id or word in an output comes from the serial run
+//! of that content, and is there no more often than in that run (`wrong-rows`, `duplicate`).
+//!
+//! **Changes of state.** A job is `running`, and then `succeeded` or `failed` for ever (`changed`). From its
+//! success on, its counter and its output are exactly those of the serial run (`wrong-counter`, `lost`). Before
+//! that, and after a failure, the output may be any part of that result, and the counter means nothing.
+//!
+//! **At the end.** Every job has ended (`stuck`), and one that was submitted after all faults has succeeded
+//! (`failed`). The verdict is unknown unless the history shows the end of each job, and the output of each
+//! one that succeeded.
+//!
+//! A `submit` may be refused after a reply that depends on it, so all checks wait for the end of the history.
 
+mod job;
 mod serial;
 
-use rashomon_core::history::Pair;
-use rashomon_core::{Class, History, Kind, Op, Value, Verdict};
-use rustc_hash::FxHashMap;
-use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crate::anomalies::{completed, wrong};
+use rashomon_core::history::Pair;
+use rashomon_core::{Class, History, Kind, Value, Verdict};
+
+use super::claims::Claims;
+use super::{Span, report};
+use crate::anomalies::wrong;
 use crate::archive::Archive;
 use crate::describe::returned;
 use crate::recorder::{self, Findings, Recorder, RecorderStream};
+use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
-use serial::{Counts, Program, Rows, Step};
+use job::{Job, State, Status};
+use serial::{Inputs, Output, Program};
 
 /// The worst first. The last two are about progress.
-const ANOMALIES: [&str; 8] =
-    ["lost", "duplicate", "wrong-rows", "wrong-counter", "changed", "phantom", "failed", "stuck"];
+const ANOMALIES: [&str; 9] =
+    ["reused", "lost", "duplicate", "wrong-rows", "wrong-counter", "changed", "phantom", "failed", "stuck"];
 
 /// Checks batch jobs, such as those of MapReduce and Spark. `docs/reference/checkers.md` has the operations
 /// and anomalies.
@@ -38,191 +61,75 @@ impl Checker for Batch {
     }
 }
 
-/// The first status that showed the end of a job.
-#[derive(Clone, Copy)]
-struct End {
-    state: &'static str,
-    counter: u64,
-    call: u64,
-    known_at: u64,
-}
-
-struct Job {
-    program: Program,
-    /// Its first acknowledged `submit`, or else its first.
-    submit: u64,
-    /// How many of its submits have not failed.
-    possible: usize,
-    is_acknowledged: bool,
-    is_closing: bool,
-    end: Option<End>,
-    /// A read of the right output.
-    verified: Option<u64>,
-    /// Its grouped result, if another job joins it.
-    joined: Option<Rows>,
-}
-
 #[derive(Default)]
 struct Jobs {
-    by_id: FxHashMap<u64, Job>,
-    /// The text of each file and part.
-    parts: FxHashMap<(u64, u64), String>,
-    /// The jobs that a client has given up on, each with its last status.
-    overdue: Vec<(u64, u64)>,
-    findings: Findings,
-    outputs: usize,
+    by_id: BTreeMap<u64, Job>,
+    /// The texts of each file and part.
+    parts: BTreeMap<(u64, u64), Claims<String>>,
+    /// The jobs that others join.
+    joined: BTreeSet<u64>,
+    /// The distinct outputs. Many jobs may count the words of one large text.
+    outputs: BTreeSet<Arc<Output>>,
     bytes: usize,
 }
 
-fn number(op: &Op) -> Option<u64> {
-    op.key.as_ref()?.parse().ok()
-}
-
-fn part(upload: &Value) -> Option<((u64, u64), &str)> {
-    Some(((upload["file"].as_u64()?, upload["part"].as_u64()?), upload["text"].as_str()?))
-}
-
-const NO_SERIAL_RUN: &str = "the input of the job is too large, or is not in the history";
-
 impl Jobs {
-    fn add(&mut self, submit: &Op) -> Option<()> {
-        let (id, program) = (number(submit)?, Program::parse(&submit.value)?);
-        if let Program::Rows(_, steps) = &program {
-            self.bytes += size_of_val(&steps[..]);
-            for step in steps {
-                if let Step::Join(other) = step
-                    && let Some(mut rows) = self
-                        .by_id
-                        .get(other)
-                        .filter(|job| job.joined.is_none())
-                        .and_then(|job| self.rows(job))
-                {
-                    serial::group(&mut rows);
-                    rows.shrink_to_fit();
-                    self.bytes += size_of_val(&rows[..]) + 16 * serial::count_ids(&rows) as usize;
-                    self.by_id.get_mut(other)?.joined = Some(rows);
-                }
-            }
-        }
-        let job = Job {
-            program,
-            submit: submit.index,
-            possible: 0,
-            is_acknowledged: false,
-            is_closing: submit.value["closing"] == true,
-            end: None,
-            verified: None,
-            joined: None,
-        };
-        self.by_id.entry(id).or_insert(job).possible += 1;
+    fn upload(&mut self, pair: &Pair<'_>) -> Option<()> {
+        let upload = &pair.invoke.value;
+        let (name, text) = ((upload["file"].as_u64()?, upload["part"].as_u64()?), upload["text"].as_str()?);
+        self.bytes += text.len();
+        self.parts.entry(name).or_default().add(text.to_owned(), pair);
         Some(())
     }
 
-    fn rows(&self, job: &Job) -> Option<Rows> {
-        let Program::Rows(count, steps) = &job.program else { return None };
-        serial::run(*count, steps, &|other| self.by_id.get(&other)?.joined.as_ref())
+    fn submit(&mut self, id: u64, pair: &Pair<'_>) -> Option<()> {
+        let mut description = pair.invoke.value.clone();
+        description.as_object_mut()?.remove("closing");
+        let program = Program::parse(&description)?;
+        self.joined.extend(program.joined());
+        let description = description.to_string();
+        self.bytes += 4 * description.len();
+        self.by_id.entry(id).or_default().submits.add((description, program), pair);
+        Some(())
     }
 
-    fn counts(&self, job: &Job) -> Option<Counts> {
-        let Program::Words { file, parts } = job.program else { return None };
-        let parts: Option<Vec<&String>> = (0..parts).map(|part| self.parts.get(&(file, part))).collect();
-        Some(serial::count_words(&parts?))
-    }
-
-    fn submit(&mut self, id: u64, pair: &Pair<'_>) -> Result<(), &'static str> {
-        let program = Program::parse(&pair.invoke.value).ok_or("the job is malformed or too large")?;
-        let job = self
-            .by_id
-            .get_mut(&id)
-            .filter(|job| job.program == program)
-            .ok_or("two different jobs have one id")?;
-        job.possible -= usize::from(pair.outcome() == Kind::Fail);
-        if pair.outcome() == Kind::Ok && !job.is_acknowledged {
-            (job.is_acknowledged, job.submit) = (true, pair.invoke.index);
+    fn status(&mut self, id: u64, pair: &Pair<'_>) -> Option<()> {
+        let (job, span) = (self.by_id.entry(id).or_default(), Span::of(pair));
+        let mut state = None;
+        if let Some(status) = returned(pair) {
+            let shown = *state.insert(State::parse(&status["state"])?);
+            job.statuses.push(Status { state: shown, counter: status["counter"].as_u64()?, span });
         }
-        Ok(())
-    }
-
-    fn status(&mut self, id: u64, pair: &Pair<'_>) -> Result<(), &'static str> {
-        let call = pair.invoke.index;
         if pair.invoke.value == "overdue" && pair.completion.is_some() {
-            self.overdue.push((id, call));
+            job.overdue.push((span, state));
         }
-        let Some(status) = returned(pair) else { return Ok(()) };
-        let state = ["running", "succeeded", "failed"].into_iter().find(|state| status["state"] == *state);
-        let (state, counter) =
-            state.zip(status["counter"].as_u64()).ok_or("a status needs a `state` and a `counter`")?;
-        let Some(job) = self.by_id.get(&id).filter(|job| job.possible > 0) else {
-            self.findings.report("phantom", &[call], || {
-                format!("job {id} has the state `{state}`, but no submit can have started it")
-            });
-            return Ok(());
-        };
-        if let Some(end) = job.end {
-            let differs = state != end.state || state == "succeeded" && counter != end.counter;
-            if differs && (state != "running" || end.known_at < call) {
-                self.findings.report("changed", &[end.call, call], || {
-                    format!("job {id} had {} with counter {}, and then its state was `{state}` with counter {counter}", end.state, end.counter)
-                });
-            }
-            return Ok(());
-        }
-        if state == "succeeded" {
-            let expected = self
-                .rows(job)
-                .as_ref()
-                .map(serial::count_ids)
-                .or_else(|| Some(self.counts(job)?.values().sum()));
-            let expected = expected.ok_or(NO_SERIAL_RUN)?;
-            if counter != expected {
-                let because =
-                    || format!("job {id} succeeded with counter {counter}; a serial run counts {expected}");
-                self.findings.report("wrong-counter", &[job.submit, call], because);
-            }
-        } else if state == "failed" && job.is_closing {
-            let because =
-                || format!("job {id} failed, although it was submitted after all faults were healed");
-            self.findings.report("failed", &[job.submit, call], because);
-        }
-        let end = (state != "running").then(|| End { state, counter, call, known_at: completed(pair) });
-        self.by_id.entry(id).and_modify(|job| job.end = end);
-        Ok(())
+        self.bytes += 2 * size_of::<Status>();
+        Some(())
     }
 
-    /// Only a read that begins after a success claims anything.
-    fn output(&mut self, id: u64, pair: &Pair<'_>) -> Result<(), &'static str> {
-        let call = pair.invoke.index;
-        let (Some(job), Some(output)) = (self.by_id.get(&id), returned(pair)) else { return Ok(()) };
-        let Some(end) = job.end.filter(|end| end.state == "succeeded" && end.known_at < call) else {
-            return Ok(());
-        };
-        let differences = if pair.invoke.f == "output" {
-            let found = Rows::deserialize(output).map_err(|_| "an output is a list of [key, ids]")?;
-            serial::compare_rows(self.rows(job).ok_or(NO_SERIAL_RUN)?, found)
-        } else {
-            let found = Vec::deserialize(output).map_err(|_| "counts are a list of [word, count]")?;
-            serial::compare_counts(&self.counts(job).ok_or(NO_SERIAL_RUN)?, found)
-        };
-        self.outputs += 1;
-        match (differences.first(), job.verified) {
-            (None, _) => drop(self.by_id.entry(id).and_modify(|job| job.verified = Some(call))),
-            (Some((_, what)), Some(right)) => {
-                let because = || {
-                    format!(
-                        "job {id} succeeded and had the right output in op {right}, but another read {what}"
-                    )
-                };
-                self.findings.report("changed", &[end.call, right, call], because);
-            }
-            (Some(_), None) => {
-                for (name, what) in differences {
-                    self.findings.report(name, &[job.submit, end.call, call], || {
-                        format!("job {id} succeeded, but its output {what}")
-                    });
-                }
+    fn read(&mut self, id: u64, pair: &Pair<'_>, result: &Value) -> Option<()> {
+        let output = Arc::new(Output::parse(&pair.invoke.f, result)?);
+        if self.outputs.insert(output.clone()) {
+            self.bytes += output.bytes();
+        }
+        self.bytes += 2 * size_of::<(Arc<Output>, Span)>();
+        self.by_id.entry(id).or_default().reads.push((self.outputs.get(&output)?.clone(), Span::of(pair)));
+        Some(())
+    }
+
+    /// The text of each part, if it is certain.
+    fn inputs(&self, findings: &mut Findings) -> Inputs<'_> {
+        let mut inputs = Inputs::default();
+        for ((file, part), uploads) in &self.parts {
+            if let Some(both) = uploads.conflict() {
+                report(findings, "reused", &both, || {
+                    format!("part {part} of file {file} was accepted again, with another text")
+                });
+            } else if let [upload] = uploads.candidates().collect::<Vec<_>>()[..] {
+                inputs.parts.insert((*file, *part), &upload.content);
             }
         }
-        Ok(())
+        inputs
     }
 }
 
@@ -231,25 +138,19 @@ impl Recorder for Jobs {
         Batch.name()
     }
 
-    fn invoke(&mut self, invoke: &Op) -> usize {
-        if invoke.f == "submit" {
-            self.add(invoke);
-        } else if let Some((name, text)) = part(&invoke.value) {
-            self.bytes += text.len();
-            self.parts.entry(name).or_insert_with(|| text.to_owned());
-        }
-        0
-    }
-
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
-        let result = match (pair.invoke.f.as_str(), number(pair.invoke)) {
-            ("upload", _) => match part(&pair.invoke.value) {
-                Some((name, text)) if self.parts[&name] == text => Ok(()),
-                _ => Err("an upload needs `file`, `part`, and always the same `text` for them"),
-            },
-            ("submit", Some(id)) => self.submit(id, pair),
-            ("status", Some(id)) => self.status(id, pair),
-            ("output" | "counts", Some(id)) => self.output(id, pair),
+        // A request that makes no sense may be refused.
+        let refused = (pair.outcome() == Kind::Fail).then_some(());
+        let id = pair.invoke.key.as_ref().and_then(|key| key.parse().ok());
+        let result = match (pair.invoke.f.as_str(), id) {
+            ("upload", _) => self.upload(pair).or(refused).ok_or("an upload needs `file`, `part` and `text`"),
+            ("submit", Some(id)) => {
+                self.submit(id, pair).or(refused).ok_or("the job is malformed or too large")
+            }
+            ("status", Some(id)) => self.status(id, pair).ok_or("a status needs a `state` and a `counter`"),
+            ("output" | "counts", Some(id)) => returned(pair)
+                .map_or(Some(()), |result| self.read(id, pair, result))
+                .ok_or("an output is a list of [key, ids], and counts are a list of [word, count]"),
             _ => Err(
                 "expected `upload`, or `submit`, `status`, `output` or `counts` with the number of a job as its key",
             ),
@@ -258,29 +159,36 @@ impl Recorder for Jobs {
     }
 
     fn bytes(&self) -> usize {
-        self.bytes + self.by_id.capacity() * size_of::<(u64, Job)>()
+        self.bytes + 2 * self.by_id.len() * size_of::<Job>()
     }
 
     fn check(self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        budget.check(0, self.bytes())?;
-        let Jobs { by_id, overdue, mut findings, outputs, .. } = *self;
-        for (id, call) in overdue {
-            if let Some(job) =
-                by_id.get(&id).filter(|job| job.end.is_none() && (job.is_acknowledged || job.is_closing))
-            {
-                findings.report("stuck", &[job.submit, call], || {
-                    format!("job {id} did not end in time after all faults were healed")
-                });
+        let (mut findings, mut bytes) = (Findings::within(budget), self.bytes());
+        let (mut inputs, mut unverified, mut outputs) = (self.inputs(&mut findings), None, 0);
+        // A job that is joined comes before the one that joins it.
+        let mut in_order: Vec<(&u64, &Job)> = self.by_id.iter().collect();
+        in_order.order_by(|(_, job)| job.submits.candidates().map(|submit| submit.sent.invoked).min());
+        for (id, job) in in_order {
+            budget.check(0, bytes)?;
+            let checked = job.check(*id, &inputs);
+            for (name, ops, because) in checked.anomalies {
+                report(&mut findings, name, &ops, || because);
+            }
+            (unverified, outputs) = (unverified.or(checked.unverified), outputs + checked.outputs);
+            if let Some(result) = checked.result.filter(|_| self.joined.contains(id)) {
+                bytes += result.bytes();
+                inputs.add_result(*id, result);
             }
         }
         let ended =
-            |state| by_id.values().filter(|job| job.end.is_some_and(|end| end.state == state)).count();
-        let (jobs, succeeded, failed) = (by_id.len(), ended("succeeded"), ended("failed"));
+            |state| self.by_id.values().filter(|job| job.end().is_some_and(|end| end.state == state)).count();
+        let jobs = self.by_id.values().filter(|job| !job.submits.all().is_empty()).count();
+        let (succeeded, failed) = (ended(State::Succeeded), ended(State::Failed));
         let facts = format!("{jobs} jobs, {succeeded} succeeded, {failed} failed; {outputs} outputs read");
-        let tested = if outputs == 0 {
-            Err("no output was read after a success")
-        } else {
-            Ok(", all as in a serial run")
+        let tested = match &unverified {
+            Some(reason) => Err(reason.as_str()),
+            None if outputs == 0 => Err("no output was read after a success"),
+            None => Ok(", all as in a serial run"),
         };
         let counts = [("jobs", jobs), ("succeeded", succeeded), ("failed", failed), ("outputs", outputs)];
         let mut verdict =

@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::Value;
+use serde::Deserialize;
 
 /// The most ids of a job that the checker computes.
 const MAX_IDS: u64 = 1 << 20;
+/// `[:space:]` of the C locale.
+const SPACES: [char; 6] = [' ', '\t', '\n', '\x0b', '\x0c', '\r'];
 
 /// Keys with their ids.
-pub(super) type Rows = Vec<(u64, Vec<u64>)>;
-pub(super) type Counts = BTreeMap<String, u64>;
+type Rows = Vec<(u64, Vec<u64>)>;
 /// The name of an anomaly, and the end of a sentence about the output.
-pub(super) type Difference = (&'static str, String);
+type Difference = (&'static str, String);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
@@ -31,6 +33,24 @@ pub(super) enum Program {
     },
 }
 
+/// What jobs can read.
+#[derive(Default)]
+pub(super) struct Inputs<'t> {
+    /// The text of each file and part.
+    pub(super) parts: BTreeMap<(u64, u64), &'t str>,
+    /// The grouped results of the jobs that others join.
+    results: BTreeMap<u64, Rows>,
+}
+
+impl Inputs<'_> {
+    pub(super) fn add_result(&mut self, job: u64, result: Output) {
+        if let Output::Rows(mut rows) = result {
+            group(&mut rows);
+            self.results.insert(job, rows);
+        }
+    }
+}
+
 impl Program {
     pub(super) fn parse(job: &Value) -> Option<Program> {
         if let Some(file) = job["file"].as_u64() {
@@ -48,13 +68,36 @@ impl Program {
         }
         Some(Program::Rows(job["rows"].as_u64().filter(|rows| *rows <= MAX_IDS)?, steps))
     }
+
+    /// The jobs whose results it reads.
+    pub(super) fn joined(&self) -> impl Iterator<Item = u64> {
+        let steps = if let Program::Rows(_, steps) = self { &steps[..] } else { &[] };
+        steps.iter().filter_map(|step| if let Step::Join(other) = step { Some(*other) } else { None })
+    }
+
+    /// Returns `None` if an input is unknown, or the rows are too many.
+    pub(super) fn run(&self, inputs: &Inputs<'_>) -> Option<Output> {
+        match self {
+            Program::Rows(count, steps) => Some(Output::Rows(run_steps(*count, steps, inputs)?).sorted()),
+            Program::Words { file, parts } => {
+                let texts: Option<Vec<_>> =
+                    (0..*parts).map(|part| inputs.parts.get(&(*file, part))).collect();
+                let words =
+                    texts?.into_iter().flat_map(|text| text.split(SPACES)).filter(|word| !word.is_empty());
+                let counts = tally(words.map(|word| (word, 1)));
+                Some(Output::Counts(
+                    counts.into_iter().map(|(word, count)| (word.to_owned(), count)).collect(),
+                ))
+            }
+        }
+    }
 }
 
-pub(super) fn count_ids(rows: &Rows) -> u64 {
+fn count_ids(rows: &Rows) -> u64 {
     rows.iter().map(|(_, ids)| ids.len() as u64).sum()
 }
 
-pub(super) fn group(rows: &mut Rows) {
+fn group(rows: &mut Rows) {
     rows.sort_unstable();
     rows.dedup_by(|row, first| {
         if row.0 == first.0 {
@@ -64,16 +107,17 @@ pub(super) fn group(rows: &mut Rows) {
     });
 }
 
-/// Runs the steps. `joined` has the grouped results of other jobs. Returns `None` if one is unknown, or the
-/// rows are too many.
-pub(super) fn run<'r>(count: u64, steps: &[Step], joined: &dyn Fn(u64) -> Option<&'r Rows>) -> Option<Rows> {
+fn run_steps(count: u64, steps: &[Step], inputs: &Inputs<'_>) -> Option<Rows> {
     let mut rows: Rows = (0..count).map(|id| (id, vec![id])).collect();
     for step in steps {
         match *step {
             Step::Key(modulus) => rows.iter_mut().for_each(|(key, _)| *key %= modulus),
             Step::Group => group(&mut rows),
             Step::Join(other) => {
-                let other = joined(other).filter(|other| count_ids(other) + count_ids(&rows) <= MAX_IDS)?;
+                let other = inputs
+                    .results
+                    .get(&other)
+                    .filter(|other| count_ids(other) + count_ids(&rows) <= MAX_IDS)?;
                 group(&mut rows);
                 rows.retain_mut(|(key, ids)| {
                     other
@@ -87,65 +131,149 @@ pub(super) fn run<'r>(count: u64, steps: &[Step], joined: &dyn Fn(u64) -> Option
     Some(rows)
 }
 
-/// The first id that is lost, the first duplicate, and the first that does not belong. Order does not matter.
-pub(super) fn compare_rows(mut expected: Rows, mut found: Rows) -> Vec<Difference> {
-    for rows in [&mut expected, &mut found] {
-        for (_, ids) in rows.iter_mut() {
-            ids.sort_unstable();
+/// The output of a job. It is sorted, since order does not matter.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Output {
+    Rows(Rows),
+    Counts(Vec<(String, u64)>),
+}
+
+/// What an output has a number of times.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Item<'o> {
+    Id { key: u64, id: u64 },
+    Word(&'o str),
+}
+
+impl Item<'_> {
+    fn describe(self, found: u64, expected: u64) -> String {
+        match (self, found, expected) {
+            (Item::Id { key, id }, 0, _) => {
+                format!("lacks id {id}, which a serial run has in the group {key}")
+            }
+            (Item::Id { key, id }, _, 0) => {
+                format!("has id {id} in the group {key}, which a serial run does not")
+            }
+            (Item::Id { key, id }, ..) => {
+                format!(
+                    "has id {id} {} in the group {key}; a serial run has it {}",
+                    times(found),
+                    times(expected)
+                )
+            }
+            (Item::Word(word), 0, _) => {
+                format!("lacks the word `{word}`, which the text has {}", times(expected))
+            }
+            (Item::Word(word), _, 0) => format!("has the word `{word}`, which is not in the text"),
+            (Item::Word(word), ..) => {
+                format!("counts the word `{word}` {}; the text has it {}", times(found), times(expected))
+            }
         }
-        rows.sort_unstable();
     }
-    if expected == found {
-        return Vec::new();
+}
+
+fn times(count: u64) -> String {
+    match count {
+        1 => "once".to_owned(),
+        2 => "twice".to_owned(),
+        _ => format!("{count} times"),
     }
-    let ids = |rows: &Rows| {
-        tally(
-            rows.iter()
-                .flat_map(|(key, ids)| ids.iter().map(move |id| (format!("id {id} under key {key}"), 1))),
-        )
-    };
-    differences(&ids(&expected), &ids(&found), "")
 }
 
-pub(super) fn compare_counts(expected: &Counts, found: Vec<(String, u64)>) -> Vec<Difference> {
-    let (rows, found) = (found.len(), tally(found.into_iter()));
-    if rows == expected.len() && found == *expected { Vec::new() } else { differences(expected, &found, "`") }
+impl Output {
+    /// The result of an operation `output` or `counts`.
+    pub(super) fn parse(f: &str, result: &Value) -> Option<Output> {
+        let output = if f == "output" {
+            Vec::deserialize(result).map(Output::Rows)
+        } else {
+            Vec::deserialize(result).map(Output::Counts)
+        };
+        output.ok().map(Output::sorted)
+    }
+
+    fn sorted(mut self) -> Output {
+        match &mut self {
+            Output::Rows(rows) => {
+                for (_, ids) in rows.iter_mut() {
+                    ids.sort_unstable();
+                }
+                rows.sort_unstable();
+            }
+            Output::Counts(counts) => counts.sort_unstable(),
+        }
+        self
+    }
+
+    /// The number of ids in each row, or the count of each word.
+    fn sizes(&self) -> Vec<u64> {
+        match self {
+            Output::Rows(rows) => rows.iter().map(|(_, ids)| ids.len() as u64).collect(),
+            Output::Counts(counts) => counts.iter().map(|(_, count)| *count).collect(),
+        }
+    }
+
+    fn items(&self) -> BTreeMap<Item<'_>, u64> {
+        match self {
+            Output::Rows(rows) => tally(
+                rows.iter().flat_map(|(key, ids)| ids.iter().map(|id| (Item::Id { key: *key, id: *id }, 1))),
+            ),
+            Output::Counts(counts) => tally(counts.iter().map(|(word, count)| (Item::Word(word), *count))),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.sizes().is_empty()
+    }
+
+    /// The counter of a job with this result.
+    pub(super) fn counter(&self) -> u64 {
+        self.sizes().iter().sum()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Output::Rows(rows) => size_of_val(&rows[..]) + 16 * count_ids(rows) as usize,
+            Output::Counts(counts) => counts.iter().map(|(word, _)| 48 + word.len()).sum(),
+        }
+    }
+
+    /// The first item that a read has lost, its first duplicate, and its first item that does not belong. Only
+    /// a complete output can lose one. Returns `None` if the read is of another kind than this result.
+    pub(super) fn differences(&self, read: &Output, is_complete: bool) -> Option<Vec<Difference>> {
+        let mut differences: Vec<Difference> = Vec::new();
+        if self == read || !is_complete && read.is_empty() {
+            return Some(differences);
+        } else if std::mem::discriminant(self) != std::mem::discriminant(read) {
+            return None;
+        }
+        let (expected, found) = (self.items(), read.items());
+        for item in expected.keys().chain(found.keys()) {
+            let [expected, found] = [&expected, &found].map(|counts| counts.get(item).copied().unwrap_or(0));
+            let name = match expected {
+                0 if found > 0 => "wrong-rows",
+                _ if found > expected => "duplicate",
+                _ if found < expected && is_complete => "lost",
+                _ => continue,
+            };
+            if differences.iter().all(|(other, _)| *other != name) {
+                differences.push((name, item.describe(found, expected)));
+            }
+        }
+        if differences.is_empty() && read.sizes().contains(&0) {
+            differences.push(("wrong-rows", "has an empty row".to_owned()));
+        } else if differences.is_empty() && is_complete {
+            let what = "has the right content, divided into other rows than in a serial run";
+            differences.push(("wrong-rows", what.to_owned()));
+        }
+        Some(differences)
+    }
 }
 
-/// Words are separated by `[:space:]` of the C locale.
-pub(super) fn count_words(parts: &[&String]) -> Counts {
-    let words = parts.iter().flat_map(|part| part.split([' ', '\t', '\n', '\x0b', '\x0c', '\r']));
-    tally(words.filter(|word| !word.is_empty()).map(|word| (word.to_owned(), 1)))
-}
-
-fn tally(items: impl Iterator<Item = (String, u64)>) -> Counts {
-    let mut counts = Counts::new();
+fn tally<T: Ord>(items: impl Iterator<Item = (T, u64)>) -> BTreeMap<T, u64> {
+    let mut counts = BTreeMap::new();
     for (item, count) in items {
-        let sum = counts.entry(item).or_default();
+        let sum: &mut u64 = counts.entry(item).or_default();
         *sum = sum.saturating_add(count);
     }
     counts
-}
-
-/// Explains an output that is known to be wrong.
-fn differences(expected: &Counts, found: &Counts, quote: &str) -> Vec<Difference> {
-    let mut differences: Vec<Difference> = Vec::new();
-    for item in expected.keys().chain(found.keys()) {
-        let [expected, found] = [expected, found].map(|counts| counts.get(item).copied().unwrap_or(0));
-        let name = match expected {
-            0 => "wrong-rows",
-            _ if found < expected => "lost",
-            _ => "duplicate",
-        };
-        if found != expected && differences.iter().all(|(other, _)| *other != name) {
-            differences.push((name, format!("has {quote}{item}{quote} {found} times instead of {expected}")));
-        }
-    }
-    if differences.is_empty() {
-        differences.push((
-            "wrong-rows",
-            "has the right content, divided into other rows than in a serial run".to_owned(),
-        ));
-    }
-    differences
 }
