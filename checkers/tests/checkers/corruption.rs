@@ -163,17 +163,24 @@ pub(crate) fn assert_catches_corruption(checker: &str, histories: &[History], ha
 fn problems(checker: &str, histories: &[History], harmless: &[Harmless]) -> String {
     let checker = by_name(checker).expect("a checker");
     let (mut text, mut excused, mut tried) = (String::new(), vec![0; harmless.len()], 0);
+    let is_valid =
+        |change: &Change<'_>| checker.check(&change.apply(), &Budget::unlimited()).valid == Validity::Valid;
+    let entry_for = |change: &Change<'_>| harmless.iter().position(|entry| entry.matches(change));
     for (number, history) in histories.iter().enumerate() {
         let verdict = checker.check(history, &Budget::unlimited());
         assert_eq!(verdict.valid, Validity::Valid, "history {number}: {}", verdict.summary);
         for ((shape, edit), changes) in changes(history) {
             let (sampled, mut missed) = (sample(&changes), Vec::new());
-            for change in &sampled {
-                if checker.check(&change.apply(), &Budget::unlimited()).valid == Validity::Valid {
-                    match harmless.iter().position(|entry| entry.matches(change)) {
-                        Some(entry) => excused[entry] += 1,
-                        None => missed.push(change),
-                    }
+            for change in sampled.iter().filter(|change| is_valid(change)) {
+                match entry_for(change) {
+                    Some(entry) => excused[entry] += 1,
+                    None => missed.push(change),
+                }
+            }
+            // The sample may lack the few changes of a narrow entry.
+            for change in &changes {
+                if let Some(entry) = entry_for(change).filter(|entry| excused[*entry] == 0) {
+                    excused[entry] += usize::from(is_valid(change));
                 }
             }
             tried += sampled.len();
