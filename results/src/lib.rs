@@ -42,4 +42,6 @@ pub use store::{
 };
 pub use suite::{Case, SearchSpace, Shard, Suite};
 pub use untested::{CaseFaults, UntestedFault};
-pub use verdict::{Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeenControl, Totals, UsedExcuse};
+pub use verdict::{
+    Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenControl, Totals, UsedExcuse,
+};

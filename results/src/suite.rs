@@ -328,6 +328,7 @@ impl Suite {
             started: suites.iter().filter_map(|suite| suite.info.started.clone()).min(),
             seconds: suites.iter().map(|suite| suite.info.seconds).sum(),
             run: None,
+            ..RunInfo::default()
         };
         let name =
             common(&suites, |suite| suite.name.clone()).unwrap_or_else(|| "several commands".to_owned());

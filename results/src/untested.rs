@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::FaultKind;
 use serde::{Deserialize, Serialize};
 
-use crate::{Case, Coverage, RunVerdict, Status, describe};
+use crate::{Case, Coverage, Ended, RunVerdict, Status, describe};
 
 /// A kind of fault that was requested but never took effect, or could not affect all data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -48,6 +48,7 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
     let is_missing = |fault: &&Coverage| fault.took_effect == 0 && verdict.status != Status::Invalid;
     let missing = verdict.coverage.iter().filter(is_missing).map(|fault| {
         let reason = match (fault.injected, fault.idle) {
+            _ if verdict.ended == Ended::Shell => "no request or message met it",
             (0, _) => "never injected; try a longer --time-limit",
             (_, true) => "there was nothing to affect; try another --workload or a higher --rate",
             (_, false) => "try a longer --time-limit or a higher --rate",

@@ -8,6 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
+use crate::Field;
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The workload that can prove the loss of a message, however many replies are lost.
@@ -52,6 +53,7 @@ impl AckQueue {
         // A hidden message would count as lost.
         needs_settle: Some("a time after which a message without an ack is visible again"),
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
+        fields: &[Field::unique("enqueue.value"), Field::of_client("value"), Field::of_client("receipt")],
         ..WorkloadInfo::DEFAULT
     };
 }
@@ -136,5 +138,15 @@ impl Workload for AckQueue {
             ("receive", Kind::Ok) => ack(completion),
             _ => invocation.key.as_ref().map(final_receive),
         }
+    }
+
+    fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        if invocation.f == "ack" {
+            let ack = self.acks.get(&thread).filter(|ack| ack.key == invocation.key);
+            invocation.value =
+                ack.ok_or("this client has not just received an element of that queue")?.value.clone();
+            self.acks.remove(&thread);
+        }
+        Ok(())
     }
 }

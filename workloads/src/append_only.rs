@@ -6,6 +6,7 @@ use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
 use serde_json::json;
 
+use crate::Field;
 use crate::files::{read_every_replica, read_file};
 use crate::keyed::KeyedWorkload;
 use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type, list};
@@ -50,6 +51,7 @@ impl AppendOnly {
         checkers: &["append-only", "stats", "availability"],
         make: || AppendOnly::over(Keys::new(ACTIVE_FILES)),
         values_per_reply: Some(ValuesPerReply::OfKeys(1)),
+        fields: &[Field::unique("value")],
         ..WorkloadInfo::DEFAULT
     };
 }

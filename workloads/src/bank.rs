@@ -7,6 +7,7 @@ use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
 use serde_json::json;
 
+use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 
@@ -55,6 +56,12 @@ impl Bank {
         ],
         checkers: &["atomic-commitment", "bank", "linearizable-bank", "stats", "availability"],
         make: || Bank::over(Keys::with_limits(ACTIVE_KEYS, Bank::OPS, Keys::MAX_INFOS)),
+        fields: &[
+            Field::of_client("id"),
+            Field::required("from").within(0, Bank::ACCOUNTS as i64 - 1),
+            Field::required("to").within(0, Bank::ACCOUNTS as i64 - 1),
+            Field::required("amount").within(1, 1000),
+        ],
         ..WorkloadInfo::DEFAULT
     };
 }
@@ -112,6 +119,17 @@ impl KeyedWorkload for Bank {
             read.insert(number.to_string(), account.clone());
         }
         Ok(Value::Object(read))
+    }
+
+    fn adopt(&mut self, invocation: &mut Invocation) -> Result<(), String> {
+        if invocation.f == "transfer" {
+            if invocation.value["from"] == invocation.value["to"] {
+                return Err("a transfer needs two different accounts".to_owned());
+            }
+            self.last_transfer += 1;
+            invocation.value["id"] = self.last_transfer.into();
+        }
+        Ok(())
     }
 }
 

@@ -5,6 +5,7 @@ use rashomon_core::Value;
 use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
 
+use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type};
 
@@ -46,6 +47,7 @@ impl Consensus {
         checkers: &["consensus", "stats", "availability"],
         make: || Consensus::over(Keys::with_limits(ACTIVE_KEYS, MAX_OPS, Keys::MAX_INFOS)),
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
+        fields: &[Field::unique("value")],
         ..WorkloadInfo::DEFAULT
     };
 }

@@ -9,6 +9,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
+use crate::Field;
 use crate::kafka::{Consumer, Kafka, Offsets, invocation, offsets};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
@@ -81,6 +82,12 @@ impl ConsumerGroup {
         ],
         checkers: &["consumer-group", "stats", "availability"],
         make: || Box::new(ConsumerGroup::new()),
+        fields: &[
+            Field::unique("msg"),
+            Field::of_client("producer"),
+            Field::of_client("offsets"),
+            Field::of_client("generation"),
+        ],
         ..WorkloadInfo::DEFAULT
     };
 
@@ -225,6 +232,26 @@ impl Workload for ConsumerGroup {
 
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
         self.kafka.after_final(invocation, completion)
+    }
+
+    fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        let (client, typed) = (self.clients.entry(thread).or_default(), &invocation.value);
+        let generation = client.generation.ok_or("`subscribe` first");
+        invocation.value = match &*invocation.f {
+            "init" => json!(producer(thread)),
+            "subscribe" => json!(LOGS),
+            "send" if !LOGS.iter().any(|log| typed["key"] == *log) => {
+                return Err(format!("the logs are {}", LOGS.join(", ")));
+            }
+            "send" => {
+                let epoch = client.epoch.ok_or("`init` this client as a producer first")?;
+                json!([["send", typed["key"], typed["msg"], [producer(thread), epoch]]])
+            }
+            "poll" => json!([["poll", generation?, client.consumer.next]]),
+            _ if client.first.is_empty() => return Err("`poll` some messages first".to_owned()),
+            _ => json!({"generation": generation?, "offsets": client.processed()}),
+        };
+        Ok(())
     }
 }
 

@@ -5,6 +5,7 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Op, Value};
 
+use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The workloads `g-counter` and `pn-counter`: one counter, whose sum every node returns once the faults are
@@ -39,6 +40,7 @@ impl EventualCounter {
         summary: "add positive and negative amounts to one counter, whose sum all nodes must return in the end",
         checkers: &["pn-counter", "stats", "availability"],
         make: || Box::new(EventualCounter { least: -5 }),
+        fields: &[Field::required("delta").signed()],
         ..EventualCounter::GROW_ONLY
     };
 }

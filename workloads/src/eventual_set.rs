@@ -5,6 +5,7 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Op, Value};
 
+use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 
 /// The workloads `g-set` and `broadcast`: one set, which every node shows completely once the faults are
@@ -37,6 +38,7 @@ impl EventualSet {
         ],
         checkers: &["g-set", "stats", "availability"],
         make: || Box::new(EventualSet { last_added: 0, add: "add", element: "element" }),
+        fields: &[Field::unique("element")],
         ..WorkloadInfo::DEFAULT
     };
 
@@ -56,6 +58,7 @@ impl EventualSet {
         ],
         checkers: &["broadcast", "stats", "availability"],
         make: || Box::new(EventualSet { last_added: 0, add: "broadcast", element: "message" }),
+        fields: &[Field::unique("message")],
         ..WorkloadInfo::DEFAULT
     };
 }

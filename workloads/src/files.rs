@@ -1,11 +1,14 @@
 //! Files that many clients write and append to at the same time.
 
+use std::collections::BTreeMap;
+
 use rand::RngExt;
 use rashomon_core::Value;
 use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
 use serde_json::json;
 
+use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
@@ -18,6 +21,8 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 #[derive(Debug, Default)]
 pub struct Files {
     written: i64,
+    /// Whether each file that a person has changed has records.
+    typed: BTreeMap<Option<String>, bool>,
 }
 
 /// How many files are in use at a time.
@@ -84,6 +89,13 @@ impl Files {
         ],
         checkers: &["files", "stats", "availability"],
         make: || Files::over(Keys::new(ACTIVE_FILES)),
+        fields: &[
+            Field::unique("value"),
+            Field::required("offset").within(0, REGIONS as i64 - 1),
+            Field::required("write.length").within(1, LONGEST_REGION as i64),
+            Field::required("append.length").within(1, LONGEST_RECORD as i64),
+            Field::optional("fresh", "false"),
+        ],
         ..WorkloadInfo::DEFAULT
     };
 }
@@ -152,5 +164,15 @@ impl KeyedWorkload for Files {
 
     fn final_reads(&self, keys: &Keys) -> Vec<Invocation> {
         read_every_replica(keys)
+    }
+
+    fn adopt(&mut self, invocation: &mut Invocation) -> Result<(), String> {
+        let is_record = invocation.f == "append";
+        if invocation.f != "read"
+            && *self.typed.entry(invocation.key.clone()).or_insert(is_record) != is_record
+        {
+            return Err("a file is either written or appended to".to_owned());
+        }
+        Ok(())
     }
 }

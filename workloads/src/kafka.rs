@@ -8,6 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
+use crate::Field;
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The kafka workload, with the messages of Maelstrom: each key is a log, and a message has an offset in it.
@@ -73,6 +74,7 @@ impl Kafka {
         checkers: &["kafka", "stats", "availability"],
         make: || Box::new(Kafka::new()),
         values_per_reply: Some(ValuesPerReply::OfKeys(4)),
+        fields: &[Field::unique("msg"), Field::of_client("offsets")],
         ..WorkloadInfo::DEFAULT
     };
 
@@ -254,6 +256,21 @@ impl Workload for Kafka {
         let mut consumer = Consumer { next: asked, uncommitted: Offsets::new() };
         consumer.advance(completion);
         (!consumer.uncommitted.is_empty()).then(|| poll(&consumer.next))
+    }
+
+    fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        let (consumer, typed) = (self.consumers.entry(thread).or_default(), &invocation.value);
+        invocation.value = match &*invocation.f {
+            "send" => json!([["send", typed["key"], typed["msg"]]]),
+            "poll" if consumer.next.is_empty() => return Err("`assign` logs to this client first".to_owned()),
+            "poll" => poll(&consumer.next).value,
+            "commit" if consumer.uncommitted.is_empty() => {
+                return Err("`poll` some messages first".to_owned());
+            }
+            "commit" => json!(consumer.uncommitted),
+            _ => return Ok(()),
+        };
+        Ok(())
     }
 }
 

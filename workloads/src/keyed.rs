@@ -27,6 +27,10 @@ pub(crate) trait KeyedWorkload: Default + Send + 'static {
         keys.all().iter().map(|key| Invocation::new("read", key, Value::Null)).collect()
     }
 
+    fn adopt(&mut self, _invocation: &mut Invocation) -> Result<(), String> {
+        Ok(())
+    }
+
     /// The workload for one run. It retires keys with many indeterminate operations.
     fn over(keys: Keys) -> Box<dyn Workload> {
         Box::new(Keyed { keys, inner: Self::default() })
@@ -73,5 +77,9 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
 
     fn keys(&mut self) -> Option<&mut Keys> {
         Some(&mut self.keys)
+    }
+
+    fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        self.inner.adopt(invocation)
     }
 }

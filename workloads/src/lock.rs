@@ -6,6 +6,7 @@ use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
 use serde_json::json;
 
+use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
@@ -42,6 +43,7 @@ impl Lock {
             },
         ],
         make: || Lock::over(Keys::new(ACTIVE_KEYS)),
+        fields: &[Field::of_client("work")],
         ..WorkloadInfo::DEFAULT
     };
 }
@@ -91,6 +93,14 @@ impl KeyedWorkload for Lock {
         };
         let (read, wrote) = (number("read")?, number("wrote")?);
         Ok(json!({ "work": invocation.value, "token": token, "read": read, "wrote": wrote }))
+    }
+
+    fn adopt(&mut self, invocation: &mut Invocation) -> Result<(), String> {
+        if invocation.f == "work" {
+            self.last += 1;
+            invocation.value = self.last.into();
+        }
+        Ok(())
     }
 }
 

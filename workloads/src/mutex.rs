@@ -9,6 +9,7 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Ne
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Time, Value};
 
+use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The workloads of lock services: a client acquires a lock, holds it for a moment, and releases it.
@@ -71,6 +72,7 @@ impl Mutex {
         ],
         checkers: &["linearizable-mutex", "stats", "availability"],
         make: || Box::new(Mutex::new(false)),
+        fields: &[Field::of_client("owner")],
         ..WorkloadInfo::DEFAULT
     };
 
@@ -170,6 +172,22 @@ impl Workload for Mutex {
 
     fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()
+    }
+
+    fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        let key = invocation.key.clone().unwrap_or_default();
+        match (&*invocation.f, self.held.get(&thread)) {
+            ("release", Some(lock)) if lock.key == key => invocation.value = lock.owner.clone(),
+            ("release", _) => return Err("this client does not hold that lock".to_owned()),
+            (_, Some(lock)) => return Err(format!("this client holds {}; use another `client`", lock.key)),
+            (_, None) => {
+                self.last_owner += 1;
+                invocation.value = self.last_owner.into();
+                let owner = invocation.value.clone();
+                self.held.insert(thread, Lock { key, owner, until: Time::ZERO, is_acquired: false });
+            }
+        }
+        Ok(())
     }
 }
 

@@ -5,6 +5,7 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Ne
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 
+use crate::Field;
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The workloads of queues. They differ in what they expect of the order, and of elements that come out
@@ -46,6 +47,7 @@ impl Queue {
         checkers: &["total-queue", "unordered-queue", "stats", "availability"],
         make: || Box::new(Queue::new()),
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
+        fields: &[Field::unique("value")],
         ..WorkloadInfo::DEFAULT
     };
 

@@ -7,6 +7,7 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Ne
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 
+use crate::Field;
 use crate::numbers::Numbers;
 use crate::overwrites::{Access, OverwriteGuard};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
@@ -56,6 +57,11 @@ impl Register {
         make: || Box::new(Register::new()),
         implies: &["read-write"],
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
+        fields: &[
+            Field::required("value").signed(),
+            Field::required("from").signed().or_null(),
+            Field::required("to").signed(),
+        ],
         ..WorkloadInfo::DEFAULT
     };
 
@@ -95,6 +101,7 @@ impl Register {
         summary: "read and write registers that may be stale, but never contradict what the same client did before",
         notes: "A reply may have a `context` of any type, such as a version. The client's next request for that key then has the same `context`, whichever node it goes to.",
         checkers: &["session-guarantees", "stats", "availability"],
+        fields: &[Field::unique("value")],
         ..Register::READ_WRITE
     };
 

@@ -7,6 +7,7 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Ne
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 
+use crate::Field;
 use crate::Set;
 use crate::keyed::KeyedWorkload;
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
@@ -57,6 +58,7 @@ impl RemovalSet {
             Box::new(RemovalSet { keys, set: Set::default(), last_added: 0, present })
         },
         values_per_reply: Some(ValuesPerReply::OfKeys(1)),
+        fields: &[Field::unique("add.element")],
         ..WorkloadInfo::DEFAULT
     };
 }
@@ -121,6 +123,15 @@ impl Workload for RemovalSet {
 
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.all().iter().map(|key| Invocation::new("read", key.as_str(), "final")).collect()
+    }
+
+    fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        let present = self.present.entry(invocation.key.clone().unwrap_or_default()).or_default();
+        if invocation.f == "remove" {
+            let position = present.iter().position(|element| *element == invocation.value);
+            present.remove(position.ok_or("an element can be removed once, after its add has succeeded")?);
+        }
+        Ok(())
     }
 }
 

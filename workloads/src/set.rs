@@ -5,6 +5,7 @@ use rashomon_core::Value;
 use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
 
+use crate::Field;
 use crate::keyed::KeyedWorkload;
 use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type, list};
 
@@ -38,6 +39,7 @@ impl Set {
         checkers: &["set", "stats", "availability"],
         make: || Set::over(Keys::new(ACTIVE_KEYS)),
         values_per_reply: Some(ValuesPerReply::OfKeys(1)),
+        fields: &[Field::unique("element")],
         ..WorkloadInfo::DEFAULT
     };
 }

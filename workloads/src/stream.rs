@@ -9,6 +9,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Time, Value};
 use serde_json::json;
 
+use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, is_integers, list};
 
 const PARTITIONS: usize = 4;
@@ -88,6 +89,12 @@ impl Stream {
         ],
         checkers: &["stream", "stats", "availability"],
         make: || Box::<Stream>::default(),
+        fields: &[
+            Field::of_client("id"),
+            Field::of_client("cursor"),
+            Field::optional("partition", "0").within(0, PARTITIONS as i64 - 1),
+            Field::required("parallelism").within(1, 4),
+        ],
         ..WorkloadInfo::DEFAULT
     };
 
@@ -280,5 +287,18 @@ impl Workload for Stream {
             Some(pass) => Invocation { node: invocation.node, ..self.results(pass) },
             None => invocation,
         }
+    }
+
+    fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        match &*invocation.f {
+            "emit" => {
+                self.last_id += 1;
+                invocation.value["id"] = self.last_id.into();
+                self.awaited.iter_mut().for_each(|ids| ids.extend([self.last_id]));
+            }
+            "results" => invocation.value = self.results(0).value,
+            _ => {}
+        }
+        Ok(())
     }
 }

@@ -1,5 +1,7 @@
 //! Transactions over several lists or registers.
 
+use std::collections::BTreeSet;
+
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
@@ -29,6 +31,8 @@ pub struct Transactions {
     write: &'static str,
     /// The most micro-ops of one transaction.
     longest: usize,
+    /// The keys and values of the writes that a person has typed.
+    typed: BTreeSet<(u64, i64)>,
 }
 
 /// How much transactions compete for keys.
@@ -97,7 +101,14 @@ impl Transactions {
         let Contention { keys, writes_per_key, longest } = contention;
         // Half of the micro-ops write.
         let keys = Keys::with_limits(keys, 2 * writes_per_key, Keys::MAX_INFOS);
-        Transactions { keys, numbers: Numbers::default(), guard: None, write, longest }
+        Transactions {
+            keys,
+            numbers: Numbers::default(),
+            guard: None,
+            write,
+            longest,
+            typed: BTreeSet::new(),
+        }
     }
 
     /// Whether a read may return this value.
@@ -214,6 +225,30 @@ impl Workload for Transactions {
     fn final_reads(&self) -> Vec<Invocation> {
         let reads = |keys: &[String]| transaction(keys.iter().map(|key| read(key)).collect());
         OverwriteGuard::final_keys(self.guard.as_ref(), &self.keys).chunks(self.longest).map(reads).collect()
+    }
+
+    fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        let mut typed = self.typed.clone();
+        for micro_op in invocation.value.as_array_mut().into_iter().flatten() {
+            let length = micro_ops(micro_op).len();
+            match (micro_op[0].as_str(), micro_op[1].as_u64(), micro_op[2].as_i64(), length) {
+                (Some("r"), Some(key), _, 2) => *micro_op = read(&key.to_string()),
+                (Some(f), Some(key), Some(value), 3) if f == self.write => {
+                    if !typed.insert((key, value)) {
+                        return Err(format!("{value} was used before, and the checker needs new values"));
+                    }
+                }
+                _ => {
+                    return Err(format!(
+                        "a micro-op is `r KEY` or `{} KEY VALUE`, with integers",
+                        self.write
+                    ));
+                }
+            }
+        }
+        self.typed = typed;
+        micro_ops(&invocation.value).iter().for_each(|micro_op| self.keys.adopt(&micro_op[1].to_string()));
+        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
+use crate::Field;
 use crate::numbers::Numbers;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 
@@ -67,6 +68,7 @@ impl Watch {
         ],
         checkers: &["watch", "stats", "availability"],
         make: || Box::new(Watch::default()),
+        fields: &[Field::unique("value"), Field::of_client("watch.revision")],
         ..WorkloadInfo::DEFAULT
     };
 }
@@ -155,6 +157,21 @@ impl Workload for Watch {
             invocation("watch", last.saturating_sub(LAST_REVISIONS).max(self.compacted).max(1)),
             invocation("range", Value::Null),
         ]
+    }
+
+    fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        let next = self.next.get(&thread).copied().unwrap_or(1);
+        match (&*invocation.f, invocation.value.as_u64()) {
+            ("watch", _) => invocation.value = next.max(self.compacted).into(),
+            ("compact", Some(revision)) if revision > self.compacted && self.deletes.contains(&revision) => {
+                self.compacted = revision;
+            }
+            ("compact", _) => {
+                return Err("that is not the revision of a new delete that `watch` has shown".to_owned());
+            }
+            _ => {}
+        }
+        Ok(())
     }
 }
 

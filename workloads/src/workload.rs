@@ -9,7 +9,7 @@ use rashomon_core::{Kind, NodeId, Op, ParseError, Value};
 
 use crate::{
     AckQueue, AppendOnly, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
-    EventualCounter, EventualSet, Files, Kafka, Lock, Lookup, Mutex, Queue, Register, RemovalSet, Set,
+    EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Register, RemovalSet, Set,
     Stream, Transactions, UniqueIds, Watch, Znodes,
 };
 
@@ -123,6 +123,14 @@ pub trait Workload: Generator<Invocation> {
     fn repeat(&mut self, _thread: usize, invocation: Invocation) -> Invocation {
         invocation
     }
+
+    /// Takes over an operation that a person has typed for this thread, in place of a generated one.
+    ///
+    /// The workload fills in the [fields of the client](Field::of_client), and remembers what its closing phase
+    /// and final reads must cover. It refuses an operation that its checkers would misread, and says why.
+    fn adopt(&mut self, _thread: usize, _invocation: &mut Invocation) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// What the harness needs to know about a workload before it runs.
@@ -138,6 +146,8 @@ pub struct WorkloadInfo {
     pub ops: &'static [&'static str],
     /// An example of each request with its reply. A system must serve them to run the workload.
     pub requests: &'static [RequestExample<'static>],
+    /// The fields of its requests that are not simply typed as in these examples, in `rashomon shell`.
+    pub fields: &'static [Field],
     /// The names of the checkers for its histories.
     pub checkers: &'static [&'static str],
     /// Makes a workload for one run.
@@ -163,13 +173,15 @@ pub enum ValuesPerReply {
 }
 
 impl WorkloadInfo {
-    /// The default properties. A workload must set all fields from `name` to `make`, except for `notes`.
+    /// The default properties. A workload must set all fields from `name` to `make`, except for `notes` and
+    /// `fields`.
     pub const DEFAULT: WorkloadInfo = WorkloadInfo {
         name: "",
         summary: "",
         notes: "",
         ops: &[],
         requests: &[],
+        fields: &[],
         checkers: &[],
         make: || panic!("the workload does not set `make`"),
         allows_failover: true,

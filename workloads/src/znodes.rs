@@ -1,6 +1,6 @@
 //! A tree of files like ZooKeeper's: versions, sessions, watches, ephemeral and sequential nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
@@ -8,6 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
+use crate::Field;
 use crate::numbers::Numbers;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
@@ -21,6 +22,8 @@ pub struct Znodes {
     clients: BTreeMap<usize, Client>,
     /// When the operations of another run are repeated: the thread that had each of its sessions.
     repeated: BTreeMap<u64, usize>,
+    /// The paths that a person has created.
+    typed: BTreeSet<String>,
 }
 
 /// What a client knows.
@@ -103,6 +106,14 @@ impl Znodes {
         ],
         checkers: &["znodes", "stats", "availability"],
         make: || Box::new(Znodes::default()),
+        fields: &[
+            Field::of_client("former"),
+            Field::of_client("client"),
+            Field::unique("value"),
+            Field::optional("mode", "persistent"),
+            Field::optional("watch", "false"),
+            Field::optional("version", "null").or_null(),
+        ],
         ..WorkloadInfo::DEFAULT
     };
 }
@@ -220,6 +231,7 @@ impl Workload for Znodes {
 
     fn final_reads(&self) -> Vec<Invocation> {
         let paths = (0..NODES).flat_map(|number| [format!("/p{number}"), format!("/e{number}")]);
+        let paths = paths.filter(|_| self.typed.is_empty()).chain(self.typed.iter().cloned());
         paths.map(|path| invocation("get", json!({ "path": path, "watch": false, "client": null }))).collect()
     }
 
@@ -232,6 +244,32 @@ impl Workload for Znodes {
             invocation.value["former"] = client.and_then(|client| client.session).into();
         }
         invocation
+    }
+
+    fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        let (client, typed) = (self.clients.entry(thread).or_default(), &mut invocation.value);
+        if invocation.f == "connect" {
+            typed["former"] = client.session.into();
+            return Ok(());
+        }
+        if client.session.is_none() || client.is_over {
+            return Err("this client has no session; `connect` first".to_owned());
+        }
+        let path = typed["path"].as_str().unwrap_or("/a");
+        let name = path.strip_prefix('/').unwrap_or_default();
+        if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric()) {
+            return Err("a path is `/` and a name of letters and digits".to_owned());
+        }
+        if !typed["version"].is_null() && !typed["version"].is_u64() {
+            return Err("a version is an integer".to_owned());
+        }
+        match typed["mode"].as_str() {
+            Some("persistent" | "ephemeral") => drop(self.typed.insert(path.to_owned())),
+            Some("sequential") | None => {}
+            Some(_) => return Err("the mode is persistent, ephemeral or sequential".to_owned()),
+        }
+        typed["client"] = client.known();
+        Ok(())
     }
 }
 

@@ -81,6 +81,7 @@ fn dispatch(command: Command) -> Result<Exit, CommandError> {
     Ok(match command {
         Command::New(arguments) => commands::new::run(&arguments),
         Command::Test(arguments) => commands::test::run(&arguments)?,
+        Command::Shell(arguments) => commands::shell::run(&arguments)?,
         Command::Explore(arguments) => commands::explore::run(&arguments)?,
         Command::Compare(arguments) => commands::compare::run(&arguments)?,
         Command::Bisect(arguments) => commands::bisect::run(&arguments)?,

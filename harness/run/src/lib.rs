@@ -5,7 +5,8 @@
 //! nemesis in a world and records the history. [`check`] runs the checkers on it. [`live`] does all of this
 //! against real processes, [`simulated`] in virtual time, and [`mod@sweep`] for many seeds. [`zoo`] searches
 //! for every seeded bug. [`regression`] says whether a bug is fixed, and which version introduced it.
-//! [`mod@shrink`] reduces a failing run to a small [`Schedule`] that can be repeated.
+//! [`mod@shrink`] reduces a failing run to a small [`Schedule`] that can be repeated. [`mod@shell`] takes
+//! operations and faults from a person.
 
 pub mod check;
 pub mod custom;
@@ -21,6 +22,7 @@ pub mod portable;
 mod run;
 pub mod scenarios;
 pub mod schedule;
+pub mod shell;
 pub mod shrink;
 mod starvation;
 pub mod sweep;
@@ -34,8 +36,8 @@ pub use plan::{Nemesis, Plan, PlanError};
 pub use rashomon_live::{Access, DiskKind, FabricKind, acquire_tun, check_tun, try_tun};
 pub use replay::replay;
 pub use run::{
-    Afterwards, FinishedRun, MaelstromTest, RunError, Settings, in_memory, info, live, maelstrom, scheduled,
-    scheduled_in, simulated,
+    FinishedRun, MaelstromTest, RunError, Settings, in_memory, info, live, maelstrom, scheduled,
+    scheduled_in, shell, simulated,
 };
 pub use schedule::Schedule;
 pub use system::{System, SystemKind};

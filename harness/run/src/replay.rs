@@ -26,7 +26,6 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     if matches!(file.nemesis, Some(Nemesis::Recorded(_))) {
         return Ok(file);
     }
-    let mut faults = recorded(&schedule.entries);
     // A plan counts from the moment at which clients begin. The schedule includes the time that the nodes
     // took to start.
     let totals = folder.verdict().ok().flatten().map(|verdict| verdict.totals);
@@ -41,10 +40,7 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
         .filter(|start| !start.is_zero())
         .or_else(|| first_event(&folder.history_file()))
         .unwrap_or_default();
-    for fault in &mut faults {
-        fault.at = fault.at.saturating_sub(start);
-        fault.until = fault.until.map(|until| until.saturating_sub(start));
-    }
+    let mut faults = recorded_since(&schedule.entries, start);
     // Only scenarios inject faults after the time limit, and the plan repeats them by itself.
     if !file.scenarios.is_empty() {
         faults.retain(|fault| file.time_limit.is_none_or(|limit| fault.at <= limit));
@@ -64,6 +60,16 @@ fn first_event(history: &Path) -> Option<Duration> {
 pub(crate) fn waited(entries: &[ScheduleEntry], until: Time) -> Duration {
     let waits = entries.iter().filter(|entry| entry.time <= until).filter_map(|entry| entry.waited);
     waits.map(|wait| wait.since(Time::ZERO)).sum()
+}
+
+/// Like [`recorded`], with times that count from `start`.
+pub(crate) fn recorded_since(entries: &[ScheduleEntry], start: Duration) -> Vec<RecordedFault> {
+    let mut faults = recorded(entries);
+    for fault in &mut faults {
+        fault.at = fault.at.saturating_sub(start);
+        fault.until = fault.until.map(|until| until.saturating_sub(start));
+    }
+    faults
 }
 
 /// The faults that a schedule records as injected. Their times leave out the waits for crash points.

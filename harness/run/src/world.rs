@@ -27,11 +27,6 @@ pub trait RunWorld: World {
         true
     }
 
-    /// The statistics so far, if the nodes can be left running.
-    fn snapshot(&mut self) -> Option<Result<Finished, WorldError>> {
-        None
-    }
-
     /// The findings in the output of each node.
     fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
         BTreeMap::new()
@@ -93,10 +88,6 @@ impl RunWorld for LiveWorld {
 
     fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
         LiveWorld::logs(self)
-    }
-
-    fn snapshot(&mut self) -> Option<Result<Finished, WorldError>> {
-        Some(self.network().map(|network| report((network, JournalSummary::default()))))
     }
 
     fn finish(&mut self) -> Result<Finished, WorldError> {

@@ -12,7 +12,7 @@ use super::{Parts, anomaly, availability, charts, crashes, levels, logs, network
 use crate::measurement::Metric;
 use crate::plan::PlanView;
 use crate::store::{RunFolder, StoreError, document};
-use crate::{RunVerdict, SeenControl, Status, Totals, describe, faults};
+use crate::{RunInfo, RunVerdict, SeededBug, SeenControl, Status, Totals, describe, faults};
 
 pub(crate) const STYLE: &str = include_str!("page.css");
 const SCRIPTS: [&str; 8] = [
@@ -111,6 +111,7 @@ pub fn render_parts(parts: &Parts<'_>) -> String {
                         (availability::section(parts, &spans, &operations, end))
                     }
                     (availability::coverage(parts))
+                    (controls(parts))
                     (network::section(parts))
                     (plan(parts))
                 }
@@ -174,18 +175,13 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
                 }
             }
             @if let Some(verdict) = parts.verdict {
+                (seeded_bugs(&verdict.info))
                 @let problems = verdict.shown_problems();
                 @if !problems.is_empty() {
                     div.note {
                         h3 { "Problems of the run" }
                         (list(&problems))
                     }
-                }
-            }
-            @if let Some(verdict) = parts.verdict && !verdict.controls.is_empty() {
-                div.note {
-                    h3 { "Allowed behaviour that looks like a bug" }
-                    (list(&verdict.controls.iter().map(SeenControl::summary).collect::<Vec<_>>()))
                 }
             }
             (missing(parts, operations))
@@ -197,6 +193,44 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
                 (statistics(&verdict.totals, Some(&verdict.ended.to_string())))
             } @else {
                 (statistics(&Totals::of(parts.history), None))
+            }
+        }
+    }
+}
+
+fn seeded_bugs(info: &RunInfo) -> Markup {
+    html! {
+        @for SeededBug { bug, summary, anomaly } in &info.seeded {
+            div.note {
+                h3 { "The nodes have the seeded bug " code { (describe::clean(bug, 60)) } }
+                p { b { "The mistake: " } (with_code(summary)) "." }
+                p { b { "Its effect: " } (with_code(anomaly)) "." }
+                // Only an absolute path is linked, so that a file of results cannot name another scheme.
+                @if let (Some(system), Some(page)) = (&info.system, &info.page) && page.starts_with('/') {
+                    p { a href={ "file://" (page) } { "How " (describe::clean(system, 60)) " works, and its other seeded bugs" } }
+                }
+            }
+        }
+    }
+}
+
+/// A text whose code is in backquotes.
+fn with_code(text: &str) -> Markup {
+    html! {
+        @for (position, part) in describe::clean(text, 1000).split('`').enumerate() {
+            @if position % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
+}
+
+/// Allowed behaviour stands far from the verdict, so that it is not taken for the reason of a violation.
+fn controls(parts: &Parts<'_>) -> Markup {
+    html! {
+        @if let Some(verdict) = parts.verdict && !verdict.controls.is_empty() {
+            section #allowed {
+                h2 { "Allowed behaviour that looks like a bug" }
+                p.hint { "The design of the system allows this. It is not a reason for the verdict." }
+                (list(&verdict.controls.iter().map(SeenControl::summary).collect::<Vec<_>>()))
             }
         }
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::paint::Paint;
 use super::table::{Align, Table, wrap};
-use crate::{Coverage, ErrorCount, RunVerdict, Shrunk, Totals, describe};
+use crate::{Coverage, ErrorCount, RunVerdict, SeededBug, Shrunk, Totals, describe};
 
 /// Maximum width of the text: longer lines are hard to read.
 const WIDEST: usize = 100;
@@ -62,6 +62,7 @@ pub fn render(shown: &Shown<'_>) -> String {
     };
     let verdict = shown.verdict;
     page.headline(shown);
+    page.seeded_bugs(verdict);
     page.blank();
     page.checkers(verdict);
     for checker in &verdict.checkers {
@@ -73,10 +74,6 @@ pub fn render(shown: &Shown<'_>) -> String {
             page.bullet("", &rest);
         }
     }
-    for seen in &verdict.controls {
-        page.blank();
-        page.bullet("allowed: ", &seen.summary());
-    }
     if !verdict.errors.is_empty() {
         page.blank();
         page.errors(&verdict.errors);
@@ -87,6 +84,7 @@ pub fn render(shown: &Shown<'_>) -> String {
     }
     page.blank();
     page.totals(&verdict.totals, &verdict.ended.to_string());
+    page.controls(verdict);
     page.findings(verdict);
     page.places(shown);
     page.blank();
@@ -170,6 +168,24 @@ impl Page {
             self.bullet("note: ", &note.text);
             self.excerpt(&note.excerpt);
         }
+    }
+
+    fn seeded_bugs(&mut self, verdict: &RunVerdict) {
+        for SeededBug { bug, summary, anomaly } in &verdict.info.seeded {
+            self.blank();
+            self.line(format!("  The nodes have the seeded bug {}.", describe::clean(bug, 60)));
+            self.bullet("the mistake: ", summary);
+            self.bullet("its effect:  ", anomaly);
+        }
+    }
+
+    /// Allowed behaviour comes last, so that it is not taken for the reason of a violation.
+    fn controls(&mut self, verdict: &RunVerdict) {
+        if !verdict.controls.is_empty() {
+            self.blank();
+            self.line("  Also seen, and allowed by the design:".to_owned());
+        }
+        verdict.controls.iter().for_each(|seen| self.bullet("- ", &seen.summary()));
     }
 
     /// Adds lines of evidence, such as those of a log, each with its indentation.
@@ -353,6 +369,7 @@ impl Page {
             ("system", shown.verdict.info.own_version().map(str::to_owned)),
             ("run", shown.run.map(|path| path.display().to_string())),
             ("report", shown.report.map(|path| path.display().to_string())),
+            ("about", shown.verdict.info.page.clone()),
             ("again", command),
         ];
         if places.iter().any(|(_, place)| place.is_some()) {

@@ -151,6 +151,8 @@ pub enum NoteKind {
     NeverHeld,
     /// Output of an SDK was malformed, or beyond a limit.
     IgnoredOutput,
+    /// Lines of the script of a shell had errors.
+    SkippedLines,
 }
 
 /// The metadata needed to find and repeat a run. Every document about a run has these fields.
@@ -167,6 +169,12 @@ pub struct RunInfo {
     pub seed: Option<u64>,
     /// The seeded bugs that the nodes had.
     pub bugs: Vec<String>,
+    /// What each of these bugs is. Only the verdict on a run has this.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub seeded: Vec<SeededBug>,
+    /// The file of the page that explains the system, if this machine has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
     /// The folder of the run, or the file of a recorded history; `None` if nothing was kept.
     pub run: Option<String>,
     /// The command that repeats the run.
@@ -189,6 +197,17 @@ impl RunInfo {
         let started = Some(humantime::format_rfc3339_seconds(started).to_string());
         RunInfo { started, seconds: (elapsed.as_secs_f64() * 1000.0).round() / 1000.0, ..self }
     }
+}
+
+/// A mistake that a run put into its nodes on purpose.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeededBug {
+    /// Its name.
+    pub bug: String,
+    /// The mistake.
+    pub summary: String,
+    /// What the mistake can cause.
+    pub anomaly: String,
 }
 
 /// Allowed behaviour that looks like a bug, and occurred in a run.
@@ -226,6 +245,8 @@ pub enum Ended {
     Violation,
     /// The workload was complete.
     Complete,
+    /// The commands of a shell ended.
+    Shell,
     /// Every node had crashed, or was ended by the harness.
     Crashed,
     /// The run was interrupted, and is `unknown` at best.
@@ -243,6 +264,7 @@ impl std::fmt::Display for Ended {
             Ended::FaultsDone => "ended after its last fault",
             Ended::Violation => "ended by the first violation",
             Ended::Complete => "workload complete",
+            Ended::Shell => "end of the shell's commands",
             Ended::Crashed => "every node was down",
             Ended::Interrupted => "interrupted",
             Ended::Failed => "the harness failed",
@@ -346,6 +368,7 @@ fn shortcomings(checkers: &[Verdict], coverage: &[Coverage], totals: &Totals, en
         | Ended::FaultsDone
         | Ended::Violation
         | Ended::Complete
+        | Ended::Shell
         | Ended::Crashed
         | Ended::Recorded => {}
     }

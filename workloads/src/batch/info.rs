@@ -1,6 +1,7 @@
 //! The entries in the list of workloads.
 
 use super::{Batch, jobs};
+use crate::Field;
 use crate::workload::{RequestExample, WorkloadInfo};
 
 const STATUS: RequestExample<'_> = RequestExample {
@@ -32,6 +33,11 @@ impl Batch {
         ],
         checkers: &["batch", "stats", "availability"],
         make: || Box::<Batch>::default(),
+        fields: &[
+            Field::optional("steps", "key 3, group 2"),
+            Field::optional("rows", "20").within(1, 1000),
+            Field::optional("splits", "3").within(1, 16),
+        ],
         ..WorkloadInfo::DEFAULT
     };
 
@@ -70,6 +76,12 @@ impl Batch {
             },
         ],
         make: || Box::new(Batch { text: jobs::sample_text(), ..Batch::default() }),
+        fields: &[
+            Field::optional("steps", "sum 2"),
+            Field::of_client("file"),
+            Field::of_client("part"),
+            Field::of_client("splits"),
+        ],
         ..Batch::INFO
     };
 }

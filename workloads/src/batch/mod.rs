@@ -2,6 +2,7 @@
 
 mod info;
 mod jobs;
+mod typed;
 
 use std::time::Duration;
 
@@ -37,6 +38,7 @@ pub struct Batch {
     /// The last counts of a job that had succeeded.
     counts: Option<Value>,
     closing: Option<Closing>,
+    typed: typed::Typed,
 }
 
 #[derive(Debug)]
@@ -154,6 +156,7 @@ impl Generator<Invocation> for Batch {
     }
 
     fn update(&mut self, thread: usize, op: &Op) {
+        self.update_typed(thread, op);
         let job = self.open.iter_mut().find(|job| job.thread == Some(thread));
         let Some(job) = job.filter(|_| op.kind != Kind::Invoke) else { return };
         job.thread = None;
@@ -251,5 +254,9 @@ impl Workload for Batch {
             .iter()
             .map(|job| self.read(*job));
         outputs.chain(self.succeeded.last().map(|job| status(*job, Value::Null))).collect()
+    }
+
+    fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        self.adopt_typed(thread, invocation)
     }
 }

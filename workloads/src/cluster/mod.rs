@@ -2,6 +2,7 @@
 
 mod closing;
 mod replies;
+mod typed;
 
 use std::time::Duration;
 
@@ -113,6 +114,8 @@ pub struct Cluster {
     knowledge: Knowledge,
     turns: Vec<Turn>,
     closing: Option<Closing>,
+    /// The apps that a person has applied.
+    typed: Vec<usize>,
 }
 
 impl Cluster {
@@ -142,6 +145,7 @@ impl Cluster {
                 reply: r#"{"type":"inspect_ok","capacity":{"cpu":4,"mem":8},"runs":[{"run":3,"id":12,"app":0,"kind":"stateful","ordinal":1,"cpu":1,"mem":2,"state":"running"}]}"#,
             },
         ],
+        fields: typed::FIELDS,
         checkers: &["cluster", "stats", "availability"],
         make: || Box::new(Cluster::new(&[NodeId(1)])),
         ..WorkloadInfo::DEFAULT
@@ -153,7 +157,7 @@ impl Cluster {
         let subjects =
             (0..APPS.len()).filter(|app| APPS[*app].most > 0).map(Subject::App).chain(knowledge.reads());
         let turns = subjects.map(|subject| Turn { subject, due: Time::ZERO, thread: None }).collect();
-        Cluster { knowledge, turns, closing: None }
+        Cluster { knowledge, turns, closing: None, typed: Vec::new() }
     }
 }
 
@@ -225,5 +229,9 @@ impl Workload for Cluster {
 
     fn final_reads(&self) -> Vec<Invocation> {
         (0..TENANTS).map(|tenant| self.knowledge.invocation(Subject::Tenant(tenant))).collect()
+    }
+
+    fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        self.adopt_typed(thread, invocation)
     }
 }

@@ -65,6 +65,11 @@ impl Balanced {
         cluster.call(rng.random_ratio(1, 3), &json!([["any", rng.random_range(1..=9)]]))
     }
 
+    /// Prepares for weights that are set in any order.
+    pub(super) fn track_all_weights(&mut self, cluster: &Cluster) {
+        self.weights.resize(cluster.balancers.len() * cluster.backends.len(), Weight::Unknown);
+    }
+
     pub(super) fn update(&mut self, cluster: &Cluster, op: &Op) {
         if op.f == "call" && matches!(op.kind, Kind::Fail | Kind::Info) {
             // One dropped call is a violation. Many more could each wait for a timeout.

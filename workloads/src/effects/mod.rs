@@ -11,6 +11,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, NodeId, Op, Value};
 use serde_json::json;
 
+use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 use balanced::Balanced;
 use sagas::Sagas;
@@ -104,6 +105,13 @@ impl Effects {
         ],
         checkers: &["effects", "stats", "availability"],
         make: || Effects::of(Calls::Balanced(Balanced::default())),
+        fields: &[
+            Field::of_client("call.id"),
+            Field::of_client("from"),
+            Field::optional("steps", "1"),
+            Field::optional("idempotent", "false"),
+            Field::required("weight").within(0, 4),
+        ],
         ..WorkloadInfo::DEFAULT
     };
 
@@ -128,6 +136,12 @@ impl Effects {
             LEDGER,
         ],
         make: || Effects::of(Calls::Sagas(Sagas::default())),
+        fields: &[
+            Field::of_client("call.id"),
+            Field::of_client("from"),
+            Field::optional("steps", "2 2 2"),
+            Field::of_client("idempotent"),
+        ],
         ..Effects::INFO
     };
 
@@ -257,5 +271,33 @@ impl Workload for Effects {
             Some((backend, from)) => ledger(from.min(self.cursors[backend]), invocation.node),
             None => invocation,
         }
+    }
+
+    fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        let (cluster, typed) = (&mut self.cluster, &invocation.value);
+        let steps = typed["steps"].as_array().into_iter().flatten().filter_map(Value::as_array).flatten();
+        let amounts = steps.map(|amount| amount.as_i64().filter(|amount| (-1000..=1000).contains(amount)));
+        let amounts =
+            amounts.collect::<Option<Vec<i64>>>().ok_or("type only the amounts of the steps, up to 1000")?;
+        invocation.value = match (&*invocation.f, &mut self.calls, &amounts[..]) {
+            ("call", Calls::Balanced(_), [amount @ (1..)]) => {
+                cluster.call(typed["idempotent"] == true, &json!([["any", amount]])).value
+            }
+            ("call", Calls::Balanced(_), _) => return Err("a call has one positive amount".to_owned()),
+            ("call", Calls::Sagas(_), _) if (2..=cluster.backends.len() + 1).contains(&amounts.len()) => {
+                let mut next = amounts.iter().copied();
+                cluster.saga(amounts.len(), || next.next().unwrap_or_default()).value
+            }
+            ("call", ..) => return Err(format!("a saga has 2 to {} amounts", cluster.backends.len() + 1)),
+            ("configure", Calls::Balanced(calls), _) => {
+                position(&cluster.backends, typed["backend"].as_str())
+                    .ok_or("that is no backend; see `status`")?;
+                calls.track_all_weights(cluster);
+                return Ok(());
+            }
+            ("ledger", ..) => ledger(0, None).value,
+            _ => return Ok(()),
+        };
+        Ok(())
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct Sagas {
 }
 
 impl Cluster {
-    fn saga(&mut self, length: usize, mut amount: impl FnMut() -> i64) -> Invocation {
+    pub(super) fn saga(&mut self, length: usize, mut amount: impl FnMut() -> i64) -> Invocation {
         let steps = self.backends.iter().cycle().take(length).map(|backend| json!([backend, amount()]));
         self.call(false, &steps.collect())
     }

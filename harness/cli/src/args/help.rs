@@ -5,7 +5,7 @@ use std::fmt::Write;
 use clap::Command;
 
 const TASKS: [(&str, &[&str]); 6] = [
-    ("Find bugs", &["test", "explore", "sim", "maelstrom"]),
+    ("Find bugs", &["test", "shell", "explore", "sim", "maelstrom"]),
     ("Investigate a failure", &["shrink", "bisect", "exec", "heal"]),
     ("Measure and report", &["compare", "zoo", "merge", "report"]),
     ("Work with recorded histories", &["check", "convert", "generate"]),
@@ -33,7 +33,7 @@ const HEADINGS: [(&str, &[&str]); 4] = [
             "shard",
         ],
     ),
-    ("Output", &["out", "json", "junit", "summary", "pcap", "hold", "keep-data", "system-version"]),
+    ("Output", &["out", "json", "junit", "summary", "pcap", "keep-data", "system-version"]),
 ];
 
 /// The flags that `-h` shows for a command that takes a plan.

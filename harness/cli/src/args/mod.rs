@@ -24,7 +24,7 @@ pub(crate) use maelstrom::{
 };
 pub(crate) use plan::PlanArguments;
 pub(crate) use programs::{
-    AfterArguments, ExecArguments, ExploreArguments, HealArguments, NewArguments, NodeArguments,
+    ExecArguments, ExploreArguments, HealArguments, NewArguments, NodeArguments, ShellArguments,
     ShrinkArguments,
 };
 
@@ -52,10 +52,27 @@ pub(crate) struct Arguments {
 
 /// Whether a command cannot use one of the fields of a plan. It then hides and refuses the flag.
 fn is_unusable(command: &str, flag: &clap::Arg) -> bool {
-    matches!(
-        (command, flag.get_long()),
-        ("sim", Some("fabric" | "disk")) | ("bisect", Some("bug" | "control" | "black-box"))
-    )
+    const OF_SHELL: [&str; 14] = [
+        "nodes",
+        "workload",
+        "isolation",
+        "black-box",
+        "seed",
+        "fabric",
+        "disk",
+        "bug",
+        "set",
+        "out",
+        "json",
+        "system-version",
+        "junit",
+        "summary",
+    ];
+    match (command, flag.get_long()) {
+        ("sim", Some("fabric" | "disk")) | ("bisect", Some("bug" | "control" | "black-box")) => true,
+        ("shell", Some(name)) => !OF_SHELL.contains(&name) && !["help", "version", "verbose"].contains(&name),
+        _ => false,
+    }
 }
 
 impl Arguments {
@@ -93,6 +110,7 @@ impl Arguments {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Test(TestArguments),
+    Shell(ShellArguments),
     Explore(ExploreArguments),
     Shrink(ShrinkArguments),
     New(NewArguments),
@@ -138,8 +156,9 @@ pub(crate) struct TestArguments {
     /// Needs `--fabric tun`.
     #[arg(long)]
     pub(crate) pcap: bool,
-    #[command(flatten)]
-    pub(crate) after: AfterArguments,
+    /// Keep the data of the nodes, also after a valid run.
+    #[arg(long)]
+    pub(crate) keep_data: bool,
     /// Repeat this run: its plan, with the faults that were really injected. Flags override it.
     #[arg(long, value_name = "RUN", conflicts_with = "plan")]
     pub(crate) replay: Option<PathBuf>,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use clap::Args;
 use rashomon_core::NodeId;
 use rashomon_results::Shard;
-use rashomon_run::Afterwards;
 
 use super::{OutputArguments, PlanArguments};
 
@@ -17,28 +16,24 @@ pub(crate) struct NewArguments {
     pub(crate) file: PathBuf,
 }
 
-/// What becomes of the nodes after the verdict.
+/// Send requests and inject faults by hand, and get a verdict on what you saw.
+///
+/// This starts an empty cluster, and reads commands from the terminal or from standard input. `help` lists the
+/// requests and faults of the system. See docs/guide/shell.md.
 #[derive(Debug, Args)]
-pub(crate) struct AfterArguments {
-    /// Keep the nodes running after the verdict, until Ctrl-C; see `rashomon exec`.
-    #[arg(long, conflicts_with_all = ["seeds", "times", "until_sure"])]
-    hold: bool,
-    /// Keep the data of the nodes, also after a valid run.
-    #[arg(long)]
-    keep_data: bool,
+#[command(after_help = "\
+Examples:
+  rashomon shell raft
+  rashomon shell raft --bug local-read < script.txt
+  rashomon shell kv.toml --workload set")]
+pub(crate) struct ShellArguments {
+    #[command(flatten)]
+    pub(crate) plan: PlanArguments,
+    #[command(flatten)]
+    pub(crate) output: OutputArguments,
 }
 
-impl AfterArguments {
-    pub(crate) fn choice(&self) -> Afterwards {
-        match (self.hold, self.keep_data) {
-            (true, _) => Afterwards::Hold,
-            (false, true) => Afterwards::KeepData,
-            (false, false) => Afterwards::CleanUp,
-        }
-    }
-}
-
-/// Run a command in the network of a node, during a test or after one with --hold.
+/// Run a command in the network of a node, during a test or a shell.
 ///
 /// `{ip}` and `{dir}` in the command are those of the node. The exit code is that of the command.
 #[derive(Debug, Args)]

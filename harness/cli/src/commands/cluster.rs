@@ -1,33 +1,12 @@
-//! `rashomon exec`, `rashomon heal` and `--hold`: a cluster after its test.
+//! `rashomon exec` and `rashomon heal`: the cluster of another command.
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
-use rashomon_core::Event;
 use rashomon_live::program::{exec, ledger};
-use rashomon_run::RunWorld;
 
-use super::plan::{program, quoted};
 use crate::args::{ExecArguments, HealArguments};
 use crate::exit::{Exit, fail};
-
-/// Keeps the nodes of a run up until Ctrl-C.
-pub(super) fn hold(mut world: Box<dyn RunWorld>, run: &Path, interrupted: &AtomicBool) {
-    let run = quoted(&run.display().to_string());
-    errln!(
-        "The nodes keep running until Ctrl-C. To look at one: {} exec n1 --run {run} -- COMMAND",
-        program()
-    );
-    while !interrupted.load(Ordering::Relaxed) {
-        match world.poll(world.now() + Duration::from_millis(100)) {
-            Some(Event::Crash { node, report }) => errln!("{node} {report}"),
-            Some(Event::Exit { exit, report }) => errln!("{} {report}", exit.node),
-            _ => {}
-        }
-    }
-}
 
 pub(crate) fn exec(ExecArguments { node, run, command }: &ExecArguments) -> Exit {
     let folder = run.join(format!("nodes/{node}"));

@@ -10,7 +10,7 @@ use rashomon_results::RunInfo;
 use rashomon_run::check::Limits;
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::Observer;
-use rashomon_run::{Afterwards, FabricKind, FinishedRun, Plan, RunError, Settings, side_by_side};
+use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, Settings, side_by_side};
 
 use crate::args::OutputArguments;
 use crate::exit::CommandError;
@@ -64,7 +64,7 @@ impl Driver {
             full_length: false,
             use_known: false,
             limits: Limits::default(),
-            afterwards: Afterwards::default(),
+            keep_data: false,
         };
         let is_exclusive = plans.iter().any(|plan| plan.is_exclusive());
         Ok(Driver {

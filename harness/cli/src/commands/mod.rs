@@ -6,6 +6,7 @@ pub(crate) mod bisect;
 pub(crate) mod compare;
 pub(crate) mod explore;
 pub(crate) mod maelstrom;
+pub(crate) mod shell;
 pub(crate) mod shrink_live;
 pub(crate) mod sim;
 pub(crate) mod test;

@@ -47,12 +47,13 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     let mut driver = Driver::for_plan(Environment::Processes, &work.plan, &arguments.output)?
         .with_jobs(arguments.jobs.into());
     driver.shared.keep_packets = arguments.pcap;
-    driver.shared.afterwards = arguments.after.choice();
+    driver.shared.keep_data = arguments.keep_data;
     driver.shared.full_length = arguments.full_length;
     // An entry must not make a bug look fixed.
     driver.shared.use_known = !arguments.no_known && arguments.until_sure.is_none();
     if let ([run], None, None) = (&work.runs[..], arguments.seeds, arguments.until_sure) {
-        return Ok(run_once(run, arguments, &driver));
+        let outcome = driver.run(&run.plan, &run.command, progress::observer(&run.plan).as_mut());
+        return Ok(conclude(outcome, &format!("test {}", run.plan.system.name), &arguments.output));
     }
 
     // With one job, each run shows its own progress line.
@@ -125,20 +126,6 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         }
     }
     Ok(exit)
-}
-
-/// A single run, whose nodes may be held.
-fn run_once(run: &Run, arguments: &TestArguments, driver: &Driver) -> Exit {
-    let mut outcome = driver.run(&run.plan, &run.command, progress::observer(&run.plan).as_mut());
-    let held = outcome
-        .as_mut()
-        .ok()
-        .and_then(|outcome| Some((outcome.held.take()?, outcome.folder.path().to_owned())));
-    let exit = conclude(outcome, &format!("test {}", run.plan.system.name), &arguments.output);
-    if let Some((world, run)) = held {
-        super::cluster::hold(world, &run, &driver.interrupted);
-    }
-    exit
 }
 
 /// The bug's earlier failure rate, and the number of valid runs needed for the confidence of `--until-sure`.

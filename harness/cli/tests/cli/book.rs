@@ -52,8 +52,14 @@ fn essay(source: &str) -> String {
 fn page(system: &SystemInfo, chapter: &str) -> String {
     let SystemInfo { name, family, summary, paper, nodes, .. } = system;
     let folder = format!("systems/{family}/src/{chapter}");
+    let essay = essay(&fs::read_to_string(root().join(&folder).join("mod.rs")).unwrap());
+    // An essay ends with a section "Try it" for each system of its chapter.
+    let mut sections = essay.split("\n\n## Try it");
+    let essay = sections.next().unwrap();
+    let script = sections.find(|section| section.contains(&format!("rashomon shell {name} ")));
+    let (_, script) = script.unwrap_or_else(|| panic!("{name} has no \"Try it\"")).split_once('\n').unwrap();
     let essay = if *name == chapter {
-        essay(&fs::read_to_string(root().join(&folder).join("mod.rs")).unwrap())
+        essay.to_owned()
     } else {
         format!(
             "This is {summary}. It shares its code with [`{chapter}`]({chapter}.md), whose page explains both.\n\nSource: {paper}."
@@ -61,6 +67,7 @@ fn page(system: &SystemInfo, chapter: &str) -> String {
     };
     let mut page = format!(
         "<!-- Generated from {folder} by `UPDATE_DOCS=1 cargo test --test cli book`. -->\n\n# {name}\n\n{essay}\n\n\
+         ## Try it\n{script}\n\nWithout a script, you [type the commands](../guide/shell.md).\n\n\
          ## Run it\n\n```sh\nrashomon test {name}\nrashomon sim {name} --seeds 100\nrashomon list systems {name}\n```\n\n\
          - Code: `{folder}`\n- Nodes by default: {nodes}\n- [Workloads](../reference/workloads.md): `{}`\n",
         system.workloads.join("`, `")

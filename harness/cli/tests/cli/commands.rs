@@ -465,7 +465,7 @@ fn allowed_behaviour_is_shown_and_not_reported() {
     let folder = folder();
     run(&folder, "sim primary_backup --control replaced-and-unaware --seed 1")
         .exits(0)
-        .prints("allowed: replaced-and-unaware, seen");
+        .prints("allowed by the design:\n  - replaced-and-unaware, seen");
     run(&folder, "sim primary_backup --control replaced-and-aware --seed 1")
         .exits(254)
         .logs("did you mean `replaced-and-unaware`?");

@@ -22,5 +22,6 @@ mod parsers;
 mod portable;
 mod results;
 mod scripted;
+mod shell;
 mod values;
 mod word_count;

@@ -28,6 +28,8 @@ pub struct Keys {
     created: u64,
     /// All keys so far, in order. In long runs, only the latest keys and a sample of older keys.
     all: Vec<String>,
+    /// Whether `all` has keys that a person chose.
+    has_adopted: bool,
 }
 
 /// A plan's overrides for the keys of its workload.
@@ -77,7 +79,9 @@ impl Keys {
 
     fn of_length(active: usize, max_ops: u64, max_infos: u64, length: usize) -> Keys {
         let (active_keys, positions, all) = (Vec::new(), BTreeMap::new(), Vec::new());
-        let mut keys = Keys { active: active_keys, max_ops, max_infos, length, positions, created: 0, all };
+        let (created, has_adopted) = (0, false);
+        let mut keys =
+            Keys { active: active_keys, max_ops, max_infos, length, positions, created, all, has_adopted };
         for position in 0..active {
             let key = keys.create(position);
             keys.active.push(key);
@@ -122,6 +126,17 @@ impl Keys {
         self.active[position].infos += 1;
         if self.active[position].infos >= self.max_infos {
             self.retire(position);
+        }
+    }
+
+    /// Adds a key that a person has chosen to [all](Keys::all) keys. The first replaces the keys so far, which
+    /// such a run has not used.
+    pub fn adopt(&mut self, key: &str) {
+        if !std::mem::replace(&mut self.has_adopted, true) {
+            self.all.clear();
+        }
+        if !self.all.iter().any(|known| known == key) {
+            self.all.push(key.to_owned());
         }
     }
 

@@ -1,4 +1,4 @@
-//! Runs a command in the environment of a node that `rashomon test --hold` keeps running.
+//! Runs a command in the environment of a running node.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -22,7 +22,7 @@ const NAMESPACES: [(&str, Namespace); 5] = [
 /// Runs a command with the network, the files, the processes and the `env` of the node that has this folder.
 /// `{ip}` and `{dir}` in it are replaced. The calling process must have only one thread.
 pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
-    let absent = || io::Error::other("it is not running; `rashomon test --hold` keeps the nodes up");
+    let absent = || io::Error::other("it is not running; `rashomon shell` keeps the nodes up");
     let pid = fs::read_to_string(node.join("pid"))
         .ok()
         .and_then(|text| text.parse::<u32>().ok())

@@ -10,7 +10,7 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value, unknown};
 use rashomon_live::program::{CustomOperation, CustomWorkload, Domain, LineProtocol, Task, plain};
-use rashomon_workloads::{Request, Workload};
+use rashomon_workloads::{Field, Request, Syntax, Workload};
 use serde_json::json;
 
 use super::redactions::Redactions;
@@ -152,6 +152,24 @@ impl Clients {
     }
 }
 
+/// How the operations are typed in a shell.
+pub(crate) fn syntax(workload: &CustomWorkload) -> Vec<Syntax> {
+    let syntax = |operation: &CustomOperation| {
+        let fields = operation.fields.iter().map(|(name, domain)| match domain {
+            Domain::Range(range) => {
+                (name.clone(), json!(0), Field::required("").within(*range.start(), *range.end()))
+            }
+            Domain::Unique if workload.reads.contains(&operation.name) => {
+                (name.clone(), json!(0), Field::required(""))
+            }
+            Domain::Unique => (name.clone(), json!(0), Field::unique("")),
+            Domain::Choice(_) => (name.clone(), Value::Null, Field::required("")),
+        });
+        Syntax::object(&operation.name, fields)
+    };
+    workload.operations.iter().map(syntax).collect()
+}
+
 fn invocation(operation: &CustomOperation, fields: Body) -> Invocation {
     Invocation {
         f: operation.name.clone().into(),
@@ -211,6 +229,30 @@ impl Workload for Clients {
         let fields =
             reply.clone().into_iter().filter(|(name, _)| name != "type" && name != "msg_id").collect();
         Ok(self.redactions.redact(fields))
+    }
+
+    fn adopt(&mut self, _thread: usize, typed: &mut Invocation) -> Result<(), String> {
+        let (workload, given) =
+            (Arc::clone(&self.workload), typed.value.as_object().cloned().unwrap_or_default());
+        let operation = workload.operations.iter().find(|operation| operation.name == typed.f);
+        let operation = operation.expect("the syntax has only operations of the workload");
+        for (name, domain) in &operation.fields {
+            match domain {
+                Domain::Choice(values) if !values.is_empty() && !values.contains(&given[name]) => {
+                    return Err(format!("{} must be one of {}", name.to_uppercase(), json!(values)));
+                }
+                Domain::Unique => {
+                    self.last_unique = self.last_unique.max(given[name].as_u64().unwrap_or_default())
+                }
+                Domain::Choice(_) | Domain::Range(_) => {}
+            }
+        }
+        // Every field is given, so nothing is drawn.
+        *typed = Invocation {
+            node: typed.node,
+            ..self.draw(operation, given, &mut rashomon_core::Seed(0).rng())?
+        };
+        Ok(())
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -20,6 +20,8 @@ use crate::Plan;
 use crate::check::Limits;
 use redactions::Redactions;
 
+pub(crate) use clients::syntax;
+
 /// How long a model or a generator may take for one answer, unless the file says otherwise.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -112,7 +112,8 @@ impl Interpreter<'_> {
         self.observe_write(&open, &op, is_success);
         let is_write = self.clients.inner().is_write(&open.invocation);
         // A compare-and-set that finds another value does not show that writes work.
-        if self.plan.system.kind.is_black_box() && (is_success || op.kind != Kind::Ok) {
+        // A person may well repeat a request that the system is right to refuse.
+        if self.plan.system.kind.is_black_box() && !self.is_by_hand && (is_success || op.kind != Kind::Ok) {
             self.watch_recovery(&open, &op, is_write, answered.is_some());
         }
         if self.last_ok.is_some() {

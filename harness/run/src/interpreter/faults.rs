@@ -33,7 +33,7 @@ pub struct Faults {
     pub(super) restarts: u64,
     nodes: Vec<NodeId>,
     /// All nodes as a set, to describe partitions as groups.
-    all: BTreeSet<NodeId>,
+    pub(super) all: BTreeSet<NodeId>,
     /// See [`SystemInfo::leads`](rashomon_core::SystemInfo::leads).
     leads: Option<fn(&AnyProbe) -> Option<u64>>,
     pub(super) roles: Roles,
@@ -44,7 +44,7 @@ pub struct Faults {
     leaders: BTreeMap<NodeId, u64>,
     /// Every term that had a leader.
     terms: BTreeSet<u64>,
-    active: BTreeMap<FaultId, Disruption>,
+    pub(super) active: BTreeMap<FaultId, Disruption>,
     /// The highest fault id so far.
     last_id: Option<FaultId>,
     membership: Membership,

@@ -24,6 +24,8 @@ pub(super) enum Evidence {
 #[derive(Debug, Default)]
 pub(super) struct Inference {
     pub(super) evidence: Option<Evidence>,
+    /// Whether one write counts as a whole streak.
+    pub(super) trusts_one_write: bool,
     leader: Option<NodeId>,
     /// The nodes that have acknowledged writes since a leader was last the only writer.
     writers: BTreeSet<NodeId>,
@@ -46,7 +48,10 @@ impl Inference {
     ) -> Option<NodeId> {
         let (_, count, redirected) =
             self.streak.filter(|(other, ..)| *other == node).unwrap_or((node, 0, false));
-        let (count, redirected) = (count.saturating_add(1), redirected || first != node);
+        let (count, redirected) = (
+            count.saturating_add(if self.trusts_one_write { STREAK } else { 1 }),
+            redirected || first != node,
+        );
         self.streak = Some((node, count, redirected));
         let is_new = self.writers.insert(node);
         if is_undisturbed && self.writers.len() > 1 {

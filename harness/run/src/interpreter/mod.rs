@@ -20,6 +20,7 @@ mod breakpoints;
 mod leader;
 mod membership;
 mod observation;
+mod shell;
 
 mod ending;
 mod final_reads;
@@ -63,6 +64,7 @@ use pool::{ClientPool, Open};
 use record::HistoryLog;
 pub use record::{Files, Record, Sink};
 use router::Router;
+pub(crate) use shell::Shell;
 pub use state::StateRecorder;
 use writes::Writes;
 
@@ -120,6 +122,8 @@ pub struct Interpreter<'a> {
     monitor: Option<Monitor>,
     /// Observes requests and faults, while the run is measured.
     meter: Option<measure::Meter>,
+    /// Whether a shell supplies the operations and faults.
+    is_by_hand: bool,
     /// The `[[known]]` entries that apply.
     pub(crate) known: &'a [rashomon_live::program::KnownEntry],
     pub(crate) scenario: ScenarioState,
@@ -175,6 +179,7 @@ impl<'a> Interpreter<'a> {
             first_start: Time::ZERO,
             monitor: None,
             meter: None,
+            is_by_hand: false,
             known: &[],
             scenario: ScenarioState::default(),
             record: Record::new(plan.kinds()),
@@ -203,8 +208,14 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Runs the plan to its end. The record is complete up to a failure of the harness.
-    pub fn run(mut self) -> (Record, Option<InterpreterError>) {
-        let failure = self.phases().err();
+    pub fn run(self) -> (Record, Option<InterpreterError>) {
+        self.run_with(None)
+    }
+
+    /// The same, with the commands of a shell in place of the plan's operations and faults, if there is one.
+    pub(crate) fn run_with(mut self, shell: Option<&mut Shell>) -> (Record, Option<InterpreterError>) {
+        self.is_by_hand = shell.is_some();
+        let failure = self.phases(shell).err();
         if let Some(error) = &failure {
             self.record
                 .problems
@@ -223,11 +234,11 @@ impl<'a> Interpreter<'a> {
         (self.record, failure)
     }
 
-    fn phases(&mut self) -> Result<(), InterpreterError> {
+    fn phases(&mut self, shell: Option<&mut Shell>) -> Result<(), InterpreterError> {
         if self.plan.system.kind.is_reference_as_black_box() {
             self.world.report_events();
         }
-        if let Err(halt) = self.warm_up().and_then(|()| self.run_workload()) {
+        if let Err(halt) = self.warm_up().and_then(|()| self.run_workload(shell)) {
             self.halted(health::RECOVERY_CHECK, halt)?;
         }
         self.set_breakpoints(Vec::new())?;
@@ -240,7 +251,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Runs the workload under the faults of the plan.
-    fn run_workload(&mut self) -> Step {
+    fn run_workload(&mut self, shell: Option<&mut Shell>) -> Step {
         let usage = self.prepare_measurement()?;
         let start = self.world.now();
         self.observer.event(&Event::Tick(start));
@@ -251,9 +262,10 @@ impl<'a> Interpreter<'a> {
         }
         self.clients.set_mean(self.mean_interval());
         (self.record.totals.start, self.last_ok) = (start, Some(start));
-        let result = match usage {
-            Some(usage) => self.run_measured(start, usage),
-            None => self.run_to_time_limit(),
+        let result = match (shell, usage) {
+            (Some(shell), _) => self.run_shell(shell),
+            (None, Some(usage)) => self.run_measured(start, usage),
+            (None, None) => self.run_to_time_limit(),
         };
         (self.record.totals.tested, self.last_ok) = (Time::ZERO + self.world.now().since(start), None);
         self.collect_crash_points()?;

@@ -39,6 +39,11 @@ impl ExternalView {
         ExternalView { inference: infers.then(Inference::default), ..ExternalView::default() }
     }
 
+    /// Lets a single redirected write show the leader, since a person sends few.
+    pub(super) fn trust_one_write(&mut self) {
+        self.inference.iter_mut().for_each(|inference| inference.trusts_one_write = true);
+    }
+
     pub(super) fn is_reader(&self, thread: usize) -> bool {
         self.readers.values().any(|(reader, _)| *reader == thread)
     }
@@ -67,8 +72,9 @@ impl Interpreter<'_> {
 
     /// If the client stays on its side of a partition, removes the nodes on other sides from `nodes`.
     pub(super) fn keep_side(&self, thread: usize, nodes: &mut Vec<NodeId>) {
-        if self.plan.both_sides
-            && ((thread / self.nodes.len()).is_multiple_of(2) || self.observation.is_reader(thread))
+        if self.is_by_hand
+            || self.plan.both_sides
+                && ((thread / self.nodes.len()).is_multiple_of(2) || self.observation.is_reader(thread))
         {
             let first = nodes[0];
             nodes.retain(|node| *node == first || !self.faults.separate(first, *node));

@@ -81,7 +81,7 @@ impl Interpreter<'_> {
     /// Lengthens a default recovery timeout for a program that was slow to start.
     pub(super) fn adapt_recovery_timeout(&mut self) {
         if self.plan.system.recovery.is_adaptive {
-            let first_start = self.record.totals.first_ok.unwrap_or_default().since(self.first_start);
+            let first_start = self.record.totals.first_ok.unwrap_or(self.world.now()).since(self.first_start);
             self.recovery.timeout =
                 self.recovery.timeout.max(Duration::from_secs((first_start * FIRST_STARTS).as_secs()));
             self.faults.scheduler.set_recovery_timeout(self.recovery.timeout);

@@ -26,9 +26,16 @@ impl Interpreter<'_> {
     pub(super) fn warm_up(&mut self) -> Step {
         if self.plan.system.kind.is_black_box() {
             self.observer.event(&Event::Phase(Phase::WarmingUp));
-            self.start_service()?;
+            if self.is_by_hand {
+                self.observation.trust_one_write();
+                self.await_first_read()?;
+            } else {
+                self.start_service()?;
+            }
             self.adapt_recovery_timeout();
             self.learn_fallbacks()?;
+        } else if self.is_by_hand {
+            self.await_first_read()?;
         }
         Ok(())
     }

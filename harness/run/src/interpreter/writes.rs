@@ -42,6 +42,11 @@ impl Writes {
         self.is_tried
     }
 
+    /// Treats the workload as one that writes, even if it has not yet.
+    pub(super) fn expect_writes(&mut self) {
+        self.is_tried = true;
+    }
+
     /// The nodes that have acknowledged a write.
     pub(super) fn nodes(&self) -> &BTreeSet<NodeId> {
         &self.nodes

@@ -77,9 +77,7 @@ pub(super) fn nemesis(
                         return Err(wrong("it takes a fault (`do`) or steps to `heal`, not both".into()));
                     }
                     (Some(fault), true) => {
-                        kind_fits(fault.kind(), names_clients(fault)).map_err(|(_, reason)| wrong(reason))?;
-                        names_exist(fault, system, nodes).map_err(wrong)?;
-                        programs::supports_at(fault.kind(), fault.target(), system, nodes).map_err(wrong)?;
+                        fault_fits(fault, system, nodes, world).map_err(wrong)?;
                         if let Some((target, reason)) = unresolvable(fault, system, step.on.is_some()) {
                             let reason = format!("the target `{target}` cannot be resolved: {reason}");
                             return Err((format!("\"{target}\""), wrong(reason).1));
@@ -127,6 +125,18 @@ pub(super) fn nemesis(
             Ok(())
         }
     }
+}
+
+/// Checks that the system and its world can have this fault.
+pub(super) fn fault_fits(
+    fault: &Fault,
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+) -> Result<(), String> {
+    kind_fits(fault.kind(), names_clients(fault), system, nodes, world).map_err(|(_, reason)| reason)?;
+    names_exist(fault, system, nodes)?;
+    programs::supports_at(fault.kind(), fault.target(), system, nodes)
 }
 
 /// Returns the fault's target and the reason, if the target can never resolve to a node.
@@ -202,7 +212,7 @@ pub(crate) fn recorded(
     }
 }
 
-fn kind_fits(
+pub(super) fn kind_fits(
     kind: FaultKind,
     of_clients: bool,
     system: &System,

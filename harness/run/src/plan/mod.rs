@@ -13,6 +13,7 @@ mod kinds;
 mod machine;
 mod measure;
 mod programs;
+mod shell;
 mod timetable;
 mod values;
 

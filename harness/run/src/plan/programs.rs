@@ -11,9 +11,14 @@ use super::{Environment, Faults, Nemesis, Plan, PlanError, PlanFile, overlay, pa
 use crate::{System, registry};
 
 impl Plan {
-    /// Whether the system file allows a fault of this plan to lose acknowledged writes.
-    pub(crate) fn may_lose_writes(&self) -> bool {
+    /// Whether the system file allows some faults to lose acknowledged writes.
+    pub(crate) fn allows_lost_writes(&self) -> bool {
         self.system.kind.program().is_some_and(|program| matches!(program.durable, Durable::ProcessCrash(_)))
+    }
+
+    /// Whether this plan has such a fault.
+    pub(crate) fn may_lose_writes(&self) -> bool {
+        self.allows_lost_writes()
             && (!self.scenarios.is_empty()
                 || self.kinds().iter().any(|kind| kind.spec().destroys == DataLoss::Unsynced))
     }

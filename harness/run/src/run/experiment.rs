@@ -38,7 +38,7 @@ pub(super) fn run(
     observer.event(&Event::Phase(Phase::Repeating));
     let plan = without(&suspects, original, verdict, &schedule.entries);
     let settings = Settings { out: folder.path().join("experiment"), ..settings.clone() };
-    Ok(Some(match super::live::run(&plan, repeats - 1, &settings, &mut NoObserver, interrupted) {
+    Ok(Some(match super::live::run(&plan, repeats - 1, None, &settings, &mut NoObserver, interrupted) {
         Ok(outcome) => outcome.verdict,
         Err(error) => crate::sweep::not_run(&plan, error.to_string()),
     }))
@@ -52,10 +52,8 @@ fn without(suspects: &[Excuse], original: &Plan, verdict: &RunVerdict, schedule:
             plan.system.recovery.timeout.saturating_mul(MORE_TIME);
     }
     let (start, tested) = (verdict.totals.start.since(Time::ZERO), verdict.totals.tested.since(Time::ZERO));
-    let mut faults = crate::replay::recorded(schedule);
+    let mut faults = crate::replay::recorded_since(schedule, start);
     faults.retain_mut(|recorded| {
-        recorded.at = recorded.at.saturating_sub(start);
-        recorded.until = recorded.until.map(|until| until.saturating_sub(start));
         let kind = recorded.disruption.kind();
         let is_suspect = kind.spec().excuses.iter().any(|excuse| suspects.contains(excuse));
         if is_suspect && kind.ends_process() {

@@ -1,5 +1,6 @@
 //! Runs against real processes.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
@@ -10,12 +11,14 @@ use rashomon_live::logging::{self, OrLog};
 use rashomon_live::{Config, LiveWorld};
 use rashomon_results::RunFolder;
 
-use super::{Afterwards, FinishedRun, RunError, Settings, Source, Subject, execute};
+use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::SystemKind;
 use crate::custom::CustomTest;
 use crate::follow::Follower;
+use crate::interpreter::Shell;
 use crate::plan::Plan;
 use crate::progress::{Logged, Observer};
+use crate::shell::{Console, Language};
 
 /// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its
 /// failure. A run on an exclusive cluster first waits for the end of any other.
@@ -28,12 +31,26 @@ pub fn live(
     static CLUSTER: Mutex<()> = Mutex::new(());
     let _exclusive = plan.is_exclusive().then(|| CLUSTER.lock().unwrap_or_else(PoisonError::into_inner));
     // A failure may have two suspected causes, and each repetition removes one.
-    run(plan, 2, settings, &mut Logged(observer), interrupted)
+    run(plan, 2, None, settings, &mut Logged(observer), interrupted)
+}
+
+/// Runs the commands of a console against real processes. Of the plan's workload, only the closing phase and
+/// the final reads are used.
+pub fn shell(
+    plan: &Plan,
+    console: Box<dyn Console>,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    let shell = Shell::new(console, Language::of(plan));
+    run(plan, 0, Some(shell), settings, &mut Logged(observer), interrupted)
 }
 
 pub(super) fn run(
     plan: &Plan,
     repeats: u8,
+    shell: Option<Shell>,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
@@ -42,16 +59,20 @@ pub(super) fn run(
     let _log = start_log(&folder)?;
     let rules = CustomTest::new(plan, folder.path(), &settings.executable);
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
-    let subject = Subject { repeats, ..subject };
+    // A shell may inject any fault.
+    let kinds = if shell.is_some() { plan.possible_kinds().into_iter().collect() } else { plan.kinds() };
+    let subject = Subject { repeats, shell, ..subject };
     let mut follower;
     let observer = if settings.full_length {
         observer
     } else {
         // Only the whole history shows whether an anomaly is known, and a known one must not end the run.
         let may_match = |entry: &rashomon_live::program::KnownEntry| {
-            entry.fault.is_none_or(|fault| plan.kinds().contains(&fault))
+            entry.fault.is_none_or(|fault| kinds.contains(&fault))
         };
-        let checkers = if settings.known(plan).iter().any(may_match) { &[] } else { subject.checkers };
+        let may_be_allowed = subject.shell.is_some() && plan.allows_lost_writes();
+        let checkers =
+            if may_be_allowed || settings.known(plan).iter().any(may_match) { &[] } else { subject.checkers };
         follower = Follower::new(observer, checkers, plan.isolation);
         &mut follower
     };
@@ -75,7 +96,7 @@ pub(super) fn run(
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
             program: program.cloned(),
-            disk: (program.is_some() && needs_own_disk(plan)).then_some(plan.disk),
+            disk: (program.is_some() && needs_own_disk(plan, &kinds)).then_some(plan.disk),
             copies_crashes: plan.measure.is_none(),
             policy,
             ready_timeout,
@@ -89,7 +110,7 @@ pub(super) fn run(
         Ok(Box::new(LiveWorld::start_unless(config, interrupted)?))
     });
     let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
-    if outcome.verdict.valid == Validity::Valid && settings.afterwards == Afterwards::CleanUp {
+    if outcome.verdict.valid == Validity::Valid && !settings.keep_data {
         let nodes = NodeId::first(plan.nodes).into_iter().map(|node| outcome.folder.node(node));
         for folder in nodes.chain(outcome.folder.crash_folders()) {
             for path in ["data", "wal"].map(|name| folder.join(name)).iter().filter(|path| path.exists()) {
@@ -108,9 +129,9 @@ pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::Defau
     })
 }
 
-fn needs_own_disk(plan: &Plan) -> bool {
+fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
     plan.nemesis.has_crash_points()
-        || plan.kinds().into_iter().map(FaultKind::spec).any(|spec| {
+        || kinds.iter().copied().map(FaultKind::spec).any(|spec| {
             matches!(spec.needs, Need::Power | Need::Space)
                 || spec.destroys == DataLoss::Unsynced && plan.disk.check().is_ok()
         })

@@ -35,8 +35,15 @@ pub fn maelstrom(
     let MaelstromTest { plan, clients, checkers, availability, config } = test;
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let _log = start_log(&folder)?;
-    let subject =
-        Subject { rules: None, repeats: 0, invariants: Vec::new(), clients, checkers, availability };
+    let subject = Subject {
+        rules: None,
+        repeats: 0,
+        shell: None,
+        invariants: Vec::new(),
+        clients,
+        checkers,
+        availability,
+    };
     execute(Source::Plan(&plan), subject, folder, settings, &mut Logged(observer), interrupted, |folder| {
         let (seed, run, dir) = (plan.seed, fresh_id(&plan), folder.to_owned());
         let executable = settings.executable.clone();

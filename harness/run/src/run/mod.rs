@@ -14,28 +14,29 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rashomon_core::{
-    AnyProbe, Cause, FaultKind, History, Invariant, Problem, Roles, Setup, Value, Verdict, WorldError,
+    AnyProbe, Cause, FaultKind, History, Invariant, Problem, Roles, Setup, Time, Value, Verdict, WorldError,
 };
-use rashomon_live::program::KnownEntry;
+use rashomon_live::program::{KnownEntry, secrets};
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, index};
 use rashomon_workloads::Workload;
 use thiserror::Error;
 
 use crate::check::{self, HistoryFile, Limits};
 use crate::custom::CustomTest;
-use crate::interpreter::{Files, Interpreter, InterpreterError, Record, StateRecorder, event_view};
+use crate::interpreter::{Files, Interpreter, InterpreterError, Record, Shell, StateRecorder, event_view};
 use crate::nemesis::Learned;
-use crate::plan::Plan;
+use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, Observer, Phase};
 use crate::schedule::Schedule;
+use crate::shell::SCRIPT_FILE;
 use crate::starvation::Monitor;
 use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide};
 use crate::world::{Finished, RunWorld};
 use crate::{SystemKind, registry};
-pub use live::live;
+pub use live::{live, shell};
 pub use maelstrom::{MaelstromTest, maelstrom};
 pub(crate) use simulated::{SimulatedRun, simulate};
 pub use simulated::{in_memory, scheduled, scheduled_in, simulated};
@@ -59,8 +60,8 @@ pub struct Settings {
     pub use_known: bool,
     /// Limits on the checkers' time and memory.
     pub limits: Limits,
-    /// How real nodes are cleaned up after the verdict.
-    pub afterwards: Afterwards,
+    /// Whether the data of real nodes is kept after a valid run.
+    pub keep_data: bool,
 }
 
 impl Settings {
@@ -79,18 +80,6 @@ impl Settings {
     }
 }
 
-/// How real nodes are cleaned up after the verdict.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Afterwards {
-    /// The nodes are stopped, and the data of a valid run is deleted.
-    #[default]
-    CleanUp,
-    /// The nodes are stopped, and their data is kept.
-    KeepData,
-    /// The nodes run until [`FinishedRun::held`] is dropped, and their data stays.
-    Hold,
-}
-
 /// The result of a run.
 #[derive(Debug)]
 pub struct FinishedRun {
@@ -107,8 +96,6 @@ pub struct FinishedRun {
     pub failure: Option<InterpreterError>,
     /// The observations of a closed loop, for the next runs of a search.
     pub learned: Learned,
-    /// The nodes, if they still run.
-    pub held: Option<Box<dyn RunWorld>>,
 }
 
 /// Why a run has no outcome.
@@ -209,6 +196,8 @@ pub(crate) struct Subject {
     rules: Option<CustomTest>,
     /// How often an inconclusive run may be repeated, against real processes.
     repeats: u8,
+    /// The shell that supplies the operations and faults, if there is one.
+    shell: Option<Shell>,
 }
 
 impl Subject {
@@ -221,6 +210,7 @@ impl Subject {
             availability: None,
             rules: Some(rules),
             repeats: 0,
+            shell: None,
         }
     }
 
@@ -260,6 +250,7 @@ impl Subject {
             availability: None,
             rules: None,
             repeats: 0,
+            shell: None,
         }
     }
 }
@@ -275,10 +266,12 @@ fn execute(
     start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
 ) -> Result<FinishedRun, RunError> {
     let begun = Instant::now();
-    let plan = source.interpreter_plan();
-    let file = crate::plan::PlanFile { command: Some(settings.command.clone()), ..source.plan().to_file() };
-    let stored_plan = serde_json::to_value(file).expect("a plan is plain data");
-    folder.write_plan(&stored_plan)?;
+    let (mut plan, mut command) = (source.interpreter_plan(), settings.command.clone());
+    if subject.shell.is_some() {
+        let script = folder.path().join(SCRIPT_FILE).display().to_string();
+        command = format!("{command} < {}", shlex::try_quote(&script).unwrap_or_default());
+    }
+    let mut stored_plan = write_plan(source.plan(), &command, &folder)?;
     crate::portable::store(&plan, &folder)?;
     let (history, schedule) = (folder.history_writer()?, folder.schedule_writer()?);
     let mut sink = Files { history, schedule, state: StateRecorder::default() };
@@ -288,7 +281,7 @@ fn execute(
         .map_err(|source| RunError::Start { source, folder: folder.path().to_owned() })?;
     let roles =
         Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
-    let Subject { invariants, clients, checkers, availability, rules, repeats } = subject;
+    let Subject { invariants, clients, mut checkers, availability, rules, repeats, mut shell } = subject;
     sink.state = StateRecorder::new(if let SystemKind::Reference(system) = &plan.system.kind {
         let setup = Setup::new(&system.info, world.nodes().to_vec(), plan.bugs.clone(), plan.options.clone());
         setup.map(|setup| (system.state_views)(&setup)).unwrap_or_default()
@@ -307,12 +300,19 @@ fn execute(
         observer,
         interrupted,
     );
-    let (entries, limits) = (settings.known(&plan), settings.limits(&plan));
+    let (entries, limits) = (settings.known(source.plan()), settings.limits(&plan));
     let (mut record, failure) =
-        source.with_clients(interpreter).with_monitor(monitor).with_known(entries).run();
+        source.with_clients(interpreter).with_monitor(monitor).with_known(entries).run_with(shell.as_mut());
     let learned = std::mem::take(&mut record.learned);
     let state = std::mem::take(&mut sink.state).finish();
     drop(sink);
+    if let Some(Shell { script, .. }) = shell {
+        // What the system promises may depend on the faults, so the plan gets those that were typed.
+        folder.write_result(SCRIPT_FILE, &secrets::redact(&script))?;
+        plan = with_injected_faults(plan, &record, &folder)?;
+        stored_plan = write_plan(&plan, &command, &folder)?;
+        checkers = if rules.is_none() { Subject::of(&plan, false).checkers } else { checkers };
+    }
     if !state.is_empty() {
         folder.write_state(state)?;
     }
@@ -329,11 +329,9 @@ fn execute(
     write_trace(world.as_mut(), &folder)?;
 
     observer.event(&Event::Phase(Phase::Stopping));
-    let snapshot = (settings.afterwards == Afterwards::Hold).then(|| world.snapshot()).flatten();
-    let is_held = snapshot.is_some();
-    let finished = snapshot.unwrap_or_else(|| world.finish());
+    let finished = world.finish();
     let logs = world.logs();
-    let held = is_held.then_some(world);
+    drop(world);
     record.notes.extend(plan.unused_value_size());
     assertions::check(&logs, &mut record);
     notes::logs(logs.clone(), &mut record);
@@ -360,24 +358,37 @@ fn execute(
         if plan.system.kind.is_program() { triage.apply(verdict, experiment) } else { verdict }
     };
     let mut verdict = conclude(None);
-    if !is_held
-        && let Some(second) =
-            experiment::run(&plan, repeats, &verdict, &folder, settings, observer, interrupted)?
+    if let Some(second) = experiment::run(&plan, repeats, &verdict, &folder, settings, observer, interrupted)?
     {
         verdict = conclude(Some(&second));
     }
     let info = RunInfo {
         run: Some(folder.path().display().to_string()),
-        command: Some(settings.command.clone()),
+        command: Some(command),
         system_version: Some(settings.system_version.clone()),
-        ..info(source.plan())
+        ..notes::with_seeded_bugs(info(source.plan()), &plan)
     };
     let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);
     let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict };
 
     observer.event(&Event::Phase(Phase::Reporting));
     write_results(&folder, &verdict, is_excerpt.then_some(&history), &settings.out)?;
-    Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned, held })
+    Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned })
+}
+
+/// Stores a plan with the command that repeats it.
+fn write_plan(plan: &Plan, command: &str, folder: &RunFolder) -> Result<Value, StoreError> {
+    let file = crate::plan::PlanFile { command: Some(command.to_owned()), ..plan.to_file() };
+    let stored = serde_json::to_value(file).expect("a plan is plain data");
+    folder.write_plan(&stored).map(|()| stored)
+}
+
+/// The plan that injects the faults of a finished run at their times, and lasts as long.
+fn with_injected_faults(plan: Plan, record: &Record, folder: &RunFolder) -> Result<Plan, StoreError> {
+    let entries = folder.schedule()?.map(|schedule| schedule.entries).unwrap_or_default();
+    let faults = crate::replay::recorded_since(&entries, record.totals.start.since(Time::ZERO));
+    let time_limit = Duration::from_secs(record.totals.tested.since(Time::ZERO).as_secs() + 1);
+    Ok(Plan { nemesis: Nemesis::Recorded(faults), time_limit, ..plan })
 }
 
 fn write_trace(world: &mut dyn RunWorld, folder: &RunFolder) -> Result<(), StoreError> {

@@ -1,11 +1,12 @@
 //! Adds findings from the counters and logs of a run to its verdict.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use rashomon_core::{Class, NodeId, Time, Verdict};
 use rashomon_live::{LogFindings, LogMatches};
-use rashomon_results::{Ended, Note, NoteKind};
+use rashomon_results::{Ended, Note, NoteKind, RunInfo, SeededBug};
 
 use crate::interpreter::{Failure, Record};
 use crate::plan::{Nemesis, Plan};
@@ -88,6 +89,22 @@ pub(super) fn efficiency(messages: u64, ops: u64, checkers: &[Verdict]) -> Verdi
     let summary =
         format!("{per_op:.1} messages per operation between servers{}", latencies.unwrap_or_default());
     Verdict::valid("efficiency", summary).with_stat("messages", messages).with_stat("messages_per_op", per_op)
+}
+
+/// Adds what the seeded bugs of a plan are, and the page of its system in the sources of this binary.
+pub(super) fn with_seeded_bugs(info: RunInfo, plan: &Plan) -> RunInfo {
+    let bugs = plan.system.bugs.iter().filter(|bug| plan.bugs.iter().any(|name| name == bug.name));
+    let seeded: Vec<SeededBug> = bugs
+        .map(|bug| SeededBug {
+            bug: bug.name.into(),
+            summary: bug.summary.into(),
+            anomaly: bug.anomaly.into(),
+        })
+        .collect();
+    let page = format!("docs/systems/{}.md", plan.system.name);
+    let places = [Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&page), page.into()];
+    let page = places.iter().filter(|_| !seeded.is_empty()).find_map(|path| path.canonicalize().ok());
+    RunInfo { seeded, page: page.map(|path| path.display().to_string()), ..info }
 }
 
 fn times(count: u64) -> String {

@@ -184,7 +184,7 @@ mod tests {
         let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
         let out = tempfile::tempdir().unwrap();
         let settings = Settings {
-            afterwards: crate::Afterwards::default(),
+            keep_data: false,
             out: out.path().to_owned(),
             executable: PathBuf::new(),
             command: String::new(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rashomon_core::{Cause, FaultKind, NodeId, Problem};
-use rashomon_results::{Note, NoteKind, UntestedFault};
+use rashomon_results::{Ended, Note, NoteKind, UntestedFault};
 
 use super::{Guarantees, Work};
 use crate::interpreter::Record;
@@ -18,6 +18,9 @@ const FEW_OPERATIONS: u64 = 20;
 
 /// Adds a problem for each gap.
 pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
+    if record.ended == Ended::Shell {
+        return report_shell(record);
+    }
     if guarantees.is_black_box {
         mark_idle_faults(record);
     }
@@ -28,6 +31,17 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
     let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
     for gap in all_idle.into_iter().chain(too_little_work(record)) {
         record.problems.push(Problem::new(Cause::Vacuous, format!("vacuous: {gap}")));
+    }
+}
+
+/// A person chooses the faults and the pace, so a shell only needs one request that succeeded. A fault without
+/// effect is listed as untested.
+fn report_shell(record: &mut Record) {
+    record.coverage.values_mut().for_each(|fault| fault.idle = fault.took_effect == 0);
+    if record.operations.executed == 0 {
+        record
+            .problems
+            .push(Problem::new(Cause::Vacuous, "vacuous: no request of the shell succeeded".to_owned()));
     }
 }
 

@@ -67,6 +67,24 @@
 //! - `savepoint` and `rescale` are answered when they are accepted. A failure may abort the savepoint.
 //! - A savepoint commits output and is used for recovery. Since version 1.15, Flink does neither while a job
 //!   continues.
+//!
+//! # Try it
+//!
+//! A record has a key and a time. The job counts each exactly once, also across the death of a task manager.
+//! The last record moves the watermark, which closes the window of the others.
+//!
+//! ```sh
+//! rashomon shell flink <<'END'
+//! emit 1 10 until ok
+//! emit 1 20 until ok
+//! results until counts=1
+//! kill n5
+//! emit 1 30 until ok
+//! emit 1 250 until ok
+//! results until windows=1
+//! heal
+//! END
+//! ```
 
 mod config;
 mod protocol;

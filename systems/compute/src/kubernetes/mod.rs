@@ -67,6 +67,23 @@
 //! - A server answers a compacted watch with a list, and not with an error that makes the client ask for one.
 //! - Pods die with their kubelet. It starts them again, except for tasks.
 //! - A pod that is larger than a node is refused, and does not stay pending.
+//!
+//! # Try it
+//!
+//! You declare how many replicas an app has, and controllers make it so. They replace the pod of a dead
+//! node, and roll out a new version.
+//!
+//! ```sh
+//! rashomon shell kubernetes <<'END'
+//! apply 0 3 until ok
+//! inspect @n8 until state=running
+//! kill n8
+//! list 0 until instances=4
+//! heal
+//! apply 0 3 version=2 until ok
+//! inspect until version=2
+//! END
+//! ```
 
 mod objects;
 mod protocol;

@@ -56,6 +56,20 @@
 //! - *Lost* is final. Mesos may also use that state for a task whose agent is unreachable.
 //! - Near its guaranteed share, a framework is offered only a part of an agent that the other wants too.
 //! - Tasks die with their agent.
+//!
+//! # Try it
+//!
+//! Tenant 0 fills all 12 CPUs with small replicas. Tenant 1 then wants one replica with 2 CPUs, which is
+//! within its share. The master revokes tasks, and reserves their CPUs until the large replica fits.
+//!
+//! ```sh
+//! rashomon shell mesos <<'END'
+//! apply 0 12 tenant=0 cpu=1 until ok
+//! list 0 until instances=12
+//! apply 1 1 tenant=1 cpu=2 until ok
+//! list 1 until state=running
+//! END
+//! ```
 
 mod protocol;
 

@@ -67,6 +67,25 @@
 //!   when to cut the lineage.
 //! - Shuffle files outlive a restart of their executor, as with Spark's external shuffle service.
 //! - The epoch is the id of the next attempt, and not a counter of its own.
+//!
+//! # Try it
+//!
+//! The first job groups 12 rows by their number modulo 3, and caches the result. An executor dies with its
+//! part of the cache. The second job joins that result, so the driver computes the lost part again from its
+//! lineage.
+//!
+//! ```sh
+//! rashomon shell spark <<'END'
+//! submit 1 key 3, group 2, cache rows=12 until ok
+//! status 1 until succeeded
+//! output 1 until ok
+//! kill n3
+//! submit 2 key 2, join 1 rows=4 until ok
+//! status 2 until succeeded
+//! output 2 until ok
+//! heal
+//! END
+//! ```
 
 mod lineage;
 

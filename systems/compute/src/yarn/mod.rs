@@ -55,6 +55,21 @@
 //! - An AM shares the process and the connection of its node manager, and containers die with that process.
 //! - The registry is in the RM's store, and `list` reads it. A real AM keeps such state in HDFS or ZooKeeper.
 //! - The RM allocates on a timer, and not on each heartbeat. A request does not wait for its preferred node.
+//!
+//! # Try it
+//!
+//! Tenant 0 fills all 16 CPUs with small replicas and their application master. Tenant 1 then wants one
+//! replica with 2 CPUs, which is within its share. The scheduler preempts containers, and reserves their
+//! CPUs until the large replica fits.
+//!
+//! ```sh
+//! rashomon shell yarn <<'END'
+//! apply 0 15 tenant=0 cpu=1 until ok
+//! list 0 until instances=15
+//! apply 1 1 tenant=1 cpu=2 until ok
+//! list 1 until state=running
+//! END
+//! ```
 
 mod protocol;
 

@@ -94,6 +94,24 @@
 //!   off does not keep clients waiting. Safety does not rely on it.
 //! - A node whose ballot is not answered does not begin another: it repeats its requests. So one that was cut
 //!   off comes back with a ballot that is only a little too high.
+//!
+//! # Try it
+//!
+//! A new leader learns from a quorum what the old one has decided. Without a quorum, nothing is decided.
+//!
+//! ```sh
+//! rashomon shell paxos <<'END'
+//! write x 1 until ok
+//! kill leader
+//! read x until 1
+//! status
+//! heal
+//! kill majority
+//! read x until fail
+//! heal
+//! read x until 1
+//! END
+//! ```
 
 mod protocol;
 mod system;

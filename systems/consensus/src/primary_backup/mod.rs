@@ -92,6 +92,24 @@
 //! - In the laboratory servers persist nothing, and a restart counts as a death. Here they persist their
 //!   state, and it does not.
 //! - Reads do not become operations: they are acknowledged, and not persisted.
+//!
+//! # Try it
+//!
+//! The backup has every acknowledged write, and the view service makes it replace a dead primary. The spare
+//! becomes the next backup, so the data survives a second failure.
+//!
+//! ```sh
+//! rashomon shell primary_backup <<'END'
+//! sleep 1s
+//! write x 1 until ok
+//! kill leader
+//! read x until 1
+//! sleep 1s
+//! kill leader
+//! read x until 1
+//! status
+//! END
+//! ```
 
 mod config;
 mod protocol;

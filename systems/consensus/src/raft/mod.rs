@@ -98,6 +98,34 @@
 //!   snapshot.
 //! - A leader that gets no answers from a quorum for an election timeout steps down (dissertation 6.2).
 //!   Safety does not rely on it: until then it neither commits nor answers reads.
+//!
+//! # Try it
+//!
+//! A leader that is cut off cannot answer a read, since it must ask a majority first. The other nodes elect
+//! a new leader and go on. A long election timeout keeps the old leader from resigning at once.
+//!
+//! ```sh
+//! rashomon shell raft --set election-max=3000 <<'END'
+//! write x 1 until ok
+//! partition leader
+//! write x 2 @follower until ok
+//! status
+//! read x @target until fail
+//! heal
+//! read x until 2
+//! END
+//! ```
+//!
+//! With the bug `local-read`, the old leader does answer, with the old value:
+//!
+//! ```sh
+//! rashomon shell raft --set election-max=3000 --bug local-read <<'END'   # exit code 1
+//! write x 1 until ok
+//! partition leader
+//! write x 2 @follower until ok
+//! read x @target
+//! END
+//! ```
 
 mod protocol;
 mod system;

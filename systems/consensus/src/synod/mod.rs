@@ -77,6 +77,21 @@
 //!   the keys.
 //! - A learner that missed a message does not ask the acceptors, since a majority that accepted in different
 //!   ballots would not give it the answer (2.3). When a client asks, the node begins a ballot.
+//!
+//! # Try it
+//!
+//! A decision stands, even for a proposer that was cut off when it was made. Its phase 1 finds the value, so
+//! its own proposal is never used.
+//!
+//! ```sh
+//! rashomon shell synod <<'END'
+//! partition n1
+//! propose x @n2 until ok
+//! heal
+//! propose x @n1 until ok
+//! learn x @n1 until ok
+//! END
+//! ```
 
 mod config;
 mod protocol;

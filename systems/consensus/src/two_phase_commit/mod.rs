@@ -107,6 +107,24 @@
 //!   takes both phases.
 //! - Sessions never expire; a plan bounds their number. An account takes a bounded number of transfers.
 //! - No operator can decide for a participant in doubt.
+//!
+//! # Try it
+//!
+//! A transfer changes accounts at two participants, or at neither. It needs all of them, and the
+//! coordinator.
+//!
+//! ```sh
+//! rashomon shell two_phase_commit <<'END'
+//! transfer bank 0 1 5 until ok
+//! read bank until balance=25
+//! # The balance is too small.
+//! transfer bank 0 1 100 until fail
+//! kill n2
+//! transfer bank 0 1 5
+//! heal
+//! read bank until ok
+//! END
+//! ```
 
 mod config;
 mod protocol;

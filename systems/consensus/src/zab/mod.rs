@@ -111,6 +111,29 @@
 //!   step.
 //! - `write`, `read` and `cas` serve registers for comparisons with other systems. Such a `read` goes through
 //!   the leader like a write, so it is linearizable.
+//!
+//! # Try it
+//!
+//! An ephemeral node lives as long as its session, which survives a change of leader. A watch announces its
+//! end.
+//!
+//! ```sh
+//! rashomon shell zab --set session-timeout=60000 <<'END'
+//! connect until ok
+//! create /lock 1 mode=ephemeral
+//! kill leader
+//! get /lock until value=1
+//! heal
+//! client 2
+//! connect until ok
+//! get /lock watch=true until value=1
+//! # A new session of the first client ends its old one.
+//! client 1
+//! connect until ok
+//! client 2
+//! get /lock until node=null
+//! END
+//! ```
 
 mod protocol;
 

@@ -1,6 +1,20 @@
 //! The simplest system: a node that answers every request at once and remembers nothing.
 //!
 //! It has no protocol, so a run against it measures the cost of the harness alone.
+//!
+//! # Try it
+//!
+//! A request fails while the node is down.
+//!
+//! ```sh
+//! rashomon shell echo <<'END'
+//! echo 7 until 7
+//! kill n1
+//! echo 8 until fail
+//! heal
+//! echo 9 until 9
+//! END
+//! ```
 
 use rashomon_core::{BootError, Context, Node, Protocol, Setup, System, SystemInfo, Ticket, Value};
 use serde::{Deserialize, Serialize};

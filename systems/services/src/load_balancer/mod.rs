@@ -57,6 +57,24 @@
 //!   and clients choose.
 //! - Connections do not retransmit: a lost message is a timeout.
 //! - Only health checks mark a backend down, and failed calls do not. There is no slow start.
+//!
+//! # Try it
+//!
+//! Calls follow the weights. Weight 0 drains a backend, and health checks remove a dead one.
+//!
+//! ```sh
+//! rashomon shell load_balancer <<'END'
+//! configure n3 3 until ok
+//! call until ok
+//! repeat 5 call
+//! configure n3 0 until ok
+//! kill n4
+//! sleep 1s
+//! repeat 3 call
+//! heal
+//! ledger
+//! END
+//! ```
 
 mod protocol;
 mod system;

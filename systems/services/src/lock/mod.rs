@@ -102,6 +102,44 @@
 //!   as in Kleppmann's article, the resource remembers the greatest token and asks no one.
 //! - Kleppmann's storage checks writes. This one checks reads as well, for the reason above; the seeded bug
 //!   `fence-on-writes-only` shows what happens otherwise.
+//!
+//! # Try it
+//!
+//! A holder pauses in its critical section for longer than its lease, and another holder gets the lock. The
+//! resource then refuses the older fencing token. The journal has `[work, token, access, value]`, and shows
+//! no overlap.
+//!
+//! ```sh
+//! rashomon shell lock --set work=300 --set lease=1000 <<'END'
+//! work x @n3 &
+//! read x until read
+//! pause n3
+//! work x @n4 until ok
+//! heal
+//! wait
+//! sleep 500ms
+//! read x until ok
+//! END
+//! ```
+//!
+//! # Try it with `redlock`
+//!
+//! A holder pauses in its critical section for longer than its lease, and another holder gets the lock.
+//! Without fencing tokens, the first one still writes when it resumes. The journal shows the overlap, and
+//! the verdict is INVALID.
+//!
+//! ```sh
+//! rashomon shell redlock --set work=300 --set lease=1000 <<'END'   # exit code 1
+//! work x @n7 &
+//! read x until read
+//! pause n7
+//! work x @n8 until ok
+//! heal
+//! wait
+//! sleep 500ms
+//! read x until ok
+//! END
+//! ```
 
 mod config;
 mod protocol;

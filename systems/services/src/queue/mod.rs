@@ -120,6 +120,26 @@
 //!   others learn about it when they are refused.
 //! - A member polls through the coordinator, which replaces heartbeats. Other consumers can poll any broker
 //!   (KIP-392).
+//!
+//! # Try it
+//!
+//! A message is acknowledged when every in-sync replica has it, so it survives its leader. A consumer
+//! commits its offset, and the next one learns it.
+//!
+//! ```sh
+//! rashomon shell queue <<'END'
+//! send 0 until ok
+//! send 0 until ok
+//! kill leader
+//! send 0 until ok
+//! assign 0 until ok
+//! poll until msgs=0
+//! commit until ok
+//! heal
+//! client 2
+//! assign 0 until ok
+//! END
+//! ```
 
 mod protocol;
 

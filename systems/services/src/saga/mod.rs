@@ -51,6 +51,21 @@
 //! - Save-points within a saga, and parallel steps. Events go straight to the orchestrator, without a broker.
 //! - Outcomes and idempotency keys never expire; a plan bounds their number.
 //! - The compensation of a delivery is never refused, so it can leave a debt.
+//!
+//! # Try it
+//!
+//! A saga has an amount for each service: order, inventory and payment. The second saga wants more stock
+//! than there is, so its first step is compensated.
+//!
+//! ```sh
+//! rashomon shell saga <<'END'
+//! call 1 5 5 until ok
+//! outcome 1 until committed
+//! call 1 500 5 until ok
+//! outcome 2 until compensated
+//! ledger
+//! END
+//! ```
 
 mod protocol;
 mod system;

@@ -77,6 +77,24 @@
 //! - An object is a number, so an entry of the log contains it, and recovering the log recovers the objects.
 //! - There is no `pg_temp`: a primary without the data pulls it before the group is active.
 //! - An OSD with a new disk keeps its name. The map records since when it has this disk.
+//!
+//! # Try it
+//!
+//! Reads and writes do not pass the monitors, since gateways compute where an object is. But only a new map
+//! from the monitors lets a group go on without a dead OSD.
+//!
+//! ```sh
+//! rashomon shell ceph <<'END'
+//! write x 1 until ok
+//! kill monitor
+//! read x
+//! heal
+//! kill n6
+//! write x 2 until ok
+//! heal
+//! read x until 2
+//! END
+//! ```
 
 mod config;
 mod protocol;

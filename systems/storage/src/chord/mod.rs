@@ -95,6 +95,20 @@
 //!   start, and does that with one after the other. Lookups and repair use only what Chord lets a node know.
 //! - Zave fills a successor list with the next identifier, whether a node has it or not, when its first entry
 //!   is dead. Here the list becomes shorter until the next answer of the new successor.
+//!
+//! # Try it
+//!
+//! Every node finds the same owner of a key, in a few hops. When the owner dies, its successor takes over.
+//!
+//! ```sh
+//! rashomon shell chord --workload lookup <<'END'
+//! lookup x @n1 until owner=n2
+//! lookup x @n4 until owner=n2
+//! kill n2
+//! lookup x @n1 until owner=n4
+//! heal
+//! END
+//! ```
 
 mod protocol;
 mod ring;

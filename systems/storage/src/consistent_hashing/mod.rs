@@ -117,6 +117,38 @@
 //! - Dynamo's hint names the node for which a copy is meant. Here the ring says it, also after the ring has
 //!   changed.
 //! - Dynamo's members are merged from the gossip of all nodes, without an order of the changes.
+//!
+//! # Try it
+//!
+//! Any node coordinates a request, and there is no leader. It needs a majority of the key's replicas, so a
+//! node that is cut off refuses to answer.
+//!
+//! ```sh
+//! rashomon shell consistent_hashing <<'END'
+//! write x 1 @n1 until ok
+//! partition n1
+//! write x 2 @n2 until ok
+//! read x @n1 until fail
+//! heal
+//! read x @n1 until 2
+//! END
+//! ```
+//!
+//! # Try it with `dynamo`
+//!
+//! Both sides of a partition accept writes. Afterwards the replicas merge them, so the cart has both items.
+//!
+//! ```sh
+//! rashomon shell dynamo <<'END'
+//! partition n1 n2
+//! add cart @n1 until ok
+//! add cart @n3 until ok
+//! read cart @n1 until ok
+//! read cart @n3 until ok
+//! heal
+//! read cart @n1 until 1, 2
+//! END
+//! ```
 
 mod config;
 mod protocol;

@@ -104,6 +104,23 @@
 //!   there.
 //! - A restarted master does not wait for earlier leases to end, since the next version stops their
 //!   primaries.
+//!
+//! # Try it
+//!
+//! The primary chooses the offset of each record. A file survives the loss of a chunkserver, and a retried
+//! append may leave its record twice.
+//!
+//! ```sh
+//! rashomon shell gfs <<'END'
+//! append log 2 until ok
+//! append log 3 until ok
+//! read log fresh=true until ok
+//! kill n4
+//! append log 2 until ok
+//! read log fresh=true until ok
+//! heal
+//! END
+//! ```
 
 mod protocol;
 

@@ -100,6 +100,22 @@
 //! - A file gets a block when its first pipeline is logged. A client that dies earlier leaves replicas that
 //!   belong to no file.
 //! - A pipeline gets no new DataNode in place of one that failed.
+//!
+//! # Try it
+//!
+//! A file has one writer. When that client dies, its lease expires and another client continues the file.
+//! Every flushed value stays.
+//!
+//! ```sh
+//! rashomon shell hdfs <<'END'
+//! append f @n2 until ok
+//! append f @n2 until ok
+//! kill n2
+//! append f @n3 until ok
+//! read f @n3 until ok
+//! heal
+//! END
+//! ```
 
 mod protocol;
 

@@ -91,6 +91,25 @@
 //! - In the lab, clients fetch configurations. Here they ask any server, and follow the hint in its refusal.
 //! - In the lab, the controller has groups freeze, install and delete shards. Here the groups do this by
 //!   themselves.
+//!
+//! # Try it
+//!
+//! Shards move between the groups all the time, and take their keys with them. The groups go on without the
+//! controllers.
+//!
+//! ```sh
+//! rashomon shell sharding <<'END'
+//! write a 1 until ok
+//! write b 2 until ok
+//! sleep 2s
+//! read a until 1
+//! kill controller
+//! write b 3 until ok
+//! heal
+//! kill leader
+//! read b until 3
+//! END
+//! ```
 
 mod configuration;
 mod protocol;

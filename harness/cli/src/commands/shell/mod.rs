@@ -1,0 +1,62 @@
+//! `rashomon shell`: requests and faults by hand, or from a script.
+
+mod prompt;
+mod script;
+
+use std::io::{self, IsTerminal};
+
+use rashomon_results::counted;
+use rashomon_run::plan::Environment;
+use rashomon_run::progress::{Event, Observer, Phase};
+use rashomon_run::shell::{Console, no_faults};
+
+use super::driver::Driver;
+use super::plan::{self, PlanRequest};
+use super::results::conclude;
+use crate::args::ShellArguments;
+use crate::exit::{CommandError, Exit};
+
+pub(crate) fn run(arguments: &ShellArguments) -> Result<Exit, CommandError> {
+    let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
+    let seed = request.seed().unwrap_or_else(plan::fresh_seed);
+    let plan = request.under(no_faults()).plan(None, seed)?.by_hand();
+    let mut driver = Driver::for_plan(Environment::Processes, &plan, &arguments.output)?;
+    driver.shared.use_known = true;
+    let bugs =
+        if plan.bugs.is_empty() { String::new() } else { format!(", with bug {}", plan.bugs.join(", ")) };
+    let nodes = counted(plan.nodes.into(), "node", "nodes");
+    errln!("{} on {nodes}, workload {}{bugs}", plan.system.name, plan.workload);
+
+    let (console, printer): (Box<dyn Console>, _) = if io::stdin().is_terminal() && !arguments.output.json {
+        let prompt = prompt::Prompt::new().map_err(|error| CommandError::harness(&error))?;
+        let printer = prompt.printer();
+        (Box::new(prompt), Some(printer))
+    } else {
+        (Box::new(script::Script::new(arguments.output.json)), None)
+    };
+    let settings = driver.settings(&plan, &plan::command("shell", &plan, &arguments.plan));
+    let outcome =
+        rashomon_run::shell(&plan, console, &settings, &mut Messages { printer }, &driver.interrupted);
+    Ok(conclude(outcome, &format!("shell {}", plan.system.name), &arguments.output))
+}
+
+/// Prints the phases before and after the commands, and violations as soon as they are seen.
+struct Messages {
+    printer: Option<prompt::Printer>,
+}
+
+impl Observer for Messages {
+    fn event(&mut self, event: &Event<'_>) {
+        let text = match event {
+            Event::Phase(Phase::Main | Phase::Draining) => return,
+            Event::Phase(phase) => return errln!("{}", phase.title()),
+            Event::Violation(text) => format!("violation: {text}"),
+            Event::Problem(text) => format!("problem: {text}"),
+            Event::Op(_) | Event::Injected(..) | Event::Healed(_) | Event::Tick(_) => return,
+        };
+        match &self.printer {
+            Some(printer) => printer.print(&text),
+            None => errln!("{text}"),
+        }
+    }
+}

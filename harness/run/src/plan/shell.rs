@@ -1,0 +1,36 @@
+//! The plan of a shell, whose faults are known only when they are typed.
+
+use rashomon_core::{Fault, FaultKind};
+
+use super::{Capabilities, Environment, Plan, check};
+use crate::registry::Program;
+
+impl Plan {
+    /// The same plan without what a plan file, a bug or a system file adds to the workload.
+    pub fn by_hand(self) -> Plan {
+        Plan { scenarios: Vec::new(), measure: None, keys: None, both_sides: false, ..self }
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::of(
+            Environment::Processes,
+            self.fabric,
+            self.system.kind.is_program().then_some(self.disk),
+        )
+    }
+
+    /// The kinds of fault that the plan could have against real processes.
+    pub(crate) fn possible_kinds(&self) -> Vec<FaultKind> {
+        let custom = self.system.kind.program().map(Program::custom_faults).unwrap_or_default();
+        let world = self.capabilities();
+        let kinds = custom.into_iter().chain(FaultKind::builtin());
+        kinds
+            .filter(|kind| check::kind_fits(*kind, false, &self.system, self.nodes, &world).is_ok())
+            .collect()
+    }
+
+    /// Checks a fault as if a script of the plan had it.
+    pub(crate) fn check_fault(&self, fault: &Fault) -> Result<(), String> {
+        check::fault_fits(fault, &self.system, self.nodes, &self.capabilities())
+    }
+}

@@ -1,0 +1,78 @@
+//! Faults as words: the name, the target, and the other fields of a plan's fault as `name=value`.
+
+use rashomon_core::{Fault, FaultKind, Map, NodeId, Shape, Value, unknown};
+use serde_json::json;
+
+use crate::plan::{Plan, plain};
+
+/// The names of targets, besides nodes and roles.
+pub(super) const TARGETS: [&str; 7] = ["leader", "follower", "one", "minority", "majority", "all", "clients"];
+pub(super) const CHANGES: [&str; 3] = ["shrink", "grow", "replace"];
+
+/// The names of partitions, besides nodes and roles.
+pub(super) fn shapes() -> Vec<&'static str> {
+    Shape::NAMED.iter().map(|(_, name)| *name).chain(["follower"]).collect()
+}
+
+/// The fields of a fault that is given none.
+pub(super) fn defaults(kind: FaultKind) -> Map<String, Value> {
+    let fault = match kind {
+        FaultKind::Custom(name) => json!({"fault": "custom", "name": name}),
+        builtin => json!({"fault": builtin.name()}),
+    };
+    let fault: Fault = serde_json::from_value(fault).expect("every field of a fault has a default");
+    json!(fault).as_object().cloned().unwrap_or_default()
+}
+
+/// Parses the words after the name of a fault, and checks the fault as that of a plan.
+pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<Fault, String> {
+    let mut fields = defaults(kind);
+    let (options, targets): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| word.contains('='));
+    for (name, text) in options.iter().filter_map(|option| option.split_once('=')) {
+        let value = |text: &str| text.parse::<Value>().unwrap_or_else(|_| text.into());
+        let value = match text.split_once(':').filter(|_| !text.starts_with('{')) {
+            Some((variant, text)) => json!({variant: value(text)}),
+            None => value(text),
+        };
+        fields.insert(name.replace('-', "_"), value);
+    }
+    if !targets.is_empty() {
+        let (field, target) = target(kind, &targets.join(" "), plan)?;
+        fields.insert(field.to_owned(), target);
+    }
+    let fault: Fault = serde_json::from_value(fields.into()).map_err(|error| plain(&error.to_string()))?;
+    plan.check_fault(&fault).map(|()| fault)
+}
+
+/// The field that says where a fault acts, and its value.
+fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Value), String> {
+    let (field, names) = match kind {
+        FaultKind::Partition => ("shape", shapes()),
+        FaultKind::Membership => ("change", CHANGES.to_vec()),
+        _ => ("target", TARGETS.to_vec()),
+    };
+    let roles =
+        || plan.system.roles.iter().map(|role| role.name.as_str()).filter(|_| kind != FaultKind::Membership);
+    if names.contains(&text) {
+        return Ok((field, text.into()));
+    }
+    if roles().any(|role| role == text) {
+        return Ok((field, json!({"role": text})));
+    }
+    let node =
+        |word: &str| word.parse().map_err(|_| unknown("target", word, names.iter().copied().chain(roles())));
+    let groups = text.split('|').map(|group| group.split_whitespace().map(node).collect());
+    let mut groups: Vec<Vec<NodeId>> = groups.collect::<Result<_, _>>()?;
+    let value = match kind {
+        FaultKind::Partition => {
+            let named = groups.concat();
+            groups.push(NodeId::first(plan.nodes).into_iter().filter(|node| !named.contains(node)).collect());
+            groups.retain(|group| !group.is_empty());
+            json!({"groups": groups})
+        }
+        FaultKind::Membership => json!({"members": groups}),
+        _ if groups.len() > 1 => return Err("only a partition has groups".to_owned()),
+        _ => json!({"nodes": groups[0]}),
+    };
+    Ok((field, value))
+}

@@ -1,0 +1,136 @@
+//! The help of a shell, made from what the workload and the faults declare.
+
+use rashomon_core::{FaultKind, NodeId, Value};
+use rashomon_results::terminal::{Align, Table, wrap};
+use rashomon_workloads::Syntax;
+
+use super::command::COMMANDS;
+use super::{Destination, Language, faults};
+use crate::plan::Plan;
+use crate::registry;
+
+const SUFFIXES: [(&str, &str); 3] = [
+    (
+        "REQUEST @n1",
+        "asks this node, and follows redirects on its side of a partition. Also @leader, @follower, and @target for the \
+         node that the last fault hit",
+    ),
+    ("REQUEST until TEXT", "repeats the request until its result shows the text, such as `ok`"),
+    ("REQUEST &", "sends the request in the background"),
+];
+
+fn table(head: [&str; 2], rows: impl Iterator<Item = [String; 2]>, width: usize) -> String {
+    let mut table = Table::new(&head.map(|name| (name, Align::Left)));
+    rows.for_each(|row| table.row(row.into()));
+    table.render(width)
+}
+
+fn paragraph(text: &str, width: usize) -> String {
+    wrap(text, width).join("\n")
+}
+
+impl Language {
+    /// The overview, or the help on one name.
+    pub(crate) fn help(&self, name: Option<&str>, plan: &Plan, width: usize) -> Result<String, String> {
+        let Some(name) = name else { return Ok(self.overview(plan, width)) };
+        let command = COMMANDS.iter().find(|(own, ..)| *own == name);
+        let parts = [
+            self.requests
+                .iter()
+                .find(|syntax| syntax.name == name)
+                .map(|syntax| request(syntax, plan, width)),
+            self.fault(name).map(|kind| fault(kind, plan, width)),
+            command.map(|(_, usage, summary)| format!("{usage}: {summary}")),
+        ];
+        let parts: Vec<String> = parts.into_iter().flatten().collect();
+        if parts.is_empty() { Err(self.unknown(name)) } else { Ok(parts.join("\n\n")) }
+    }
+
+    fn overview(&self, plan: &Plan, width: usize) -> String {
+        let summary = registry::workload(&plan.workload).map(|info| format!(": {}", info.summary));
+        let others: Vec<&str> =
+            plan.system.workloads.iter().map(String::as_str).filter(|name| *name != plan.workload).collect();
+        let others =
+            (!others.is_empty()).then(|| format!(" Other requests need --workload {}.", others.join(" or ")));
+        let workload = format!(
+            "Workload {}{}.{}",
+            plan.workload,
+            summary.unwrap_or_default(),
+            others.unwrap_or_default()
+        );
+        let requests =
+            self.requests.iter().map(|syntax| [syntax.usage(), syntax.sample().unwrap_or_default()]);
+        let kinds: Vec<&str> = self.faults.iter().map(FaultKind::name).collect();
+        let faults = format!(
+            "Faults: {}. Each takes a target and lasts until `heal`, as in `kill n2` or `partition leader`.",
+            if kinds.is_empty() { "none".to_owned() } else { kinds.join(", ") }
+        );
+        let commands = SUFFIXES.into_iter().chain(COMMANDS.map(|(_, usage, summary)| (usage, summary)));
+        let commands = commands.map(|(usage, summary)| [usage.to_owned(), summary.to_owned()]);
+        [
+            paragraph(&workload, width),
+            table(["request", "example"], requests, width),
+            paragraph(&faults, width),
+            table(["command", "what it does"], commands, width),
+        ]
+        .join("\n\n")
+    }
+
+    /// The words that can be completed after the first of a line.
+    pub(crate) fn arguments(&self, plan: &Plan) -> Vec<String> {
+        let nodes =
+            NodeId::first(plan.nodes).into_iter().flat_map(|node| [node.to_string(), format!("@{node}")]);
+        let names = faults::TARGETS.into_iter().chain(faults::shapes()).chain(["until"]).map(str::to_owned);
+        let requests = self.requests.iter().map(|syntax| syntax.name.clone());
+        let roles = plan.system.roles.iter().map(|role| role.name.clone());
+        let destinations = Destination::NAMED.map(|(name, _)| format!("@{name}"));
+        nodes.chain(names).chain(requests).chain(roles).chain(destinations).collect()
+    }
+}
+
+fn request(syntax: &Syntax, plan: &Plan, width: usize) -> String {
+    let mut lines = vec![syntax.usage()];
+    lines.extend(syntax.sample().map(|sample| format!("  example  {sample}")));
+    lines.extend(
+        syntax.example.map(|example| format!("  request  {}\n  reply    {}", example.request, example.reply)),
+    );
+    let notes = registry::workload(&plan.workload).map(|info| info.notes).filter(|notes| !notes.is_empty());
+    let rules = "Any argument can be given as name=value. Commas separate the rows of a list. The shell fills in the other \
+                 fields of the request.";
+    lines.extend([rules].into_iter().chain(notes).map(|text| format!("\n{}", paragraph(text, width))));
+    lines.join("\n")
+}
+
+fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
+    let (mut usage, mut default) = (format!("{kind} [TARGET]"), String::new());
+    for (name, value) in faults::defaults(kind) {
+        match name.as_str() {
+            "fault" | "name" => {}
+            "target" | "shape" | "change" => default = option(&value),
+            _ => usage += &format!(" [{}={}]", name.replace('_', "-"), option(&value)),
+        }
+    }
+    let roles: Vec<&str> = plan.system.roles.iter().map(|role| role.name.as_str()).collect();
+    let (roles, names) = (roles.join(", "), faults::TARGETS.join(", "));
+    let targets = match kind {
+        FaultKind::Partition => format!(
+            "nodes that are cut off from the rest, groups as in `n1 n2 | n3`, a role ({roles}), or one of {}",
+            faults::shapes().join(", ")
+        ),
+        FaultKind::Membership => format!("the nodes that stay, or one of {}", faults::CHANGES.join(", ")),
+        _ => format!("nodes as in `n1 n2`, a role ({roles}), or one of {names}"),
+    };
+    let text = format!("TARGET: {targets}. The default is {default}.");
+    format!("{usage}\n{}\n\n{}", paragraph(kind.spec().summary, width), paragraph(&text, width))
+}
+
+/// The value of a field of a fault, as it is typed.
+fn option(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Object(fields) if let Some((variant, value)) = fields.iter().next() => {
+            format!("{variant}:{}", option(value))
+        }
+        other => other.to_string(),
+    }
+}
