@@ -339,6 +339,7 @@ mod tests {
                 let mut invocation =
                     parsed.unwrap_or_else(|error| panic!("{}: {sample}: {error}", info.name));
                 let mut workload = (info.make)();
+                invocation.node = Some(rashomon_core::NodeId(1));
                 // Some operations need earlier ones.
                 if workload.adopt(0, &mut invocation).is_ok() {
                     let example: Body = serde_json::from_str(syntax.example.unwrap().request).unwrap();
