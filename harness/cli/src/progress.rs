@@ -4,12 +4,25 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use rashomon_core::{FaultId, Kind, Time};
+use rashomon_core::{FaultId, Kind, NodeId, Roles, Time};
 use rashomon_results::counted;
 use rashomon_run::progress::{Event, Observer, Phase};
 use rashomon_run::{DiskKind, FabricKind, Plan};
 
 use crate::terminal::is_terminal;
+
+/// Prints which nodes have which role, if a program has several.
+pub(crate) fn list_roles(plan: &Plan) {
+    if plan.system.kind.is_program()
+        && plan.system.roles.len() > 1
+        && let Ok(roles) = Roles::assign(&plan.system.roles, &NodeId::first(plan.nodes))
+    {
+        let nodes = roles
+            .iter()
+            .flat_map(|(role, nodes)| nodes.iter().map(move |node| format!("{node} {}", role.name)));
+        errln!("nodes: {}", nodes.collect::<Vec<_>>().join(", "));
+    }
+}
 
 /// An observer that writes to standard error.
 pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
@@ -30,6 +43,7 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
         counted(plan.concurrency as u64, "client", "clients"),
         plan.seed
     );
+    list_roles(plan);
     if plan.nemesis.closed_loop().is_some_and(|random| random.at_least.is_some()) {
         errln!(
             "runs until each kind of fault has had its cycle, for at most {} s",

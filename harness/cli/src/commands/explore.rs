@@ -48,6 +48,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
     let limits = if is_limited { " (without network faults)" } else { "" };
     errln!("exploring {} for {budget} from seed {start}, fabric {}{limits}", first.system.name, first.fabric);
+    progress::list_roles(&first);
     let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
     let search = Exploration { arguments, driver, bar, experience: Mutex::default() };
     let positions = arguments.shard.positions(arguments.seeds.unwrap_or(u64::MAX)).enumerate();

@@ -11,9 +11,14 @@ use super::{Environment, Faults, Nemesis, Plan, PlanError, PlanFile, overlay, pa
 use crate::{System, registry};
 
 impl Plan {
-    /// Whether the system file allows a fault of this plan to lose acknowledged writes.
-    pub(crate) fn may_lose_writes(&self) -> bool {
+    /// Whether the system file allows some faults to lose acknowledged writes.
+    pub(crate) fn allows_lost_writes(&self) -> bool {
         self.system.kind.program().is_some_and(|program| matches!(program.durable, Durable::ProcessCrash(_)))
+    }
+
+    /// Whether this plan has such a fault.
+    pub(crate) fn may_lose_writes(&self) -> bool {
+        self.allows_lost_writes()
             && (!self.scenarios.is_empty()
                 || self.kinds().iter().any(|kind| kind.spec().destroys == DataLoss::Unsynced))
     }
@@ -94,7 +99,7 @@ pub(super) fn complete(
             return refuse("has images, which run only on the tun fabric");
         }
         if let Err(error) = rashomon_live::check_tun(program.has_user()) {
-            return refuse(&format!("has images, which need the tun fabric: {error}"));
+            return refuse(&format!("has images, which need the tun fabric: {error}; see `rashomon doctor`"));
         }
     }
     if faults.environment == Environment::Simulation && !program.custom_workloads.is_empty() {
