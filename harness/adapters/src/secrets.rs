@@ -66,6 +66,12 @@ pub fn redact(text: &str) -> String {
     secrets.iter().fold(text.to_owned(), |text, (secret, placeholder)| text.replace(secret, placeholder))
 }
 
+/// The secrets in `text`, each with its placeholder.
+pub fn found_in(text: &str) -> Vec<(String, String)> {
+    let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
+    secrets.iter().filter(|(secret, _)| text.contains(secret)).cloned().collect()
+}
+
 /// Overwrites each secret in a binary file with `*`, which keeps all offsets. Returns whether it found any.
 pub fn mask(bytes: &mut [u8]) -> bool {
     let mut has_secret = false;

@@ -58,12 +58,14 @@ impl StartRequest<'_> {
     /// Reads what the SDK of a program writes, until the sender is dropped.
     fn follow_sdk(
         &self,
+        machine: &Machine,
         program: &SupervisedProgram,
         notices: Notices,
     ) -> io::Result<(JoinHandle<()>, Sender<()>)> {
         let (node, clock, watch) = (self.node, self.clock, self.watch.clone());
-        let (tail, running) =
-            Tail::create(sdk::path(self.dir, self.incarnation), &program.command, watch.clone())?;
+        let (command, findings) = (program.command.clone(), watch.clone());
+        let path = sdk::path(self.dir, self.incarnation, &command);
+        let (tail, running) = machine.run(move || Tail::create(path, &command, findings))?;
         let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), None, move |line| {
             for notice in watch.sdk(|findings| findings.observe(clock.now(), node, line)) {
                 // If the world has ended, the findings still record the violation.
@@ -99,7 +101,7 @@ impl NodeProcess {
         notices: Notices,
     ) -> io::Result<NodeProcess> {
         let StartRequest { executable, system, node, incarnation, dir, program, watch, clock, .. } = *launch;
-        let sdk = program.map(|program| launch.follow_sdk(program, notices.clone())).transpose()?;
+        let sdk = program.map(|program| launch.follow_sdk(machine, program, notices.clone())).transpose()?;
         let (watch, events) = (watch.clone(), notices.clone());
         // The supervisor prints the command, which may contain the very pattern that is watched for.
         let watch = move |line: &str| {

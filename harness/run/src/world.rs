@@ -78,7 +78,7 @@ impl RunWorld for SimWorld {
 
 impl RunWorld for LiveWorld {
     fn check(&self) -> Result<(), WorldError> {
-        self.check_disks()
+        self.check_disks().and_then(|()| self.check_jobs())
     }
 
     fn data_outside_disk(&mut self, node: NodeId) -> Option<String> {

@@ -144,7 +144,7 @@ init = '''sh -c 'cat /etc/hosts /proc/sys/kernel/hostname /volume/seed /proc/sel
     let Some(outcome) = test(&folder, &[]) else { return };
     outcome.ended.exits(0);
     for text in [
-        "10.77.0.1 host1 n1 node node-1 other\n",
+        "10.77.0.1 host1 other node n1 node-1\n",
         "] host1\n",
         "from the image",
         "CapBnd:\t00000000a00425fb",
@@ -191,11 +191,60 @@ fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
         }),
     );
     let Some(outcome) = test(&folder, &power_failures()[..1]) else { return };
-    outcome.ended.exits(0).prints("`ports` of app").prints("shares /notes");
+    outcome.ended.exits(0).prints("`ports` of app");
     assert!(log(&folder, "n1").contains("it is {env.TOKEN}"));
     let found =
         Command::new("grep").args(["-r", "top-secret", "runs"]).current_dir(&folder).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&found.stdout), "");
+}
+
+#[test]
+fn a_volume_is_on_a_disk_unless_two_servers_share_it() {
+    let volumes = json!([{"type": "volume", "source": "data", "target": "/volume"}]);
+    for (is_job, code, text) in [(true, 1, "lost-write"), (false, 0, "shares /volume")] {
+        let folder =
+            folder(&format!("compose = 'compose.yaml'\nroles.app.clients = true\nroles.n1.once = {is_job}"));
+        let other = if is_job { "rm /volume/seed" } else { "exec test-store correct n1 0.0.0.0 . 0.0.0.0" };
+        project(
+            &folder,
+            &json!({
+                "app": {"image": "store", "volumes": volumes, "environment": {"BEHAVIOUR": "no-fsync"}},
+                "n1": {"image": "store", "volumes": volumes, "entrypoint": ["sh", "-c", format!("cat /etc/hosts; {other}")]},
+            }),
+        );
+        let faults = power_failures().map(|mut step| {
+            step["do"]["target"] = json!({"nodes": ["n1"]});
+            step
+        });
+        let Some(outcome) = test(&folder, &faults) else { return };
+        outcome.ended.exits(code).prints(text);
+        assert!(log(&folder, "n2").contains("10.77.0.1 host-n1 app "), "a service has the name n1");
+    }
+}
+
+#[test]
+fn the_user_decides_whether_a_service_that_succeeds_is_a_job() {
+    let folder = folder("compose = 'compose.yaml'\nroles.app.clients = true");
+    project(
+        &folder,
+        &json!({"app": {"image": "store"}, "seed": {"image": "store", "entrypoint": ["sh", "-c", ":"]}}),
+    );
+    let Some(outcome) = test(&folder, &[]) else { return };
+    outcome.ended.exits(254).logs("set `roles.seed.once = true`");
+}
+
+#[test]
+fn an_upgrade_keeps_a_volume_by_its_name() {
+    for (volume, code) in [("data", 0), ("other", 1)] {
+        let folder = folder(&format!(
+            "nodes = 1\nupgrade-to = 'next'\nnode = {{ image = 'store', command = '/old', volumes = ['data:/old'], ready = 'tcp://{{ip}}:8000' }}\n\
+             variants.next.node = {{ command = '/new', volumes = ['{volume}:/new'] }}"
+        ));
+        let Some(outcome) = test(&folder, &[json!({"at": "1s", "do": {"fault": "rolling-upgrade"}})]) else {
+            return;
+        };
+        outcome.ended.exits(code);
+    }
 }
 
 #[test]

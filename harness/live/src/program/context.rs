@@ -14,7 +14,6 @@ use super::file::commands::{CommandTemplate, Pattern};
 use super::file::launch::ProcessSpec;
 use super::file::roles::Role;
 use super::image::container::{Container, DIR};
-use super::image::mount::Mount;
 use super::image::root::Place;
 use super::user::User;
 use crate::address::NodeAddresses;
@@ -109,12 +108,7 @@ impl<'a> NodeContext<'a> {
 
     /// Its data folder, as the node's machine sees it.
     pub(crate) fn dir(self) -> PathBuf {
-        if self.container().is_some() { self.place().volume(DIR) } else { self.place().disk }
-    }
-
-    /// The name of a mount's source, if several nodes use it and one of them can change it.
-    pub(crate) fn shared_name(self, mount: &Mount) -> Option<&str> {
-        mount.origin().filter(|origin| self.program.shares(origin, self.addresses.len() as u16))
+        if self.container().is_some() { self.place().anonymous_volume(DIR) } else { self.place().disk }
     }
 
     /// Whether clients or other roles wait for the node to accept connections.
@@ -131,20 +125,34 @@ impl<'a> NodeContext<'a> {
             && self.container().is_some_and(|container| container.health_command().is_none())
     }
 
+    /// The names that the system file or the Compose project has chosen for the node.
+    fn chosen_names(self) -> impl Iterator<Item = String> {
+        let role = self.role();
+        let templates = role.host_name.iter().chain(&role.aliases).map(move |name| self.expand(name));
+        templates.chain([role.name.clone()])
+    }
+
+    /// Whether another node has chosen this name. That takes precedence over a generated name.
+    fn is_taken(self, name: &str) -> bool {
+        let others = self.addresses.keys().filter(|node| **node != self.node);
+        others
+            .flat_map(|node| NodeContext { node: *node, ..self }.chosen_names())
+            .any(|other| other.eq_ignore_ascii_case(name))
+    }
+
     pub(crate) fn host_name(self) -> String {
-        self.role().host_name.as_ref().map_or_else(|| self.value("node"), |name| self.expand(name))
+        match &self.role().host_name {
+            Some(name) => self.expand(name),
+            None if self.is_taken(&self.value("node")) => format!("host-{}", self.node),
+            None => self.value("node"),
+        }
     }
 
     /// All names of the node, its host name first.
     pub(crate) fn names(self) -> impl Iterator<Item = String> {
-        let role = self.role();
-        let fixed = [
-            self.host_name(),
-            self.value("node"),
-            role.name.clone(),
-            format!("{}-{}", role.name, self.value("role-index")),
-        ];
-        fixed.into_iter().chain(role.aliases.iter().map(move |alias| self.expand(alias)))
+        let generated = [self.value("node"), format!("{}-{}", self.role().name, self.value("role-index"))];
+        let generated = generated.into_iter().filter(move |name| !self.is_taken(name));
+        [self.host_name()].into_iter().chain(self.chosen_names()).chain(generated)
     }
 
     /// The node's entry in lists of nodes.

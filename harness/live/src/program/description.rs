@@ -1,10 +1,16 @@
 //! What plans need to know about a program.
 
-use rashomon_core::{FaultKind, Serves, Wipes};
+use std::path::Path;
 
+use rashomon_core::{FaultKind, NodeId, Serves, Wipes};
+
+use super::context::NodeContext;
+use super::file::launch::Launch;
 use super::file::roles::Role;
+use super::image::container::MountUser;
 use super::image::mount::Mount;
 use super::{BackendCapabilities, Program, secrets};
+use crate::address::NodeAddresses;
 
 impl Program {
     /// The program's roles. The node count can vary only if there is a single role and the harness starts its
@@ -76,16 +82,32 @@ impl Program {
         own.iter().cloned().chain(upgraded.map(|(role, name, id)| (role + ", upgraded", name, id))).collect()
     }
 
-    /// Whether several of this many nodes mount the volume or path `origin`, and one of them can change it.
-    pub(crate) fn shares(&self, origin: &str, nodes: u16) -> bool {
-        let uses = |role: &Role, writes: bool| {
-            role.mounts()
-                .iter()
-                .any(|mount| mount.origin() == Some(origin) && !(writes && mount.is_read_only))
-        };
-        let count = |role: &Role| if self.roles.len() == 1 { nodes } else { role.count };
-        self.roles.iter().any(|role| uses(role, true))
-            && self.roles.iter().filter(|role| uses(role, false)).map(count).sum::<u16>() > 1
+    /// All mounts of the same named volume or path in a cluster of this size, before or after an upgrade.
+    /// They are sorted by node.
+    pub(crate) fn users_of(&self, mount: &Mount, nodes: u16) -> Vec<MountUser<'_>> {
+        let (addresses, mut users) = (NodeAddresses::new(), Vec::new());
+        for node in NodeId::first(nodes).into_iter().filter(|_| mount.origin().is_some()) {
+            for program in std::iter::once(self).chain(self.upgrade.as_deref()) {
+                let role = &program.roles
+                    [NodeContext { program, addresses: &addresses, run: Path::new("/"), node }.position().0];
+                let Launch::Image(process, container) = &role.launch else { continue };
+                let same = container.options.mounts.iter().filter(|other| other.origin() == mount.origin());
+                users.extend(same.map(|mount| MountUser {
+                    node,
+                    stays: !process.runs_once,
+                    container,
+                    mount,
+                }));
+            }
+        }
+        users
+    }
+
+    /// Whether several nodes have the files of this mount, and one of them can change them.
+    fn shares(&self, mount: &Mount, nodes: u16) -> bool {
+        let users = self.users_of(mount, nodes);
+        users.iter().any(|user| !user.mount.is_read_only)
+            && users.iter().any(|user| user.node != users[0].node)
     }
 
     /// Why a correct program with this file might not survive a crash in its first start, if there is a
@@ -102,13 +124,7 @@ impl Program {
             Some(process) if process.runs_once => {
                 Some("a role that runs `once` may need the node that crashes")
             }
-            Some(_)
-                if role
-                    .mounts()
-                    .iter()
-                    .filter_map(Mount::origin)
-                    .any(|origin| self.shares(origin, nodes)) =>
-            {
+            Some(_) if role.mounts().iter().any(|mount| self.shares(mount, nodes)) => {
                 Some("a volume that nodes share cannot be emptied for another first start")
             }
             Some(_) => None,

@@ -27,11 +27,17 @@ pub(crate) enum Ready {
     Http(String),
     /// This address accepts connections.
     Tcp(String),
-    /// A line of the program's output matches this regular expression.
-    Log(String),
+    /// A line of the program's output matches this regular expression. The list has the secrets that the
+    /// expression contains, each with the placeholder that the log has instead.
+    Log(String, Vec<(String, String)>),
 }
 
 impl Ready {
+    pub(super) fn log(pattern: String) -> Ready {
+        let secrets = rashomon_adapters::secrets::found_in(&pattern.replace('\\', ""));
+        Ready::Log(pattern, secrets)
+    }
+
     /// Waits until the program is ready, without a limit. `output` is the file to which the harness writes
     /// what the program prints; the part before the last line that equals `start` belongs to earlier
     /// processes.
@@ -57,7 +63,7 @@ impl Ready {
     fn check(&self, output: &Path, start: &str) -> Result<(), String> {
         match self {
             Ready::Http(url) | Ready::Tcp(url) => check_url(url, None),
-            Ready::Log(pattern) => {
+            Ready::Log(pattern, secrets) => {
                 let regex = Regex::new(pattern).map_err(|error| error.to_string())?;
                 let text = end_of(output).map_err(|error| format!("{}: {error}", output.display()))?;
                 // A missing `start` line has not arrived yet, unless later output has pushed it out of the
@@ -69,7 +75,12 @@ impl Ready {
                     .lines()
                     .map(crate::output::without_time)
                     .filter(|line| !line.starts_with(super::SUPERVISOR_PREFIX));
-                if lines.any(|line| regex.is_match(line)) {
+                let reveal = |line: &str| {
+                    secrets.iter().fold(line.to_owned(), |line, (secret, placeholder)| {
+                        line.replace(placeholder, secret)
+                    })
+                };
+                if lines.any(|line| regex.is_match(&reveal(line))) {
                     return Ok(());
                 }
                 Err(format!("no line of its output matches `{pattern}`"))
@@ -187,7 +198,7 @@ mod tests {
     #[test]
     fn only_output_of_the_current_process_counts() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let ready = Ready::Log("^listening on .*:80".to_owned());
+        let ready = Ready::log("^listening on .*:80".to_owned());
         let check = |text: &str| {
             std::fs::write(file.path(), text).unwrap();
             ready.check(file.path(), "n1 starts, incarnation 2\n")

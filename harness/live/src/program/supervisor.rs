@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
+use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, getpid, getppid, kill_process, pidfd_open,
     set_child_subreaper, set_parent_process_death_signal, wait, waitpid,
@@ -32,6 +33,7 @@ use super::context::NodeContext;
 use super::faults::MachineFaults;
 use super::file::commands::NodeCondition;
 use super::image::container::DIR;
+use super::image::enter::Entry;
 use super::ready::Ready;
 use super::stdio::Bridge;
 use super::sync_delay::FuseDisk;
@@ -167,7 +169,8 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
     log!("{start}: {}", shown(&program.command));
     let mut command = logged(&program.command).map_err(doing("preparing its output"))?;
     if program.command.env.iter().all(|(name, _)| name != sdk::VARIABLE) {
-        command.env(sdk::VARIABLE, sdk::path(&output.with_file_name(""), config.incarnation));
+        command
+            .env(sdk::VARIABLE, sdk::path(&output.with_file_name(""), config.incarnation, &program.command));
     }
     if program.stdio.is_some() {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -191,21 +194,15 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
             report(&Report::Ready);
         }
     })?;
-    let (runs_once, entry) =
-        (program.runs_once, program.command.container.filter(|_| config.incarnation == 1));
+    let (runs_once, entry) = (program.runs_once, program.command.container);
     thread("watcher", move || {
         let status = watch(child);
         if runs_once && status.exit_status() == Some(0) {
-            log!("the program has completed");
-            HAS_COMPLETED.store(true, Ordering::Relaxed);
-            return report(&Report::Ready);
+            return complete(entry.as_ref());
         }
-        match (entry, status.exit_status()) {
-            (Some(_), Some(0)) => {
-                log!("if this role runs only once, as a migration does, give it `once = true`")
-            }
-            (Some(entry), Some(_)) if entry.is_only_root() => log!("{ONLY_ROOT}"),
-            _ => {}
+        let has_failed = status.exit_status().is_some_and(|status| status != 0);
+        if has_failed && config.incarnation == 1 && entry.is_some_and(|entry| entry.is_only_root()) {
+            log!("{ONLY_ROOT}");
         }
         end_like(status)
     })?;
@@ -293,6 +290,17 @@ fn end_tree() -> ! {
     }
 }
 
+/// Reports that a program which runs once has succeeded.
+fn complete(container: Option<&Entry>) {
+    // The container may have a volume on the disk of another node, which a power failure must unmount.
+    if let Some(Err(error)) = container.map(|entry| unmount(entry.stage(), UnmountFlags::DETACH)) {
+        log!("its container cannot be unmounted: {error}");
+    }
+    log!("the program has completed");
+    HAS_COMPLETED.store(true, Ordering::Relaxed);
+    report(&Report::Ready);
+}
+
 /// Ends this process if it has no watcher any more.
 fn exit_if_completed() {
     if HAS_COMPLETED.load(Ordering::Relaxed) {
@@ -356,7 +364,7 @@ impl NodeContext<'_> {
         match self.role().ready.as_ref()? {
             NodeCondition::Http(url, None) => Some(Ready::Http(self.expand(url))),
             NodeCondition::Tcp(url) => Some(Ready::Tcp(self.expand(url))),
-            NodeCondition::Log(pattern) => Some(Ready::Log(self.regex(pattern).to_string())),
+            NodeCondition::Log(pattern) => Some(Ready::log(self.regex(pattern).to_string())),
             NodeCondition::Http(..) | NodeCondition::Command(_) => None,
         }
     }

@@ -16,6 +16,8 @@ use rashomon_core::{Assertion, AssertionStatus, NodeId, Time, Value};
 
 use crate::control::MAX_LINE;
 use crate::notice::Notice;
+use crate::program::command_line::CommandLine;
+use crate::program::image::enter::Entry;
 use message::Message;
 pub(crate) use tail::Tail;
 
@@ -33,8 +35,9 @@ const WINDOW: Duration = Duration::from_millis(100);
 
 /// The name of the file in the folder of a node. Some SDKs empty it when they start, so each incarnation has
 /// its own.
-pub(crate) fn path(node: &Path, incarnation: u32) -> PathBuf {
-    node.join(format!("sdk-{incarnation}.tmp/output"))
+pub(crate) fn path(node: &Path, incarnation: u32, command: &CommandLine) -> PathBuf {
+    // A file that a container can change must not outlive the run.
+    command.container.as_ref().map_or(node, Entry::stage).join(format!("sdk-{incarnation}.tmp"))
 }
 
 /// The first violation of an assertion at a node.

@@ -1,9 +1,9 @@
 //! Reads a file while a program writes it. A pipe would not do: an SDK may truncate its file, and long lines
 //! would mix.
 
-use std::fs::{DirBuilder, File, Permissions};
+use std::fs::{File, Permissions};
 use std::io::{self, Read};
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, PermissionsExt, fchown, lchown};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
@@ -36,20 +36,17 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// Creates the file for a command, in a new folder. Reading ends at the end of the file, once the sender is dropped.
+    /// Creates the file for a command, on its machine. Reading ends at the end of the file, once the sender is dropped.
     pub(crate) fn create(
         path: PathBuf,
         command: &CommandLine,
         watch: LogWatch,
     ) -> io::Result<(Tail, Sender<()>)> {
-        let folder = path.parent().unwrap_or(&path);
-        DirBuilder::new().mode(0o700).create(folder)?;
-        let file = File::options().read(true).write(true).create_new(true).open(&path)?;
-        // An entrypoint may change its user, or make the file setuid. The folder keeps other users out.
-        file.set_permissions(Permissions::from_mode(0o666))?;
-        if let Some(account) = &command.account {
-            fchown(&file, Some(account.uid), None)?;
-            lchown(folder, Some(account.uid), None)?;
+        let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
+        fchown(&file, command.account.as_ref().map(|account| account.uid), None)?;
+        if command.container.is_some() {
+            // Its entrypoint may change the user. No other user can reach the stage.
+            file.set_permissions(Permissions::from_mode(0o666))?;
         }
         let (sender, running) = channel();
         Ok((Tail { path, file, position: 0, freed: 0, running, has_ended: false, watch }, sender))
@@ -102,6 +99,9 @@ impl Drop for Tail {
         if self.file.metadata().is_ok_and(|file| file.nlink() == 0) {
             self.watch.sdk(|findings| findings.is_incomplete = true);
         }
-        self.path.parent().map_or(Ok(()), std::fs::remove_dir_all).or_log("removing the output of an SDK");
+        // The stage of a container is not visible in this thread.
+        std::fs::remove_file(&self.path)
+            .or_else(|_| self.file.set_len(0))
+            .or_log("removing the output of an SDK");
     }
 }

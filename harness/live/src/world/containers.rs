@@ -9,9 +9,11 @@ use super::{LiveWorld, doing};
 use crate::fabric::FabricKind;
 use crate::names::{self, Names};
 use crate::program::context::NodeContext;
-use crate::program::damage;
+use crate::program::file::launch::Restart;
+use crate::program::image::container::{Container, MountUser};
 use crate::program::image::mount::Mount;
 use crate::program::image::root::{Place, mount_private};
+use crate::program::{damage, image};
 
 impl LiveWorld {
     pub(super) fn contexts(&self) -> impl Iterator<Item = NodeContext<'_>> {
@@ -53,58 +55,121 @@ impl LiveWorld {
             ("hostname", context.host_name() + "\n"),
             ("resolv.conf", names::RESOLV_CONF.to_owned()),
         ];
-        let shared = container.options.mounts.iter().map(|mount| self.shared_source(context, mount));
-        let (shared, place) = (shared.collect::<io::Result<_>>()?, context.place());
-
         let state = self.state_mut(node);
-        let earlier = state.storage.image.replace(container.image.id.clone());
-        let is_replaced = earlier.as_ref().is_some_and(|id| *id != container.image.id);
+        let is_replaced = state
+            .storage
+            .image
+            .replace(container.image.id.clone())
+            .is_some_and(|id| id != container.image.id);
         if is_replaced {
             state.unmount_container()?;
+            self.on_stage(node, Place::remove_layer)?;
         }
-        let (has_stage, needs_memory) = (
-            state.storage.stage.replace(place.clone()).is_some(),
-            earlier.is_none() && !state.storage.has_disk(),
-        );
-        let is_new = is_replaced || !state.storage.is_prepared();
-        let mount = move || {
-            if needs_memory {
-                // Files of a container, such as setuid programs, must not be left in the run's folder.
-                mount_private(&place.disk)?;
-            }
-            if is_replaced {
-                place.remove_layer()?;
-            }
-            if !has_stage {
-                place.mount_stage()?;
-            }
-            place.mount_root(&container, shared, &etc)
-        };
-        if !state.storage.has_disk() {
-            return state.machine.run(mount);
+        let sources = container.options.mounts.iter().map(|mount| self.source(node, &container, mount));
+        let sources = sources.collect::<io::Result<_>>()?;
+        self.on_stage(node, move |place| place.mount_root(&container, sources, &etc))?;
+        let state = self.state_mut(node);
+        if state.storage.has_disk() && (is_replaced || !state.storage.is_prepared()) {
+            // A power failure must not lose the contents that new volumes got from the image.
+            state.with_disk(|disk| disk.sync())?;
         }
-        // A power failure must not lose the contents that new volumes got from the image.
-        state.with_disk(move |disk| {
-            disk.with_space(mount).and_then(|()| if is_new { disk.sync() } else { Ok(()) })
-        })
+        Ok(())
     }
 
-    /// The source of a mount that several nodes use and one of them can change. It is in the memory of the
-    /// clients' machine, so no fault affects it.
-    fn shared_source(&self, context: NodeContext<'_>, mount: &Mount) -> io::Result<Option<OwnedFd>> {
-        let (Some(container), Some(name)) = (context.container(), context.shared_name(mount)) else {
-            return Ok(None);
+    /// Keeps the files of containers without a disk in memory. In the run's folder, a setuid program or a
+    /// secret would outlive the run.
+    pub(super) fn mount_memory(&self) -> io::Result<()> {
+        let containers = self.contexts().filter(|context| context.container().is_some());
+        containers
+            .map(|context| (&self.states[&context.node], context.place().disk))
+            .try_for_each(|(state, disk)| state.machine.run(move || mount_private(&disk)))
+    }
+
+    /// Runs an action on the machine of a node, whose stage is mounted and whose disk has space.
+    fn on_stage<T: Send + 'static>(
+        &mut self,
+        node: NodeId,
+        act: impl FnOnce(&Place) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let place = self.context(node).expect("only programs have containers").place();
+        let state = self.state_mut(node);
+        state.storage.stage = Some(place.clone());
+        let act = move || place.mount_stage().and_then(|()| act(&place));
+        if state.storage.has_disk() {
+            state.with_disk(|disk| disk.with_space(act))
+        } else {
+            state.machine.run(act)
+        }
+    }
+
+    /// A detached mount with the files that a node has at `mount`; `None` for a new file system in memory.
+    fn source(&mut self, node: NodeId, container: &Container, mount: &Mount) -> io::Result<Option<OwnedFd>> {
+        let users = self.users(mount);
+        // Any image that mounts a volume may have its first contents.
+        let all =
+            [(container, mount)].into_iter().chain(users.iter().map(|user| (user.container, user.mount)));
+        let contents = all.filter_map(|(container, mount)| container.contents_of(mount)).next();
+        let is_written = users.iter().any(|user| !user.mount.is_read_only);
+        let (home, mount, owner) = (self.home(node, mount), mount.clone(), container.owner_of(mount));
+        let source = move |place: &Place| {
+            place
+                .source(&mount, contents, owner, is_written)
+                .map_err(image::doing(format!("mounting {}", mount.target.display())))
         };
+        if let Some(home) = home {
+            return self.on_stage(home, source);
+        }
         let stage = self.config.dir.join("nodes/shared");
-        let (place, container, mount, name) =
-            (Place { disk: stage.join("disk"), stage }, container.clone(), mount.clone(), name.to_owned());
-        self.clients_machine.run(move || {
-            if !place.root().exists() {
-                place.mount_stage()?;
-            }
-            // The prefix keeps the volume `data` apart from the path `/data`.
-            place.source(&container, &mount, Some(&format!("shared-{name}"))).map(Some)
-        })
+        let place = Place { disk: stage.join("disk"), stage };
+        self.clients_machine.run(move || place.mount_stage().and_then(|()| source(&place)))
+    }
+
+    fn users(&self, mount: &Mount) -> Vec<MountUser<'_>> {
+        self.config
+            .program
+            .as_deref()
+            .map(|program| program.users_of(mount, self.config.nodes))
+            .unwrap_or_default()
+    }
+
+    /// The node whose disk has the files that `node` has at `mount`. `None` if they are in the memory of the
+    /// clients' machine, where no fault affects them.
+    pub(super) fn home(&self, node: NodeId, mount: &Mount) -> Option<NodeId> {
+        let users = self.users(mount);
+        let mut staying: Vec<NodeId> = users.iter().filter(|user| user.stays).map(|user| user.node).collect();
+        staying.dedup();
+        match staying[..] {
+            _ if users.iter().all(|user| user.mount.is_read_only) => Some(node),
+            // Jobs have ended before the first fault.
+            [only] => Some(only),
+            _ => None,
+        }
+    }
+
+    /// Handles a node that has exited with status 0. For Compose that is a success, and for a server it is a
+    /// crash. Only the user can say which it is.
+    pub(super) fn ask_if_job(&mut self, node: NodeId) {
+        let (Some(context), state) = (self.context(node), &self.states[&node]) else { return };
+        let has_served =
+            context.role().clients && (state.startup.incarnation() > 1 || state.startup.has_served());
+        if context.container().is_some_and(|container| container.options.may_be_job)
+            && context.process().is_some_and(|process| process.restart != Restart::Always)
+            && state.stopping.is_none()
+            && !state.membership.has_left()
+            && !has_served
+        {
+            self.possible_job = Some((node, context.role().name.clone()));
+        }
+    }
+
+    /// Returns an error if the system file must say whether a service is a job.
+    pub fn check_jobs(&self) -> Result<(), WorldError> {
+        let Some((node, role)) = &self.possible_job else { return Ok(()) };
+        let reason = format!(
+            "the service {role} exited with status 0. If it is a job, set `roles.{role}.once = true`. If it must keep \
+             running, set `once = false`, and the exit counts as a crash"
+        );
+        Err(WorldError::Node { node: *node, reason })
     }
 
     /// Deletes the data of a node that is down.

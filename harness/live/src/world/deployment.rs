@@ -82,7 +82,10 @@ impl LiveWorld {
     /// The program for the node's next supervisor; `None` for a reference system.
     pub(super) fn supervised(&mut self, node: NodeId) -> Result<Option<SupervisedProgram>, WorldError> {
         let (Some(context), state) = (self.context(node), &self.states[&node]) else { return Ok(None) };
-        if !state.storage.is_prepared() && context.process().is_some_and(|process| !process.init.is_empty()) {
+        if state.startup.incarnation() > 0
+            && !state.storage.is_prepared()
+            && context.process().is_some_and(|process| !process.init.is_empty())
+        {
             // A fault may have interrupted `init`.
             self.empty_folder(node)?;
         }
@@ -123,8 +126,10 @@ impl LiveWorld {
     fn container_check(&self, context: NodeContext<'_>) -> Option<Check> {
         let container =
             context.container().filter(|_| context.process().is_some_and(|process| !process.runs_once))?;
+        // A worker may share its image with a server, and fail that server's check without any harm.
         let health = container
             .health_command()
+            .filter(|_| context.is_awaited() || !container.has_foreign_check)
             .and_then(|command| self.check(context, &NodeCondition::Command(command)));
         let (needs_port, start, healthy_since) = (context.is_awaited(), Instant::now(), OnceCell::new());
         Some(Box::new(move |cancelled| {

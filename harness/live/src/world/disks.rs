@@ -86,7 +86,7 @@ impl LiveWorld {
                 .role()
                 .mounts()
                 .iter()
-                .find(|mount| !mount.is_read_only && context.shared_name(mount).is_some());
+                .find(|mount| !mount.is_read_only && self.home(node, mount).is_none());
             return Ok(shared.map(|mount| {
                 secrets::redact(&format!("{node} shares {} with other nodes", mount.target.display()))
             }));

@@ -100,6 +100,8 @@ pub struct LiveWorld {
     ips: NodeAddresses,
     clients_machine: Arc<Machine>,
     name_server: Option<crate::names::Server>,
+    /// A node and its role, if it has exited like a job although its role is not known to be one.
+    possible_job: Option<(NodeId, String)>,
     redactor: Option<Redactor>,
     operational: operational::OperationalFaults,
     commands: commands::Commands,
@@ -157,6 +159,8 @@ impl LiveWorld {
         world.install_names().map_err(doing("giving the nodes their names"))?;
         if let Some(kind) = world.config.disk {
             world.create_disks(kind)?;
+        } else {
+            world.mount_memory().map_err(doing("preparing the folders of containers"))?;
         }
         if let Some(program) = &world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
@@ -261,6 +265,7 @@ impl LiveWorld {
             ips,
             clients_machine,
             name_server: None,
+            possible_job: None,
             redactor: None,
             config,
             nodes,

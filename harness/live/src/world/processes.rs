@@ -109,6 +109,7 @@ impl LiveWorld {
         if interrupted.load(Ordering::Relaxed) && self.config.program.is_some() {
             return Err(doing("starting the nodes")(std::io::ErrorKind::Interrupted.into()));
         }
+        self.check_jobs()?;
         for state in self.states.values() {
             if let ProcessState::Crashed(reason) = &state.process {
                 return Err(WorldError::Node { node: state.node, reason: reason.clone() });
@@ -236,6 +237,10 @@ impl LiveWorld {
             last_outside: state.membership.last_outside(now),
             restarts: false,
         };
+        if status.success() {
+            self.ask_if_job(node);
+        }
+        let state = &self.states[&node];
         let is_restored = exit.has_damage
             && state.stopping.is_none()
             && !state.membership.has_left()
@@ -373,6 +378,8 @@ impl LiveWorld {
 
     fn handle_report(&mut self, node: NodeId, incarnation: u32, report: Report) {
         let now = self.clock.now();
+        let runs_once =
+            self.context(node).and_then(NodeContext::process).is_some_and(|process| process.runs_once);
         let state = self.state_mut(node);
         if !state.is_current(incarnation) {
             return;
@@ -388,6 +395,9 @@ impl LiveWorld {
             }
             Report::Ready => {
                 tracing::info!("{node} is ready");
+                if runs_once {
+                    state.unmount_container().or_log("unmounting the container of a job");
+                }
                 state.storage.notify(Control::mark_ready);
                 state.startup.mark_ready(now);
                 state.orders.acknowledge_configuration();

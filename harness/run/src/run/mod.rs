@@ -133,7 +133,12 @@ pub enum RunError {
 impl RunError {
     /// Whether the description of the system is wrong. Otherwise the harness or the machine has failed.
     pub fn is_usage(&self) -> bool {
-        matches!(self, RunError::NoService { .. } | RunError::Start { source: WorldError::Node { .. }, .. })
+        matches!(
+            self,
+            RunError::NoService { .. }
+                | RunError::Start { source: WorldError::Node { .. }, .. }
+                | RunError::World { source: WorldError::Node { .. }, .. }
+        )
     }
 }
 

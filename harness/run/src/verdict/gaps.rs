@@ -51,7 +51,8 @@ pub(crate) fn untested_data(record: &Record, world: &mut dyn RunWorld) -> Option
     let faults = record.faults.iter().filter(|fault| fault.kind == kind);
     let nodes: BTreeSet<NodeId> = faults.flat_map(|fault| fault.nodes.iter().copied()).collect();
     let signs: Vec<String> = nodes.into_iter().filter_map(|node| world.data_outside_disk(node)).collect();
-    let reason = format!("data outside {{dir}} is never lost, so it was not tested: {}", signs.join("; "));
+    let reason =
+        format!("data outside a node's disk is never lost, so it was not tested: {}", signs.join("; "));
     (!signs.is_empty()).then_some(UntestedFault { kind, possible: true, partial: true, reason })
 }
 

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use rashomon_adapters::fields::{Field, ProgramError, Scope, Table};
 use rashomon_core::unknown;
+use regex_lite::Regex;
 use serde_json::{Value, json};
 
 use super::image::{Image, Memo};
@@ -127,8 +128,8 @@ fn with_override(files: &[PathBuf]) -> Vec<PathBuf> {
 }
 
 /// Takes the key `compose` out of a system file, and puts a role for each service below the file's `roles`.
-/// Builds the images of the project.
-pub(super) fn merge(file: &mut Table) -> Result<Option<Project>, ProgramError> {
+/// Builds the images of the project. `text` is that of the system file and its bases.
+pub(super) fn merge(file: &mut Table, text: &str) -> Result<Option<Project>, ProgramError> {
     let Some(field) = file.take("compose") else { return Ok(None) };
     if let Some(other) = ["node", "nodes"].into_iter().find_map(|key| file.take(key)) {
         return Err(other.error("with `compose`, each service is a role, which [roles.NAME] can change"));
@@ -137,7 +138,11 @@ pub(super) fn merge(file: &mut Table) -> Result<Option<Project>, ProgramError> {
     let names: Vec<String> = names.iter().map(Field::checked_text).collect::<Result<_, _>>()?;
     let paths: Vec<PathBuf> = names.iter().map(|name| file.scope.folder.join(name)).collect();
     let origin = names.first().ok_or_else(|| field.error("it is empty"))?;
-    let public = file.clone().read("name", Field::text)?.unwrap_or_default();
+    // A run has a copy of the system file, in which only strings can have the placeholders of secrets.
+    let strings = Regex::new(r#"(?s)""".*?"""|'''.*?'''|"(?:[^"\\]|\\.)*"|'[^']*'|#[^\n]*"#)
+        .expect("the pattern is valid");
+    let name = file.clone().read("name", Field::text)?.unwrap_or_default();
+    let public = format!("{name} {} {}", names.join(" "), strings.replace_all(text, " "));
     let mut project = Project::read(&paths, &public).map_err(|error| field.error(error))?;
 
     let own = file.clone().entries("roles")?;

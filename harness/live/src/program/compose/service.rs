@@ -118,7 +118,16 @@ impl Service {
         }
         service.keys["image"] = literal(&service.image).into();
         service.keys["count"] = service.count.into();
-        service.keys["once"] = service.runs_once.into();
+        service.options.may_be_job = true;
+        if service.runs_once {
+            service.keys["once"] = true.into();
+        }
+        if service.role != name
+            && entries(&project["services"])
+                .any(|(other, _)| other != name && role_name(other) == service.role)
+        {
+            service.refuse("name", &format!("another service also becomes the role {}", service.role));
+        }
         service
     }
 

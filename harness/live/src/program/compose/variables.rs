@@ -39,8 +39,14 @@ pub(super) fn hide(compose: &Compose, config: &Value, raw: &Value, public: &str)
     }
     for (service, keys) in entries(&config["services"]) {
         let written = &raw["services"][service]["environment"];
-        for (name, value) in entries(&keys["environment"]).filter(|(name, _)| !has_value(written, name)) {
-            hide(name, text(value));
+        for (name, value) in entries(&keys["environment"]) {
+            match written_value(written, name) {
+                // An included project has a `.env` of its own.
+                Some(written) => {
+                    substitutions(written, text(value)).iter().for_each(|(name, value)| hide(name, value))
+                }
+                None => hide(name, text(value)),
+            }
         }
     }
     for (name, secret) in entries(&config["secrets"]) {
@@ -68,12 +74,38 @@ fn captures(pattern: &str, text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Whether `environment`, as a file has it, gives the variable a value.
-fn has_value(environment: &Value, name: &str) -> bool {
+/// The value that `environment`, as a file has it, gives to a variable. It is empty unless it is a string.
+fn written_value<'a>(environment: &'a Value, name: &str) -> Option<&'a str> {
     match environment {
-        Value::Array(list) => {
-            list.iter().any(|entry| text(entry).split_once('=').is_some_and(|(own, _)| own == name))
-        }
-        table => !table[name].is_null(),
+        Value::Array(list) => list.iter().find_map(|entry| text(entry).strip_prefix(name)?.strip_prefix('=')),
+        table => table.get(name).filter(|value| !value.is_null()).map(text),
+    }
+}
+
+/// The variables that turned `written` into `value`, with their values. Defaults are left out.
+fn substitutions(written: &str, value: &str) -> Vec<(String, String)> {
+    let variable = Regex::new(r"\$\{(\w+)(?:[^{}]|\{[^}]*\})*\}|\$(\w+)").expect("the pattern is valid");
+    let written = written.replace("$$", "\0");
+    let literals: Vec<String> =
+        variable.split(&written).map(|text| regex_lite::escape(&text.replace('\0', "$"))).collect();
+    let pattern = Regex::new(&format!("(?s)^{}$", literals.join("(.*?)"))).ok();
+    let Some(values) = pattern.and_then(|pattern| pattern.captures(value)) else { return Vec::new() };
+    let found = variable.captures_iter(&written).zip(values.iter().skip(1).flatten());
+    let found = found.filter(|(reference, value)| !reference[0].contains(value.as_str()));
+    let name = |reference: &regex_lite::Captures<'_>| {
+        reference.get(1).or(reference.get(2)).map_or("", |name| name.as_str()).to_owned()
+    };
+    found.map(|(reference, value)| (name(&reference), value.as_str().to_owned())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn substituted_values_are_found_inside_a_string() {
+        let found =
+            substitutions("$$1 pg://$USER:${PASSWORD:?${WHY}}@${HOST:-db}/", "$1 pg://ada:se.cret@db/");
+        assert_eq!(found, [("USER".into(), "ada".into()), ("PASSWORD".into(), "se.cret".into())]);
     }
 }

@@ -158,7 +158,7 @@ impl Disk {
     }
 
     /// Runs an action of the harness that needs space, even while the disk is full.
-    pub(crate) fn with_space(&mut self, act: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    pub(crate) fn with_space<T>(&mut self, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         if !self.is_full {
             return act();
         }

@@ -87,7 +87,9 @@ fn parse_variant(
     {
         return Err(field.unknown("field of the file", &KEYS));
     }
-    let project = super::compose::merge(&mut file)?;
+    let text: String =
+        system_files.iter().flat_map(|name| folder.read(name)).map(|(_, text)| text + "\n").collect();
+    let project = super::compose::merge(&mut file, &text)?;
     let scope = file.scope.clone();
     let name = file.need("name")?;
     let name = plain_name(&name, &public(&name)?)? + &suffix;

@@ -45,7 +45,13 @@ pub fn folder() -> PathBuf {
         !geteuid().is_root() || existing.is_some_and(|folder| folder.uid() == 0)
     };
     let caches = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
-    caches.filter(is_own).unwrap_or_else(|| "/var/cache".into()).join("rashomon/images")
+    // The owners of the files depend on the ids, and only these ids can remove them.
+    let name = match Ids::of_user() {
+        Ids::All => "images".to_owned(),
+        Ids::Subordinate { user, group } => format!("images-{user}-{group}"),
+        Ids::One => "images-one-id".to_owned(),
+    };
+    caches.filter(is_own).unwrap_or_else(|| "/var/cache".into()).join("rashomon").join(name)
 }
 
 /// The images in the cache.
@@ -71,13 +77,7 @@ pub(super) fn files(
     image: &Description,
     ids: Ids,
 ) -> io::Result<(PathBuf, File)> {
-    // The owners of the files depend on the ids.
-    let suffix = match ids {
-        Ids::All => String::new(),
-        Ids::Subordinate { user, group } => format!("-{user}-{group}"),
-        Ids::One => "-single".to_owned(),
-    };
-    let entry = create()?.join(image.id.trim_start_matches("sha256:").to_owned() + &suffix);
+    let entry = create()?.join(image.id.trim_start_matches("sha256:"));
     let open = || {
         let lock = File::open(&entry)?;
         lock.lock_shared()?;

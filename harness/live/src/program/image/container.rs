@@ -1,15 +1,19 @@
 //! The container of a role: its image, with the settings of the Compose service and of the system file.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_adapters::Template;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
+use rashomon_core::NodeId;
+use rustix::fs::OFlags;
 use rustix::thread::CapabilitySet;
 
 use super::enter::{DEFAULT_CAPABILITIES, Entry, Limit};
-use super::mount::Mount;
+use super::mount::{Mount, Source};
+use super::root::{open_inside, path_of};
 use super::user::ImageUser;
 use super::{HealthCheck, Image};
 use crate::program::command_line::CommandLine;
@@ -27,6 +31,8 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 pub(crate) struct Options {
     /// The image, if Compose has built it.
     pub(crate) built: Option<Arc<Image>>,
+    /// Whether nothing says if the service is a job or keeps running.
+    pub(crate) may_be_job: bool,
     pub(crate) mounts: Vec<Mount>,
     pub(crate) working_dir: Option<String>,
     pub(crate) groups: Vec<String>,
@@ -49,6 +55,17 @@ pub(crate) struct Container {
     pub(crate) user: ImageUser,
     /// Replaces the entrypoint and the command of the image.
     entrypoint: Option<Vec<Template>>,
+    /// Whether the health check is the image's, while the command is not.
+    pub(crate) has_foreign_check: bool,
+}
+
+/// A node that mounts a volume or a path.
+pub(crate) struct MountUser<'a> {
+    pub(crate) node: NodeId,
+    /// False if the node runs once.
+    pub(crate) stays: bool,
+    pub(crate) container: &'a Container,
+    pub(crate) mount: &'a Mount,
 }
 
 impl Container {
@@ -77,6 +94,7 @@ impl Container {
             .map_or_else(|| Image::named(&name), Ok)
             .map_err(|error| field.error(error))?;
         mounts.append(&mut options.mounts);
+        options.may_be_job &= !table.has("once");
         for target in image.config.volumes.iter().flatten().map(|(target, _)| target.as_str()).chain([DIR]) {
             mounts.push(Mount::anonymous(target).map_err(|reason| field.error(reason))?);
         }
@@ -87,7 +105,9 @@ impl Container {
         let user = own.as_ref().map(Field::checked_text).transpose()?.or(image.config.user.clone());
         let user = image.user(&user.unwrap_or_default(), &options.groups);
         let user = user.map_err(|reason| own.as_ref().unwrap_or(field).error(reason))?;
-        Ok(Container { image, options: Options { mounts, ..options }, user, entrypoint })
+        let has_foreign_check =
+            options.health.test.is_empty() && (entrypoint.is_some() || table.has("command"));
+        Ok(Container { image, options: Options { mounts, ..options }, user, entrypoint, has_foreign_check })
     }
 
     pub(in crate::program) fn entrypoint(&self) -> Vec<Template> {
@@ -136,7 +156,7 @@ impl Container {
             (kind, script) if kind == "CMD-SHELL" => vec!["/bin/sh".into(), "-c".into(), script.join(" ")],
             _ => return None,
         };
-        Some(CommandTemplate::literal("the health check", &words))
+        Some(CommandTemplate::literal("the health check, which `ready` can replace,", &words))
     }
 
     /// The default for how long a node may take to get ready: at least as long as Docker would wait.
@@ -150,6 +170,20 @@ impl Container {
     /// The same container with another user.
     pub(crate) fn as_user(&self, user: &str) -> Result<Container, String> {
         Ok(Container { user: self.image.user(user, &self.options.groups)?, ..self.clone() })
+    }
+
+    /// The folder of the image that a new volume at this mount starts with.
+    pub(crate) fn contents_of(&self, mount: &Mount) -> Option<PathBuf> {
+        let Source::Volume { starts_empty: false, .. } = mount.source else { return None };
+        let folder =
+            open_inside(&File::open(&self.image.root).ok()?, &mount.target, OFlags::DIRECTORY).ok()?;
+        std::fs::read_link(path_of(&folder)).ok()
+    }
+
+    /// The owner of an empty folder for this mount, as the harness sees it.
+    pub(crate) fn owner_of(&self, mount: &Mount) -> (u32, u32) {
+        let (uid, gid) = if mount.target == Path::new(DIR) { (self.user.uid, self.user.gid) } else { (0, 0) };
+        Ids::of_user().outside(uid, gid)
     }
 
     pub(super) fn working_dir(&self) -> PathBuf {

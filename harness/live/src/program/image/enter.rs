@@ -103,6 +103,11 @@ impl Entry {
         self.ids.outside(self.user.uid, self.user.gid)
     }
 
+    /// The file system in memory on which the node's machine has mounted the container.
+    pub(crate) fn stage(&self) -> &Path {
+        self.root.parent().unwrap_or(&self.root)
+    }
+
     /// Whether the command runs as root, but cannot use other ids.
     pub(crate) fn is_only_root(&self) -> bool {
         self.ids == Ids::One && self.user.uid == 0

@@ -52,7 +52,7 @@ impl Mount {
                 let path = folder.join(path).canonicalize().map_err(|error| format!("{path}: {error}"))?;
                 Mount::new(target, Source::Bind(path), is_read_only)
             }
-            [name, target] if !name.is_empty() && !name.contains('/') && target.starts_with('/') => {
+            [name, target] if !name.is_empty() && !name.contains(['/', '@']) && target.starts_with('/') => {
                 Mount::new(
                     target,
                     Source::Volume { name: Some(name.to_owned()), starts_empty: false },

@@ -21,11 +21,10 @@ use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags};
 
-use super::container::{Container, DIR};
+use super::container::Container;
 use super::doing;
 use super::enter::SDK_FILE;
 use super::mount::{Mount, Source};
-use crate::tun::Ids;
 
 pub(super) const READ_ONLY: u64 = libc::MOUNT_ATTR_RDONLY;
 const HARMLESS: u64 = libc::MOUNT_ATTR_NOSUID | libc::MOUNT_ATTR_NODEV;
@@ -47,12 +46,16 @@ impl Place {
         self.stage.join("root")
     }
 
-    /// The folder of the volume with this target.
-    pub(crate) fn volume(&self, target: &str) -> PathBuf {
+    /// The folder of the volume that has this target and no name.
+    pub(crate) fn anonymous_volume(&self, target: &str) -> PathBuf {
         self.disk.join("volumes").join(flat_name(target))
     }
 
+    /// Does nothing if the stage is mounted already.
     pub(crate) fn mount_stage(&self) -> io::Result<()> {
+        if self.root().exists() {
+            return Ok(());
+        }
         mount_private(&self.stage)?;
         ["root", "files", "layers"].into_iter().try_for_each(|name| fs::create_dir(self.stage.join(name)))
     }
@@ -62,18 +65,18 @@ impl Place {
         Ok(rustix::mount::unmount(&self.stage, UnmountFlags::DETACH)?)
     }
 
-    /// Deletes the writable layer, as replacing a container does. The stage must not be mounted.
+    /// Deletes the writable layer, as replacing a container does. No overlay may use it.
     pub(crate) fn remove_layer(&self) -> io::Result<()> {
         let layer = self.disk.join(LAYERS).join("root");
         if layer.exists() { fs::remove_dir_all(layer) } else { Ok(()) }
     }
 
-    /// Mounts the root of a container on the stage. `shared` has the sources of the mounts that other nodes
-    /// use too, by position. `etc` has the name and text of files in `/etc`.
+    /// Mounts the root of a container on the stage. `sources` has the result of [`Place::source`] for each
+    /// mount. `etc` has the name and text of files in `/etc`.
     pub(crate) fn mount_root(
         &self,
         container: &Container,
-        mut shared: Vec<Option<OwnedFd>>,
+        sources: Vec<Option<OwnedFd>>,
         etc: &[(&str, String)],
     ) -> io::Result<()> {
         match rustix::mount::unmount(self.root(), UnmountFlags::DETACH) {
@@ -97,15 +100,11 @@ impl Place {
                 clone_tree(&self.write_file(name, text, 0o644)?, HARMLESS)?,
             )?;
         }
-        for (mount, shared) in container.options.mounts.iter().zip(&mut shared) {
-            let mounted = match (&mount.source, shared.take()) {
-                (Source::Memory(options), _) => {
-                    mount_new(&root, &mount.target, "tmpfs", MountFlags::NODEV, options)
-                }
-                (_, Some(source)) => bind(&root, &mount.target, source),
-                (_, None) => {
-                    self.source(container, mount, None).and_then(|source| bind(&root, &mount.target, source))
-                }
+        for (mount, source) in container.options.mounts.iter().zip(sources) {
+            let options = if let Source::Memory(options) = &mount.source { options.as_str() } else { "" };
+            let mounted = match source {
+                Some(source) => bind(&root, &mount.target, source),
+                None => mount_new(&root, &mount.target, "tmpfs", MountFlags::NODEV, options),
             };
             mounted.map_err(doing(format!("mounting {}", mount.target.display())))?;
         }
@@ -116,44 +115,49 @@ impl Place {
         Ok(())
     }
 
-    /// A detached mount with the source of `mount`, which is created if necessary. A source that nodes share
-    /// has a `shared_name`.
+    /// A detached mount with the source of `mount`; `None` for memory. A new volume gets a copy of `contents`,
+    /// or else is an empty folder of `owner`. `is_written` says whether any node can change the source.
     pub(crate) fn source(
         &self,
-        container: &Container,
         mount: &Mount,
-        shared_name: Option<&str>,
-    ) -> io::Result<OwnedFd> {
-        let target = mount.target.to_string_lossy();
-        let name = shared_name.unwrap_or(&target);
-        let volume = self.volume(name);
-        fs::create_dir_all(self.disk.join("volumes"))?;
-        let path = match &mount.source {
-            Source::Bind(path) if mount.is_read_only && shared_name.is_none() && path.exists() => {
-                path.clone()
+        contents: Option<PathBuf>,
+        owner: (u32, u32),
+        is_written: bool,
+    ) -> io::Result<Option<OwnedFd>> {
+        let name = match &mount.source {
+            Source::Volume { name: Some(name), .. } => flat_name(name),
+            Source::Bind(path) => {
+                let (name, hash) = (
+                    path.file_name().unwrap_or_default(),
+                    crc32c::crc32c(path.as_os_str().as_encoded_bytes()),
+                );
+                format!("{:.50}@{hash:08x}", name.to_string_lossy())
             }
-            Source::Bind(path) if path.is_dir() => self.overlay(&format!("at-{}", flat_name(name)), path)?,
-            Source::Text(text, mode) => self.write_file(&flat_name(name), text, *mode)?,
-            _ if volume.symlink_metadata().is_ok() => volume,
-            Source::Bind(path) if path.exists() => copy(&path.canonicalize()?, &volume).map(|()| volume)?,
-            Source::Volume { starts_empty: false, .. }
-                if let Ok(files) =
-                    open_inside(&File::open(&container.image.root)?, &mount.target, OFlags::DIRECTORY) =>
-            {
-                copy(&path_of(&files).join("."), &volume).map(|()| volume)?
-            }
-            // For a path that does not exist, Docker creates an empty folder too.
-            Source::Volume { .. } | Source::Bind(_) | Source::Memory(_) => {
-                let (uid, gid) =
-                    if target == DIR { (container.user.uid, container.user.gid) } else { (0, 0) };
-                let (uid, gid) = Ids::of_user().outside(uid, gid);
-                fs::create_dir(&volume)?;
-                fs::set_permissions(&volume, Permissions::from_mode(0o755))?;
-                lchown(&volume, Some(uid), Some(gid)).map(|()| volume)?
+            Source::Volume { .. } | Source::Text(..) | Source::Memory(_) => {
+                flat_name(&mount.target.to_string_lossy())
             }
         };
-        clone_tree(&path, if mount.is_read_only { HARMLESS | READ_ONLY } else { HARMLESS })
-            .map_err(doing(path.display()))
+        let volume = self.disk.join("volumes").join(&name);
+        fs::create_dir_all(self.disk.join("volumes"))?;
+        let path = match (&mount.source, contents) {
+            (Source::Memory(_), _) => return Ok(None),
+            (Source::Text(text, mode), _) => self.write_file(&name, text, *mode)?,
+            // An overlay also keeps a node from connecting to the sockets in the folder.
+            (Source::Bind(path), _) if path.is_dir() => self.overlay(&name, path)?,
+            (Source::Bind(path), _) if path.exists() && !is_written => path.clone(),
+            _ if volume.symlink_metadata().is_ok() => volume,
+            (Source::Bind(path), _) if path.exists() => {
+                copy(&path.canonicalize()?, &volume).map(|()| volume)?
+            }
+            (_, Some(contents)) => copy(&contents, &volume).map(|()| volume)?,
+            // For a path that does not exist, Docker creates an empty folder too.
+            (_, None) => {
+                fs::create_dir(&volume)?;
+                fs::set_permissions(&volume, Permissions::from_mode(0o755))?;
+                lchown(&volume, Some(owner.0), Some(owner.1)).map(|()| volume)?
+            }
+        };
+        clone_tree(&path, if mount.is_read_only { HARMLESS | READ_ONLY } else { HARMLESS }).map(Some)
     }
 
     /// Mounts a writable layer over a folder, unless it is mounted already. Returns the path of the overlay.
@@ -202,7 +206,7 @@ pub(crate) fn mount_private(folder: &Path) -> io::Result<()> {
 
 /// A file name for a path. Different paths get different names.
 fn flat_name(path: &str) -> String {
-    path.trim_start_matches('/').replace('%', "%25").replace('+', "%2B").replace('/', "+")
+    path.replace('%', "%25").replace('+', "%2B").replace('/', "+")
 }
 
 fn mount_devices(root: &File, shared_memory: u64) -> io::Result<()> {
@@ -257,7 +261,7 @@ fn create_inside(root: &File, path: &Path, is_folder: bool, links: u32) -> io::R
     open_inside(root, path, OFlags::PATH)
 }
 
-fn path_of(file: &File) -> PathBuf {
+pub(super) fn path_of(file: &File) -> PathBuf {
     format!("/proc/thread-self/fd/{}", file.as_raw_fd()).into()
 }
 

@@ -47,7 +47,9 @@ fn look_up(user: &str, more_groups: &[String], users: &str, groups: &str) -> Res
     }
     let (users, groups) = (rows(users, 6), rows(groups, 4));
     let number = |text: &str| text.parse::<u32>().ok().filter(|id| *id != u32::MAX);
-    let (user, group) = user.split_once(':').map_or((user, None), |(user, group)| (user, Some(group)));
+    let (user, group) = user
+        .split_once(':')
+        .map_or((user, None), |(user, group)| (user, Some(group).filter(|group| !group.is_empty())));
     let user = if user.is_empty() || user == "root" { "0" } else { user };
     let row = users.iter().find(|row| row[0] == user || row[2] == user);
     let uid = number(row.map_or(user, |row| row[2])).ok_or_else(|| format!("there is no user `{user}`"))?;
