@@ -215,7 +215,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     // Jobs.
     CheckerEntry { timeout_anomalies: &["stuck"], ..CheckerEntry::new("effects", |_| Box::new(Effects)) },
     CheckerEntry {
-        timeout_anomalies: &["stuck", "leak"],
+        timeout_anomalies: &["stuck", "leak", "outdated", "starved", "inverted"],
         ..CheckerEntry::new("cluster", |_| Box::new(Cluster))
     },
     CheckerEntry { timeout_anomalies: &["stuck"], ..CheckerEntry::new("batch", |_| Box::new(Batch)) },

@@ -35,6 +35,8 @@ class Api(threading.local):
         """Writes an app by compare-and-set, so that a late request never replaces a newer generation."""
         kind = "statefulsets" if app["kind"] == "stateful" else "deployments"
         path, name = f"/apis/apps/v1/namespaces/default/{kind}", f"app-{app['app']}"
+        priority = dict(metadata=dict(name=priority_class(app)), value=app["priority"])
+        self.call("POST", "/apis/scheduling.k8s.io/v1/priorityclasses", priority, allow=[409])
         while True:
             old = self.call("GET", f"{path}/{name}", allow=[404])
             metadata = old["metadata"] if old else dict(name=name)
@@ -53,13 +55,18 @@ class Api(threading.local):
 def spec(app):
     labels = {name: str(app[name]) for name in ("app", "tenant", "kind", "cpu", "mem", "version")}
     container = dict(name="app", image="none", resources=dict(requests=resources(app)))
+    pod = dict(containers=[container], priorityClassName=priority_class(app))
     own = dict(podManagementPolicy="Parallel") if app["kind"] == "stateful" else dict(revisionHistoryLimit=0)
     return dict(
         own,
         replicas=app["replicas"],
         selector=dict(matchLabels=dict(app=labels["app"])),
-        template=dict(metadata=dict(labels=labels), spec=dict(containers=[container])),
+        template=dict(metadata=dict(labels=labels), spec=pod),
     )
+
+
+def priority_class(app):
+    return f"priority-{app['priority']}"
 
 
 def resources(amounts):

@@ -32,7 +32,8 @@ def running():
 
 def admit(pod):
     labels = pod["metadata"]["labels"]
-    run = dict(instance(pod), run=len(runs), kind=labels["kind"], cpu=int(labels["cpu"]), mem=int(labels["mem"]))
+    numbers = {name: int(labels[name]) for name in ("cpu", "mem", "version")}
+    run = dict(instance(pod), run=len(runs), kind=labels["kind"], **numbers)
     fits = all(sum(each[name] for each in [run, *running()]) <= limit for name, limit in CAPACITY.items())
     # Never `conflict`: all schedulers have the same name, so they must act as one.
     record(run, "running" if fits else "rejected")

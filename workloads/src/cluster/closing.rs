@@ -1,7 +1,5 @@
 //! The closing phase: each step applies some apps, and reads the cluster in rounds until it shows the goal or
 //! time is up.
-//!
-//! This decides only when to go on. The checker examines the same rounds by itself.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,15 +8,11 @@ use rashomon_core::generator::{GeneratorContext, Invocation, Next};
 use rashomon_core::{Kind, Op, Time, Value};
 use serde_json::json;
 
-use super::replies::is_among;
-use super::{App, Knowledge, Subject, TENANTS, rows};
+use super::round::{Round, Usage};
+use super::{FILLER, Knowledge, LARGE, Subject, WAITING_TASKS};
 
 /// The pause between two rounds, and before a retry.
 const PAUSE: Duration = Duration::from_millis(130);
-/// The fewest rounds over which shares are measured.
-const SHARE_ROUNDS: u64 = 10;
-/// The percentage of its share that a tenant must get.
-const TOLERANCE: u128 = 75;
 /// The most replicas of an app that should fill the cluster.
 const MAX_REPLICAS: u64 = 256;
 
@@ -27,8 +21,12 @@ enum Step {
     /// The tasks end, and each other app has two replicas.
     #[default]
     Settle,
-    /// All apps are removed, and a new one fills the cluster.
+    /// These apps get a new version.
+    Roll,
+    /// All apps are removed, and a new one fills the cluster with small replicas.
     Fill,
+    /// The other tenant wants one large replica, with a higher priority.
+    Claim,
     /// Each tenant wants the whole cluster for short tasks.
     Share,
     Done,
@@ -49,16 +47,7 @@ pub(super) struct Closing {
     queue: VecDeque<Subject>,
     /// The replies of the round: the lists, and then the inspections.
     replies: Vec<Value>,
-    /// The rounds of the last step, and the sum of each tenant's CPUs in them.
-    usage: (u64, [u128; TENANTS as usize]),
-}
-
-fn amount(object: &Value, field: &str) -> u64 {
-    object[field].as_u64().unwrap_or_default()
-}
-
-fn running(inspection: &Value) -> impl Iterator<Item = &Value> + Clone {
-    rows(inspection, "runs").filter(|run| run["state"] == "running")
+    usage: Usage,
 }
 
 impl Closing {
@@ -69,20 +58,28 @@ impl Closing {
     }
 
     fn begin(&mut self, step: Step, knowledge: &mut Knowledge) {
-        let cpus: u64 = self.replies.iter().map(|reply| amount(&reply["capacity"], "cpu")).sum();
-        let has_shares = self.replies.iter().any(|reply| amount(reply, "share") > 0);
+        let round = Round::new(&knowledge.apps, &self.replies);
+        let ([cpus, _], has_shares, preempts) = (round.capacity(), round.has_shares(), round.preempts());
         (self.step, self.deadline, self.is_overdue) = (step, None, false);
         knowledge.generation += 1;
         for (number, app) in knowledge.apps.iter_mut().enumerate() {
-            let replicas = match (step, app.most, app.kind) {
-                (Step::Settle, 1.., "service" | "stateful") => 2,
-                // A tenant must have demand even while the end of its last tasks is still being reported.
-                (Step::Share, 0, "task") if has_shares => (2 * cpus).min(MAX_REPLICAS),
-                (Step::Fill, 0, "service") | (Step::Share, 0, "task") => cpus.min(MAX_REPLICAS),
+            let is_rolled = app.most > 0 && app.kind != "task";
+            let replicas = match (step, number) {
+                (Step::Settle | Step::Roll, _) if is_rolled => 2,
+                (Step::Fill | Step::Claim, FILLER) => cpus.min(MAX_REPLICAS),
+                (Step::Claim, LARGE) => 1,
+                // Where priorities preempt, the last step has tested them.
+                (Step::Share, WAITING_TASKS) if preempts && !has_shares => 0,
+                (Step::Share, _) if app.most == 0 && app.kind == "task" => {
+                    // An app must have demand even while the end of its last tasks is still being reported.
+                    (if preempts && !has_shares { cpus } else { 2 * cpus }).min(MAX_REPLICAS)
+                }
                 _ => 0,
             };
+            let is_updated = step == Step::Roll && is_rolled;
+            app.version += u64::from(is_updated);
             // The outcome of an `apply` before this phase may be unknown.
-            if replicas != app.replicas || step == Step::Settle && app.most > 0 {
+            if replicas != app.replicas || is_updated || step == Step::Settle && app.most > 0 {
                 app.replicas = replicas;
                 self.queue.push_back(Subject::App(number));
             }
@@ -93,7 +90,9 @@ impl Closing {
     pub(super) fn next(&mut self, knowledge: &Knowledge, context: &GeneratorContext<'_>) -> Next<Invocation> {
         let step = match self.step {
             Step::Settle => "settle",
+            Step::Roll => "roll",
             Step::Fill => "fill",
+            Step::Claim => "claim",
             Step::Share => "share",
             Step::Done => return Next::Done,
         };
@@ -123,15 +122,17 @@ impl Closing {
         if !self.queue.is_empty() {
             return;
         }
-        let is_reached =
-            if self.step == Step::Share { self.is_fair(knowledge) } else { self.is_settled(knowledge) };
+        let round = Round::new(&knowledge.apps, &self.replies);
+        let is_reached = if self.step == Step::Share { self.usage.add(&round) } else { round.is_settled() };
         match self.step {
             _ if !is_reached => {
                 self.queue.extend(knowledge.reads());
                 self.retry(op.time);
             }
-            Step::Settle => self.begin(Step::Fill, knowledge),
-            Step::Fill => self.begin(Step::Share, knowledge),
+            Step::Settle => self.begin(Step::Roll, knowledge),
+            Step::Roll => self.begin(Step::Fill, knowledge),
+            Step::Fill => self.begin(Step::Claim, knowledge),
+            Step::Claim => self.begin(Step::Share, knowledge),
             Step::Share | Step::Done => self.step = Step::Done,
         }
         self.replies.clear();
@@ -143,55 +144,5 @@ impl Closing {
             self.step = Step::Done;
         }
         (self.due, self.is_overdue) = (Some(now + PAUSE), Some(now) > self.deadline);
-    }
-
-    /// Whether lists and workers agree, and each app has its replicas as far as they fit.
-    fn is_settled(&self, knowledge: &Knowledge) -> bool {
-        let (lists, workers) = self.replies.split_at(TENANTS as usize);
-        let runs = workers.iter().flat_map(running);
-        let replicas = runs.clone().filter(|run| run["kind"] != "master");
-        let listed = lists.iter().flat_map(|list| rows(list, "instances"));
-        let mut placed =
-            listed.filter(|row| is_among(&row["state"], &["running", "terminating", "unreachable"]));
-        let has_room = |worker: &Value, (cpu, mem)| {
-            let used = |resource| running(worker).map(|run| amount(run, resource)).sum::<u64>();
-            [("cpu", cpu), ("mem", mem)].iter().all(|(resource, needed): &(_, u64)| {
-                used(resource) + needed <= amount(&worker["capacity"], resource)
-            })
-        };
-        let is_complete = |(number, app): (usize, &App)| {
-            let count = runs
-                .clone()
-                .filter(|run| run["app"] == number && (run["kind"] != "master" || app.replicas == 0))
-                .count() as u64;
-            count == app.replicas
-                || count < app.replicas && !workers.iter().any(|worker| has_room(worker, app.size))
-        };
-        knowledge.apps.iter().enumerate().all(is_complete)
-            && placed.clone().count() == replicas.clone().count()
-            && placed
-                .all(|row| row["state"] == "running" && replicas.clone().any(|run| run["id"] == row["id"]))
-    }
-
-    /// Counts a round. Returns whether tasks finish, and each tenant has had its share so far.
-    fn is_fair(&mut self, knowledge: &Knowledge) -> bool {
-        let (rounds, usage) = &mut self.usage;
-        let mut has_finished_task = false;
-        *rounds += 1;
-        for run in self.replies.iter().flat_map(|reply| rows(reply, "runs")) {
-            let Some(app) = knowledge.apps.get(amount(run, "app") as usize).filter(|app| app.replicas > 0)
-            else {
-                continue;
-            };
-            has_finished_task |= run["state"] == "finished";
-            if run["state"] == "running" {
-                usage[app.tenant as usize] += u128::from(amount(run, "cpu"));
-            }
-        }
-        let total: u128 = usage.iter().sum();
-        let has_share = |(used, list): (&u128, &Value)| {
-            used * 100 * 100 >= total * u128::from(amount(list, "share")) * TOLERANCE
-        };
-        *rounds >= SHARE_ROUNDS && has_finished_task && usage.iter().zip(&self.replies).all(has_share)
     }
 }

@@ -2,6 +2,7 @@
 
 mod closing;
 mod replies;
+mod round;
 
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ struct App {
     tenant: u64,
     kind: &'static str,
     /// The CPUs and gigabytes of a replica.
-    size: (u64, u64),
+    size: [u64; 2],
     priority: u64,
     /// The most replicas before the closing phase.
     most: u64,
@@ -30,21 +31,27 @@ struct App {
     version: u64,
 }
 
-const fn app(tenant: u64, kind: &'static str, size: (u64, u64), priority: u64, most: u64) -> App {
+const fn app(tenant: u64, kind: &'static str, size: [u64; 2], priority: u64, most: u64) -> App {
     App { tenant, kind, size, priority, most, replicas: 0, version: 1 }
 }
 
-/// Together they need about 12 CPUs. The last three are for the closing phase.
-const APPS: [App; 8] = [
-    app(0, "stateful", (1, 2), 2, 3),
-    app(1, "service", (1, 3), 1, 4),
-    app(0, "task", (2, 1), 0, 2),
-    app(1, "task", (1, 1), 0, 4),
-    app(0, "service", (1, 1), 1, 5),
-    app(1, "service", (1, 1), 0, 0),
-    app(0, "task", (1, 1), 0, 0),
-    app(1, "task", (1, 1), 0, 0),
+/// Together they need about 12 CPUs. The last five are for the closing phase.
+const APPS: [App; 10] = [
+    app(0, "stateful", [1, 2], 2, 3),
+    app(1, "service", [1, 3], 1, 4),
+    app(0, "task", [2, 1], 0, 2),
+    app(1, "task", [1, 1], 0, 4),
+    app(0, "service", [1, 1], 1, 5),
+    app(1, "service", [1, 1], 0, 0),
+    app(0, "service", [2, 1], 1, 0),
+    app(0, "task", [1, 1], 1, 0),
+    app(1, "task", [1, 1], 1, 0),
+    app(0, "task", [1, 1], 0, 0),
 ];
+const FILLER: usize = 5;
+const LARGE: usize = 6;
+const URGENT_TASKS: usize = 7;
+const WAITING_TASKS: usize = 9;
 
 /// What an operation is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +75,7 @@ struct Turn {
 struct Knowledge {
     apps: [App; APPS.len()],
     generation: u64,
-    /// Each worker, with the number of its first run that no inspection has shown.
+    /// Each worker, with the number of its first run that is new, or is a task whose end was not seen.
     workers: Vec<(NodeId, u64)>,
 }
 
@@ -80,7 +87,7 @@ impl Knowledge {
     fn invocation(&self, subject: Subject) -> Invocation {
         let (f, value, node) = match subject {
             Subject::App(app) => {
-                let App { tenant, kind, size: (cpu, mem), priority, replicas, version, .. } = self.apps[app];
+                let App { tenant, kind, size: [cpu, mem], priority, replicas, version, .. } = self.apps[app];
                 let value = json!({
                     "app": app, "generation": self.generation, "tenant": tenant, "kind": kind, "replicas": replicas,
                     "cpu": cpu, "mem": mem, "priority": priority, "version": version,
@@ -97,8 +104,11 @@ impl Knowledge {
 
     fn learn(&mut self, subject: Subject, op: &Op) {
         if let Subject::Worker(worker) = subject {
-            let numbers = rows(&op.value, "runs").filter_map(|run| run["run"].as_u64());
-            self.workers[worker].1 = numbers.map(|number| number + 1).fold(self.workers[worker].1, u64::max);
+            let (runs, from) = (rows(&op.value, "runs"), &mut self.workers[worker].1);
+            let number = |run: &Value| run["run"].as_u64();
+            let next = runs.clone().filter_map(number).map(|number| number + 1).fold(*from, u64::max);
+            let open = runs.filter(|run| run["kind"] == "task" && run["state"] == "running");
+            *from = open.filter_map(number).fold(next, u64::min);
         }
     }
 }
@@ -123,10 +133,13 @@ impl Cluster {
         notes: "`apply` sets the desired state of an app, unless it has a higher `generation` already. An app of kind `service` or \
                 `stateful` keeps its replicas running, and one of kind `task` keeps as many short tasks going. A new `version` \
                 replaces the replicas. `list` returns the current instances of a tenant, and may leave out ended ones. Its \
-                optional `share` is the percentage of the cluster that the tenant is promised. `inspect` asks one worker, even \
+                optional `share` is the percentage of the cluster that the tenant is promised. A replica within that share \
+                preempts those of a tenant above its own; without shares, a higher `priority` preempts a lower one. \
+                `\"preempts\":false` says that the system does neither. `inspect` asks one worker, even \
                 a partitioned one. Every start is a new run, numbered from 0. The reply has the runs from `from` on, and all \
-                that are running. A worker needs at least 2 CPUs and 3 GB. [The checker](checkers.md#cluster) lists the states. \
-                At any rate, an app changes about once a second, and a worker is inspected about ten times a second.",
+                that are running. A worker needs at least 2 CPUs and 3 GB. [The checker](checkers.md#cluster) has the \
+                specification. At any rate, an app changes about once a second, and a worker is inspected about ten times a \
+                second.",
         ops: &["apply", "list", "inspect"],
         requests: &[
             RequestExample {
@@ -135,11 +148,11 @@ impl Cluster {
             },
             RequestExample {
                 request: r#"{"type":"list","tenant":0}"#,
-                reply: r#"{"type":"list_ok","share":50,"instances":[{"id":12,"app":0,"ordinal":1,"node":"n6","state":"running"}]}"#,
+                reply: r#"{"type":"list_ok","share":50,"preempts":true,"instances":[{"id":12,"app":0,"ordinal":1,"node":"n6","state":"running"}]}"#,
             },
             RequestExample {
                 request: r#"{"type":"inspect","from":4}"#,
-                reply: r#"{"type":"inspect_ok","capacity":{"cpu":4,"mem":8},"runs":[{"run":3,"id":12,"app":0,"kind":"stateful","ordinal":1,"cpu":1,"mem":2,"state":"running"}]}"#,
+                reply: r#"{"type":"inspect_ok","capacity":{"cpu":4,"mem":8},"runs":[{"run":3,"id":12,"app":0,"kind":"stateful","ordinal":1,"cpu":1,"mem":2,"version":3,"state":"running"}]}"#,
             },
         ],
         checkers: &["cluster", "stats", "availability"],

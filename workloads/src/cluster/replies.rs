@@ -29,14 +29,19 @@ pub(super) fn parse(invocation: &Invocation, reply: &Body) -> Result<Value, Stri
             if !share.is_null() && share.as_u64().is_none_or(|share| share > 100) {
                 return Err("`share` is not a percentage".to_owned());
             }
-            [("share", share), ("instances", list(reply, "instances", "instances", is_instance)?)]
+            let preempts = field("preempts");
+            if !preempts.is_null() && !preempts.is_boolean() {
+                return Err("`preempts` is not a boolean".to_owned());
+            }
+            let instances = list(reply, "instances", "instances", is_instance)?;
+            vec![("share", share), ("preempts", preempts), ("instances", instances)]
         }
         "inspect" => {
             let capacity = field("capacity");
             if !has_numbers(&capacity, &["cpu", "mem"]) {
                 return Err("`capacity` lacks the integers `cpu` and `mem`".to_owned());
             }
-            [("capacity", capacity), ("runs", list(reply, "runs", "runs", is_run)?)]
+            vec![("capacity", capacity), ("runs", list(reply, "runs", "runs", is_run)?)]
         }
         _ => return Ok(invocation.value.clone()),
     };
@@ -60,6 +65,6 @@ fn is_instance(row: &Value) -> bool {
 
 fn is_run(row: &Value) -> bool {
     is_instance(row)
-        && has_numbers(row, &["run", "cpu", "mem"])
+        && has_numbers(row, &["run", "cpu", "mem", "version"])
         && is_among(&row["kind"], &["service", "stateful", "task", "master"])
 }

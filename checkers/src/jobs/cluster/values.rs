@@ -1,13 +1,20 @@
 //! The replies of `list` and `inspect`, parsed.
 
+use std::fmt;
+use std::iter::Sum;
+use std::ops::{Add, Sub};
+
 use rashomon_core::{Op, Value};
 
 use crate::recorder::KeyTable;
+use crate::sort::OrderBy;
 use crate::values::{ValueId, ValueTable};
 
 const LIVE: [&str; 4] = ["running", "pending", "terminating", "unreachable"];
-const FINAL: [&str; 6] = ["finished", "killed", "failed", "lost", "rejected", "conflict"];
-const KINDS: [&str; 4] = ["service", "stateful", "task", "master"];
+/// The final states of a run that has started, and of one that has not.
+const ENDED: [&str; 3] = ["finished", "killed", "failed"];
+const NEVER_STARTED: [&str; 3] = ["lost", "rejected", "conflict"];
+pub(super) const KINDS: [&str; 4] = ["service", "stateful", "task", "master"];
 
 /// The ids of instances and the names of nodes, as numbers.
 #[derive(Default)]
@@ -17,8 +24,12 @@ pub(super) struct Names {
 }
 
 impl Names {
+    pub(super) fn id(&self, row: &Row) -> String {
+        self.ids.get(row.id).to_string()
+    }
+
     pub(super) fn instance(&self, row: &Row) -> String {
-        format!("instance {} of app {}", self.ids.get(row.id), row.app)
+        format!("instance {} of app {}", self.id(row), row.app)
     }
 
     pub(super) fn node(&self, node: u32) -> &str {
@@ -30,8 +41,55 @@ impl Names {
     }
 }
 
-/// CPUs and memory.
-pub(super) type Resources = [u64; 2];
+/// CPUs, and gigabytes of memory.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Resources {
+    pub(super) cpu: u64,
+    pub(super) mem: u64,
+}
+
+impl Resources {
+    pub(super) fn parse(object: &Value) -> Result<Resources, String> {
+        Ok(Resources { cpu: number(object, "cpu")?.into(), mem: number(object, "mem")?.into() })
+    }
+
+    pub(super) fn fits(self, room: Resources) -> bool {
+        self.cpu <= room.cpu && self.mem <= room.mem
+    }
+
+    /// The largest fraction that this is of a resource of `total`. The denominator is `total.load(total)`.
+    pub(super) fn load(self, total: Resources) -> u128 {
+        (u128::from(self.cpu) * u128::from(total.mem)).max(u128::from(self.mem) * u128::from(total.cpu))
+    }
+}
+
+impl Add for Resources {
+    type Output = Resources;
+
+    fn add(self, other: Resources) -> Resources {
+        Resources { cpu: self.cpu + other.cpu, mem: self.mem + other.mem }
+    }
+}
+
+impl Sub for Resources {
+    type Output = Resources;
+
+    fn sub(self, other: Resources) -> Resources {
+        Resources { cpu: self.cpu.saturating_sub(other.cpu), mem: self.mem.saturating_sub(other.mem) }
+    }
+}
+
+impl Sum for Resources {
+    fn sum<I: Iterator<Item = Resources>>(amounts: I) -> Resources {
+        amounts.fold(Resources::default(), Add::add)
+    }
+}
+
+impl fmt::Display for Resources {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} CPU{} and {} GB", self.cpu, if self.cpu == 1 { "" } else { "s" }, self.mem)
+    }
+}
 
 /// An integer that is small enough for sums.
 pub(super) fn number(object: &Value, field: &str) -> Result<u32, String> {
@@ -39,8 +97,9 @@ pub(super) fn number(object: &Value, field: &str) -> Result<u32, String> {
     number.ok_or_else(|| format!("`{field}` is not an integer from 0 to {}", u32::MAX))
 }
 
-pub(super) fn resources(object: &Value) -> Result<Resources, String> {
-    Ok([number(object, "cpu")?.into(), number(object, "mem")?.into()])
+/// The same in a field that may be absent.
+pub(super) fn optional(object: &Value, field: &str) -> Result<Option<u32>, String> {
+    (!object[field].is_null()).then(|| number(object, field)).transpose()
 }
 
 pub(super) fn word(object: &Value, field: &str, words: &[&[&'static str]]) -> Result<&'static str, String> {
@@ -49,11 +108,30 @@ pub(super) fn word(object: &Value, field: &str, words: &[&[&'static str]]) -> Re
     word.copied().ok_or_else(|| format!("`{field}` is none of {}", words.concat().join(", ")))
 }
 
+/// The indices of the two events of a read.
+#[derive(Clone, Copy)]
+pub(super) struct Read {
+    pub(super) call: u32,
+    pub(super) end: u32,
+}
+
+impl Read {
+    pub(super) fn precedes(self, other: Read) -> bool {
+        self.end < other.call
+    }
+
+    /// The one that began later.
+    pub(super) fn or_later(self, other: Option<Read>) -> Read {
+        other.filter(|other| other.call > self.call).unwrap_or(self)
+    }
+}
+
 /// An instance in a list, or a run on a worker.
 #[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) id: ValueId,
     pub(super) app: u32,
+    pub(super) ordinal: u32,
     pub(super) node: Option<u32>,
     pub(super) state: &'static str,
 }
@@ -63,8 +141,13 @@ impl Row {
         let id = Some(&object["id"])
             .filter(|id| id.is_u64() || id.is_string())
             .ok_or("`id` is no integer and no string")?;
-        let (app, state) = (number(object, "app")?, word(object, "state", &[&LIVE, &FINAL])?);
-        Ok(Row { id: names.ids.intern(id), app, node: node.map(|node| names.nodes.number(node)), state })
+        Ok(Row {
+            id: names.ids.intern(id),
+            app: number(object, "app")?,
+            ordinal: number(object, "ordinal")?,
+            node: node.map(|node| names.nodes.number(node)),
+            state: word(object, "state", &[&LIVE, &ENDED, &NEVER_STARTED])?,
+        })
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -74,26 +157,56 @@ impl Row {
     pub(super) fn is_final(&self) -> bool {
         !LIVE.contains(&self.state)
     }
+
+    /// Whether a run in this state has certainly started.
+    pub(super) fn has_started(&self) -> bool {
+        self.is_running() || ENDED.contains(&self.state)
+    }
+
+    pub(super) fn never_starts(&self) -> bool {
+        NEVER_STARTED.contains(&self.state)
+    }
 }
 
+/// What an instance takes from its app.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Template {
+    pub(super) kind: &'static str,
+    pub(super) resources: Resources,
+    pub(super) version: Option<u32>,
+}
+
+impl fmt::Display for Template {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "kind {} with {}", self.kind, self.resources)?;
+        self.version.map_or(Ok(()), |version| write!(f, " in version {version}"))
+    }
+}
+
+#[derive(Clone, Copy)]
 pub(super) struct Run {
     pub(super) row: Row,
     pub(super) number: u32,
-    pub(super) kind: &'static str,
-    pub(super) ordinal: u32,
-    pub(super) resources: Resources,
+    pub(super) template: Template,
 }
 
 pub(super) struct List {
+    pub(super) read: Read,
     pub(super) tenant: u32,
     /// The percentage of the cluster that the tenant is promised.
-    pub(super) share: u32,
+    pub(super) share: Option<u32>,
+    /// Whether the control plane stops replicas to make room for others.
+    pub(super) preempts: bool,
     pub(super) instances: Vec<Row>,
 }
 
 pub(super) struct Inspection {
+    pub(super) read: Read,
     pub(super) node: u32,
+    /// The reply has all runs with this number or a higher one.
+    pub(super) from: u32,
     pub(super) capacity: Resources,
+    /// In the order of their numbers.
     pub(super) runs: Vec<Run>,
 }
 
@@ -103,58 +216,55 @@ impl Inspection {
     }
 
     pub(super) fn used(&self) -> Resources {
-        [0, 1].map(|resource| self.running().map(|run| run.resources[resource]).sum())
+        self.running().map(|run| run.template.resources).sum()
     }
 
     pub(super) fn has_room(&self, needed: Resources) -> bool {
-        let used = self.used();
-        (0..2).all(|resource| used[resource] + needed[resource] <= self.capacity[resource])
+        (self.used() + needed).fits(self.capacity)
     }
 }
 
+/// The result of a read that succeeded.
 pub(super) enum Reply {
     List(List),
     Inspection(Inspection),
 }
 
-/// A read that succeeded, with the indices of its two events.
-pub(super) struct View {
-    pub(super) call: u32,
-    pub(super) end: u32,
-    pub(super) reply: Reply,
-}
-
-impl View {
-    pub(super) fn parse(invoke: &Op, answer: &Op, names: &mut Names) -> Result<View, String> {
-        let value = &answer.value;
+impl Reply {
+    pub(super) fn parse(invoke: &Op, answer: &Op, names: &mut Names) -> Result<Reply, String> {
+        let (read, value) = (Read { call: invoke.index as u32, end: answer.index as u32 }, &answer.value);
         let rows = |field: &str| value[field].as_array().ok_or_else(|| format!("`{field}` is not a list"));
-        let reply = if invoke.f == "list" {
+        if invoke.f == "list" {
             let instances =
                 rows("instances")?.iter().map(|object| Row::parse(object, object["node"].as_str(), names));
-            Reply::List(List {
+            return Ok(Reply::List(List {
+                read,
                 tenant: number(&invoke.value, "tenant")?,
-                share: if value["share"].is_null() { 0 } else { number(value, "share")? },
+                share: optional(value, "share")?,
+                preempts: value["preempts"] != false,
                 instances: instances.collect::<Result<_, _>>()?,
-            })
-        } else {
-            let node =
-                answer.node.as_deref().or(invoke.node.as_deref()).ok_or("an `inspect` needs a node")?;
-            let run = |object| {
-                Ok(Run {
-                    row: Row::parse(object, Some(node), names)?,
-                    number: number(object, "run")?,
+            }));
+        }
+        let node = answer.node.as_deref().or(invoke.node.as_deref()).ok_or("an `inspect` needs a node")?;
+        let run = |object| {
+            Ok(Run {
+                row: Row::parse(object, Some(node), names)?,
+                number: number(object, "run")?,
+                template: Template {
                     kind: word(object, "kind", &[&KINDS])?,
-                    ordinal: number(object, "ordinal")?,
-                    resources: resources(object)?,
-                })
-            };
-            let runs = rows("runs")?.iter().map(run).collect::<Result<_, String>>()?;
-            Reply::Inspection(Inspection {
-                node: names.nodes.number(node),
-                capacity: resources(&value["capacity"])?,
-                runs,
+                    resources: Resources::parse(object)?,
+                    version: optional(object, "version")?,
+                },
             })
         };
-        Ok(View { call: invoke.index as u32, end: answer.index as u32, reply })
+        let mut runs: Vec<Run> = rows("runs")?.iter().map(run).collect::<Result<_, String>>()?;
+        runs.order_by(|run| run.number);
+        Ok(Reply::Inspection(Inspection {
+            read,
+            node: names.nodes.number(node),
+            from: optional(&invoke.value, "from")?.unwrap_or(u32::MAX),
+            capacity: Resources::parse(&value["capacity"])?,
+            runs,
+        }))
     }
 }

@@ -102,9 +102,10 @@ pub(crate) struct Listed {
 pub(crate) enum Reply {
     #[serde(rename = "apply_ok")]
     Apply,
-    /// `share` is the percentage of the cluster that the tenant is promised.
+    /// `share` is the percentage of the cluster that the tenant is promised. `preempts` says whether
+    /// replicas are stopped to make room for others.
     #[serde(rename = "list_ok")]
-    List { instances: Vec<Listed>, share: Option<u64> },
+    List { instances: Vec<Listed>, share: Option<u64>, preempts: bool },
     #[serde(rename = "inspect_ok")]
     Inspect { capacity: Resources, runs: Vec<Inspected> },
 }

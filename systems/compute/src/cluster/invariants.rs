@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rashomon_core::{Invariant, NodeId, Time};
 use rashomon_kit::remember;
-use rashomon_kit::worker::{Instance, Kind, Run, State};
+use rashomon_kit::worker::{Instance, Kind, Resources, Run, State};
 
 use super::protocol::Chapter;
 
@@ -17,13 +17,26 @@ pub(crate) fn with<C: Chapter>(own: Invariant<C::Probe>) -> Vec<Invariant<C::Pro
 }
 
 fn placements_fit<C: Chapter>() -> Invariant<C::Probe> {
-    Invariant::new("placements-fit", "what one scheduler places on a worker fits there", |_, node, probe| {
-        match C::run(probe) {
-            Some(Run { state: State::Rejected, instance, .. }) => {
-                Err(format!("{node} had no room for instance {}", instance.id))
-            }
-            _ => Ok(()),
+    let mut running: Vec<(NodeId, Instance)> = Vec::new();
+    let summary = "what one scheduler places on a worker fits there";
+    Invariant::new("placements-fit", summary, move |_, node, probe| {
+        let Some(&Run { instance, state, .. }) = C::run(probe) else { return Ok(()) };
+        running.retain(|other| *other != (node, instance));
+        running.extend((state == State::Running).then_some((node, instance)));
+        if state != State::Rejected {
+            return Ok(());
         }
+        let others = running.iter().filter(|(host, _)| *host == node).map(|(_, other)| other);
+        let ids: Vec<String> = others.clone().map(|other| other.id.to_string()).collect();
+        Err(format!(
+            "{node} refused instance {} of app {}, which needs {}: instances {} still ran there with {}, so the \
+             scheduler counted room as free that was in use",
+            instance.id,
+            instance.app,
+            instance.resources,
+            ids.join(", "),
+            others.map(|other| other.resources).sum::<Resources>()
+        ))
     })
 }
 
@@ -33,12 +46,16 @@ fn placed_once<C: Chapter>() -> Invariant<C::Probe> {
         "placed-once",
         "an instance has one worker, and a task has one run",
         move |_, node, probe| {
-            let Some(&Run { number, instance: Instance { id, kind, .. }, .. }) = C::run(probe) else {
+            let Some(&Run { number, instance: Instance { id, app, kind, .. }, .. }) = C::run(probe) else {
                 return Ok(());
             };
             let (other, run) = *remember(&mut first, id, || (node, number));
             if other != node || kind == Kind::Task && run != number {
-                return Err(format!("instance {id} is run {run} of {other} and run {number} of {node}"));
+                let rule = if other == node { "is a task and must run once" } else { "must have one worker" };
+                return Err(format!(
+                    "instance {id} of app {app} {rule}, but was started as run {run} of {other} and as run \
+                     {number} of {node}"
+                ));
             }
             Ok(())
         },
@@ -68,7 +85,8 @@ fn one_per_ordinal<C: Chapter>() -> Invariant<C::Probe> {
                 })
             {
                 return Err(format!(
-                    "ordinal {ordinal} of app {app} started on {other} at {time}, and ran on {node} from {began} to {at}"
+                    "replica {ordinal} of the stateful app {app} must never run twice, but it started on {other} \
+                     at {time}, while it ran on {node} from {began} to {at}"
                 ));
             }
             Ok(())

@@ -9,6 +9,7 @@ pub(crate) mod store;
 
 pub(crate) mod connection;
 pub(crate) mod rollout;
+pub(crate) mod reservations;
 
 pub(crate) mod invariants;
 pub(crate) mod views;

@@ -78,6 +78,21 @@ impl<S: Chapter + System<Protocol = ClusterProtocol<S>>> Cluster<S> {
             .collect()
     }
 
+    /// Checks that a large replica gets room in a cluster that another tenant has filled with small ones, and
+    /// that no more of those stop than necessary. Each tenant has its node among `servers`.
+    pub(crate) fn assert_reserves(nodes: u16, servers: [u16; 2]) {
+        let mut cluster = Cluster::<S>::new(nodes, &[]);
+        cluster.apply(servers[1], &json!({"app": 1, "tenant": 1, "replicas": 20}));
+        cluster.run(20);
+        let before = cluster.running(1);
+        cluster.apply(servers[0], &json!({"cpu": 2}));
+        cluster.run(40);
+        let (own, after) = (cluster.running(0), cluster.running(1));
+        assert_eq!(own.iter().filter(|instance| instance.kind == Kind::Service).count(), 1);
+        let taken: u32 = own.iter().map(|instance| instance.resources.cpu).sum();
+        assert_eq!(before.iter().filter(|instance| !after.contains(instance)).count(), taken as usize);
+    }
+
     /// Checks that this node explains bad requests, and that neither they nor a late request change what
     /// runs.
     pub(crate) fn assert_refuses_bad_requests(mut self, node: u16) {

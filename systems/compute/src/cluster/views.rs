@@ -45,7 +45,7 @@ fn singleton(
     lanes: &mut Lanes,
 ) {
     let subject = match kind {
-        Kind::Stateful => format!("ordinal {ordinal} of app {app}"),
+        Kind::Stateful => format!("replica {ordinal} of app {app}"),
         Kind::Master => format!("master of app {app}"),
         Kind::Service | Kind::Task => return,
     };

@@ -43,7 +43,7 @@ fn list(cache: &Store, tenant: usize) -> Reply {
             state: pod.state(),
         })
     });
-    Reply::List { instances: instances.collect(), share: None }
+    Reply::List { instances: instances.collect(), share: None, preempts: true }
 }
 
 impl ApiServer {

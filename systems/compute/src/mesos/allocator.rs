@@ -3,10 +3,11 @@
 use rashomon_core::NodeId;
 use rashomon_kit::worker::Resources;
 
-use super::bugs::TIES_BY_NAME;
-use super::protocol::{Cx, Offer};
+use super::bugs::{NO_RESERVATION, TIES_BY_NAME};
+use super::protocol::{Cx, Offer, Task};
 use super::system::Config;
 use crate::cluster::api::TENANTS;
+use crate::cluster::reservations::Reservations;
 
 pub(super) struct Agent {
     node: NodeId,
@@ -32,16 +33,16 @@ impl Agent {
 
 #[derive(Default)]
 struct Framework {
-    filter: Vec<Resources>,
+    /// The sizes of the tasks that it wants, each with the ticks since its last offer with room for one.
+    filter: Vec<(Resources, u64)>,
     last_offer: u64,
-    /// For how many ticks it has waited for resources within its guaranteed share.
-    starved: u64,
 }
 
 pub(super) struct Allocator {
     config: Config,
     agents: Vec<Agent>,
     frameworks: [Framework; TENANTS],
+    reservations: Reservations,
     last_offer: u64,
 }
 
@@ -50,6 +51,7 @@ impl Allocator {
         let agent = |node: &NodeId| Agent { node: *node, is_active: false, allocated: Default::default() };
         Allocator {
             agents: config.agents.iter().map(agent).collect(),
+            reservations: Reservations::new(config.capacity, config.shares),
             config,
             frameworks: Default::default(),
             last_offer: 0,
@@ -61,7 +63,9 @@ impl Allocator {
     }
 
     pub(super) fn set_filter(&mut self, tenant: usize, filter: Vec<Resources>) {
-        self.frameworks[tenant].filter = filter;
+        let before = &self.frameworks[tenant].filter;
+        let waited = |task| before.iter().find(|(other, _)| *other == task).map_or(0, |(_, ticks)| *ticks);
+        self.frameworks[tenant].filter = filter.into_iter().map(|task| (task, waited(task))).collect();
     }
 
     fn active(&self) -> impl Iterator<Item = &Agent> {
@@ -84,49 +88,53 @@ impl Allocator {
         };
         let offer = self.active().find_map(|agent| {
             let resources = self.config.capacity - agent.allocated();
-            let passes =
-                |tenant: &usize| self.frameworks[*tenant].filter.iter().any(|task| task.fits(resources));
+            let passes = |tenant: &usize| {
+                self.frameworks[*tenant].filter.iter().any(|(task, _)| task.fits(resources))
+                    && (self.reservations.admits(agent.node, *tenant, resources) || cx.has(NO_RESERVATION))
+            };
             let tenant = (0..TENANTS).filter(passes).min_by_key(rank)?;
             let is_contested = (0..TENANTS).filter(passes).count() > 1;
             let resources = if is_contested { self.portion(tenant, resources) } else { resources };
             Some(Offer { id: self.last_offer + 1, agent: agent.node, tenant, resources })
         })?;
         let framework = &mut self.frameworks[offer.tenant];
-        (self.last_offer, framework.last_offer, framework.starved) = (offer.id, offer.id, 0);
+        (self.last_offer, framework.last_offer) = (offer.id, offer.id);
+        for (_, waited) in framework.filter.iter_mut().filter(|(task, _)| task.fits(offer.resources)) {
+            *waited = 0;
+        }
+        self.reservations.redeem(offer.agent, offer.tenant);
         Some(offer)
     }
 
     /// How much a framework is offered of resources that another wants too. Whole agents are too coarse to
-    /// meet the weights. So one that holds something, and would exceed its guaranteed share, gets room for
-    /// only one task.
+    /// meet the weights. So one that would exceed its guaranteed share gets room for only one task. The
+    /// exception is one that holds nothing, if the weights are equal: then the frameworks can take turns.
     fn portion(&self, tenant: usize, free: Resources) -> Resources {
-        let used = self.used(tenant);
-        if used == Resources::default() || !self.config.shares.is_exceeded(tenant, used + free, self.total())
-        {
+        let (used, shares) = (self.used(tenant), self.config.shares);
+        let takes_turn = used == Resources::default() && shares.0[0] == shares.0[1];
+        if takes_turn || !shares.is_exceeded(tenant, used + free, self.total()) {
             return free;
         }
-        let tasks = self.frameworks[tenant].filter.iter().filter(|task| task.fits(free));
+        let tasks =
+            self.frameworks[tenant].filter.iter().map(|(task, _)| task).filter(|task| task.fits(free));
         tasks.fold(Resources::default(), |room, task| Resources {
             cpu: room.cpu.max(task.cpu),
             mem: room.mem.max(task.mem),
         })
     }
 
-    /// Counts a tick. Returns a framework above its guaranteed share, if another has waited too long for its
-    /// own.
-    pub(super) fn tick(&mut self) -> Option<usize> {
-        let (shares, total) = (self.config.shares, self.total());
-        for tenant in 0..TENANTS {
-            let used = self.used(tenant);
-            let framework = &mut self.frameworks[tenant];
-            let is_owed =
-                framework.filter.iter().any(|task| !shares.is_exceeded(tenant, used + *task, total));
-            framework.starved = if is_owed { framework.starved + 1 } else { 0 };
-            if framework.starved >= self.config.revoke_after {
-                framework.starved = 0;
-                return (0..TENANTS).find(|other| shares.is_exceeded(*other, self.used(*other), total));
+    /// Counts a tick. Returns the tasks to revoke, for frameworks that have waited too long for their
+    /// guaranteed share.
+    pub(super) fn tick(&mut self, tasks: &[Task]) -> Vec<Task> {
+        let mut claims = Vec::new();
+        for (tenant, framework) in self.frameworks.iter_mut().enumerate() {
+            for (task, waited) in &mut framework.filter {
+                *waited += 1;
+                claims.extend((1..=*waited).contains(&self.config.revoke_after).then_some((tenant, *task)));
             }
         }
-        None
+        let agents: Vec<NodeId> = self.active().map(|agent| agent.node).collect();
+        let held = tasks.iter().filter(|task| !task.state.is_final() && agents.contains(&task.node));
+        self.reservations.update(claims, &agents, &held.copied().collect::<Vec<_>>())
     }
 }

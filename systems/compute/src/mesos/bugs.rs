@@ -11,6 +11,7 @@ pub(super) const BUGS: &[BugInfo] = &[
     INVALID_OFFERS_LEAK,
     LOST_IN_REGISTRATION,
     LOST_WHILE_UNACKNOWLEDGED,
+    NO_RESERVATION,
     TIES_BY_NAME,
 ];
 
@@ -54,6 +55,14 @@ pub(super) const LOST_WHILE_UNACKNOWLEDGED: BugInfo = BugInfo {
     anomaly: "changed: a lost task has finished",
     found_in: FoundIn::Live,
     plan: Some(include_str!("plans/framework-restarts.json")),
+};
+
+pub(super) const NO_RESERVATION: BugInfo = BugInfo {
+    name: "no-reservation",
+    summary: "the master revokes small tasks for a large one, but offers each freed CPU to their framework again",
+    anomaly: "starved: a large task within its framework's share never starts",
+    found_in: FoundIn::Live,
+    plan: Some(include_str!("plans/one-failover.json")),
 };
 
 pub(super) const TIES_BY_NAME: BugInfo = BugInfo {

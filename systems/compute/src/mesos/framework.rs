@@ -176,7 +176,8 @@ impl Framework {
         }
         let Request::Apply(spec) = request else {
             let instances = self.state.tasks.iter().map(Task::listed).collect();
-            return Ok(Reply::List { instances, share: Some(self.config.shares.0[tenant]) });
+            let (share, preempts) = (Some(self.config.shares.0[tenant]), self.config.revoke_after > 0);
+            return Ok(Reply::List { instances, share, preempts });
         };
         if spec.replaces(self.state.apps.iter().find(|stored| stored.app == spec.app))? {
             self.state.append(Change::App(spec), cx);

@@ -175,19 +175,9 @@ impl Master {
             self.peers.send(self.frameworks[offer.tenant], Call::Rescind(offer.id), cx);
         }
         self.make_offers(cx);
-        if let Some(tenant) = self.allocator.tick() {
-            self.revoke(tenant, cx);
-        }
-    }
-
-    /// Kills the newest task of a framework, which has the least work to lose.
-    fn revoke(&mut self, tenant: usize, cx: &mut Cx<'_>) {
-        let running =
-            self.tasks.iter().filter(|task| task.instance.tenant == tenant && task.state == State::Running);
-        let reachable = running.filter(|task| self.peers.id(task.node).is_some());
-        if let Some(task) = reachable.max_by_key(|task| task.instance.id) {
+        for task in self.allocator.tick(&self.tasks) {
             cx.probe(Probe::Revoke { task: task.instance.id });
-            self.peers.send(task.node, Call::Kill(*task), cx);
+            self.peers.send(task.node, Call::Kill(task), cx);
         }
     }
 }

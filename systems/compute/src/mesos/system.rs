@@ -27,8 +27,14 @@ const WEIGHT: OptionInfo =
     count("weight", "weight of the first framework, out of 100 for both", 50, (34, 66));
 const TASKS_PER_OFFER: OptionInfo =
     count("tasks-per-offer", "most tasks that a framework launches on an offer", 1, (1, 4));
-const REVOKE_AFTER: OptionInfo =
-    count("revoke-after", "ticks of 100 ms that a framework waits for its guaranteed share", 8, (4, 20));
+const REVOKE_AFTER: OptionInfo = count(
+    "revoke-after",
+    "ticks of 100 ms that a framework waits for its share; 0: no revocation",
+    8,
+    (4, 20),
+);
+/// A framework may have to wait several times in one closing step.
+const MAX_REVOKE_AFTER: usize = 25;
 
 #[derive(Clone, Debug)]
 pub(super) struct Config {
@@ -70,7 +76,10 @@ impl System for Mesos {
             capacity: config::capacity(setup)?,
             shares: Shares::new(setup, &WEIGHT)?,
             tasks_per_offer: setup.count(&TASKS_PER_OFFER, 10)?,
-            revoke_after: setup.positive(&REVOKE_AFTER)?,
+            revoke_after: match setup.option(&REVOKE_AFTER)? {
+                0 => 0,
+                _ => setup.count(&REVOKE_AFTER, MAX_REVOKE_AFTER)? as u64,
+            },
         };
         let disk = Disk::new(records);
         Ok(match config.frameworks.iter().position(|node| *node == setup.me) {

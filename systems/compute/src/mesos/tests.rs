@@ -29,7 +29,7 @@ fn dominant_shares_are_equal() {
 #[test]
 fn greedy_frameworks_divide_the_third_agent() {
     let mut cluster =
-        Cluster::<Mesos>::new(8, &[("weight", 52), ("tasks-per-offer", 4), ("revoke-after", 1000)]);
+        Cluster::<Mesos>::new(8, &[("weight", 52), ("tasks-per-offer", 4), ("revoke-after", 0)]);
     for (tenant, framework) in FRAMEWORKS.into_iter().enumerate() {
         cluster.apply(framework, &json!({"app": tenant, "tenant": tenant, "kind": "task", "replicas": 12}));
     }
@@ -46,6 +46,11 @@ fn revocation_restores_the_weights() {
         assert_eq!([0, 1].map(|tenant| cluster.running(tenant).len()), expected);
     }
     cluster.scenario.transcript(&[]);
+}
+
+#[test]
+fn a_reservation_collects_room_for_a_large_task() {
+    Cluster::<Mesos>::assert_reserves(8, FRAMEWORKS);
 }
 
 #[test]

@@ -196,7 +196,7 @@ impl Active {
         while let Some(container) = self.scheduler.allocate(&self.apps, cx) {
             self.grant(container, cx);
         }
-        while let Some(victim) = self.scheduler.preempt(&self.apps) {
+        for victim in self.scheduler.preempt(&self.apps) {
             cx.probe(Probe::Preempt { container: victim.id });
             owner(&mut self.apps, victim.app).send(ToMaster::Preempt(victim.id), &mut self.peers, cx);
         }

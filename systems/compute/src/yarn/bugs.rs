@@ -10,6 +10,7 @@ pub(super) const BUGS: &[BugInfo] = &[
     EARLY_RELEASE_DROPPED,
     IDS_WITHOUT_EPOCH,
     MISSING_CONTAINER_KEPT,
+    NO_RESERVATION,
     OLD_TOKEN_ACCEPTED,
     TOKEN_REUSED,
 ];
@@ -53,6 +54,14 @@ pub(super) const MISSING_CONTAINER_KEPT: BugInfo = BugInfo {
     anomaly: "leak: its resources are never allocated again",
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/unreachable-nodes.json")),
+};
+
+pub(super) const NO_RESERVATION: BugInfo = BugInfo {
+    name: "no-reservation",
+    summary: "the RM preempts small containers for a large one, but allocates each freed CPU to their queue again",
+    anomaly: "starved: a large container within its queue's capacity never starts",
+    found_in: FoundIn::Live,
+    plan: Some(include_str!("plans/one-failover.json")),
 };
 
 pub(super) const OLD_TOKEN_ACCEPTED: BugInfo = BugInfo {

@@ -62,6 +62,7 @@ impl ResourceManager {
         let list = |tenant: usize| Reply::List {
             instances: active.list(tenant),
             share: Some(self.config.shares.0[tenant]),
+            preempts: true,
         };
         self.requests.answer(self.revision, |app| active.spec(app), list, cx);
     }

@@ -4,12 +4,13 @@
 use std::cmp::Reverse;
 
 use rashomon_core::NodeId;
-use rashomon_kit::worker::{Instance, Kind, Resources, State};
+use rashomon_kit::worker::{Instance, Resources, State};
 
 use super::applications::App;
-use super::bugs::IDS_WITHOUT_EPOCH;
+use super::bugs::{IDS_WITHOUT_EPOCH, NO_RESERVATION};
 use super::protocol::{Container, Cx, Probe};
 use super::system::Config;
+use crate::cluster::reservations::Reservations;
 use crate::cluster::rollout::Placement;
 
 const IDS_PER_EPOCH: u64 = 1_000_000_000;
@@ -28,13 +29,15 @@ pub(super) struct Scheduler {
     /// The registered nodes, each with its connection.
     pub(super) nodes: Vec<(NodeId, u64)>,
     pub(super) allocations: Vec<Allocation>,
+    reservations: Reservations,
     last_id: u64,
 }
 
 impl Scheduler {
     pub(super) fn new(epoch: u64, config: Config, cx: &Cx<'_>) -> Scheduler {
         let last_id = if cx.has(IDS_WITHOUT_EPOCH) { 0 } else { epoch * IDS_PER_EPOCH };
-        Scheduler { config, nodes: Vec::new(), allocations: Vec::new(), last_id }
+        let reservations = Reservations::new(config.capacity, config.shares);
+        Scheduler { config, nodes: Vec::new(), allocations: Vec::new(), reservations, last_id }
     }
 
     pub(super) fn is_registered(&self, node: NodeId) -> bool {
@@ -64,10 +67,14 @@ impl Scheduler {
         self.nodes.iter().map(|_| self.config.capacity).sum()
     }
 
-    /// The preferred node if it has room, and otherwise the one with the most.
-    fn place(&self, needed: Resources, preferred: Option<NodeId>) -> Option<(NodeId, u64)> {
+    /// The preferred node if it has room, and otherwise the one with the most. Reserved room does not count.
+    fn place(&self, instance: Instance, preferred: Option<NodeId>, cx: &Cx<'_>) -> Option<(NodeId, u64)> {
         let room = |node: NodeId| self.config.capacity - self.sum(|held| held.placed.node == node);
-        let fitting = self.nodes.iter().filter(|(node, _)| needed.fits(room(*node)));
+        let fitting = self.nodes.iter().filter(|(node, _)| {
+            let room = room(*node);
+            instance.resources.fits(room)
+                && (self.reservations.admits(*node, instance.tenant, room) || cx.has(NO_RESERVATION))
+        });
         fitting.max_by_key(|(node, _)| (Some(*node) == preferred, room(*node).cpu)).copied()
     }
 
@@ -77,7 +84,7 @@ impl Scheduler {
         let (shares, total) = (self.config.shares, self.total());
         let possible = apps.iter().filter_map(|app| {
             let (instance, preferred) = app.requests().next()?;
-            Some((app.spec.priority, instance, self.place(instance.resources, preferred)?))
+            Some((app.spec.priority, instance, self.place(instance, preferred, cx)?))
         });
         let (_, instance, (node, token)) =
             possible.min_by_key(|(priority, Instance { tenant, .. }, _)| {
@@ -85,6 +92,7 @@ impl Scheduler {
             })?;
         self.last_id += 1;
         let (id, tenant) = (self.last_id, instance.tenant);
+        self.reservations.redeem(node, tenant);
         let placed = Placement { instance: Instance { id, ..instance }, node, state: State::Pending };
         self.allocations.push(Allocation { placed, stop_in: Some(TOKEN_TIMEOUT) });
         cx.probe(Probe::Allocate {
@@ -95,33 +103,17 @@ impl Scheduler {
         Some(Container { placed, token })
     }
 
-    /// Marks the newest borrowed container for preemption, if requests within a queue's capacity are still
-    /// unserved.
-    pub(super) fn preempt(&mut self, apps: &[App]) -> Option<Instance> {
-        let (shares, total) = (self.config.shares, self.total());
-        let is_leaving = |held: &Allocation| held.placed.state == State::Running && held.stop_in.is_some();
-        let staying = |tenant| self.sum(|held| held.placed.instance.tenant == tenant && !is_leaving(held));
-        let (used, mut owed) = ([self.used(0), self.used(1)], Resources::default());
-        for (Instance { tenant, resources, .. }, _) in apps.iter().flat_map(App::requests) {
-            if !shares.is_exceeded(tenant, used[tenant] + owed + resources, total) {
-                owed = owed + resources;
-            }
+    /// Reserves nodes for the unserved requests within a queue's capacity. Returns the borrowed containers
+    /// that it has marked for preemption.
+    pub(super) fn preempt(&mut self, apps: &[App]) -> Vec<Instance> {
+        let claims =
+            apps.iter().flat_map(App::requests).map(|(instance, _)| (instance.tenant, instance.resources));
+        let nodes: Vec<NodeId> = self.nodes.iter().map(|(node, _)| *node).collect();
+        let held = self.allocations.iter().map(|held| held.placed).filter(|held| nodes.contains(&held.node));
+        let victims = self.reservations.update(claims.collect(), &nodes, &held.collect::<Vec<_>>());
+        for held in self.allocations.iter_mut().filter(|held| victims.contains(&held.placed)) {
+            held.stop_in.get_or_insert(self.config.kill_after);
         }
-        if owed.fits(self.sum(is_leaving)) {
-            return None;
-        }
-        let running = self
-            .allocations
-            .iter()
-            .filter(|held| held.stop_in.is_none() && self.is_registered(held.placed.node));
-        let victim = running
-            .map(|held| held.placed.instance)
-            .filter(|instance| {
-                instance.kind != Kind::Master
-                    && shares.is_exceeded(instance.tenant, staying(instance.tenant), total)
-            })
-            .max_by_key(|instance| instance.id)?;
-        self.find(victim.id)?.stop_in = Some(self.config.kill_after);
-        Some(victim)
+        victims.iter().map(|victim| victim.instance).collect()
     }
 }

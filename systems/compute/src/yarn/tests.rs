@@ -17,7 +17,7 @@ fn preemption_returns_borrowed_capacity_before_tasks_end() {
         cluster.run(10);
         assert_eq!(cluster.running(1).len(), 20);
         cluster.apply(1, &json!({"kind": "task", "replicas": 20}));
-        cluster.run(20);
+        cluster.run(40);
         assert_eq!([0, 1].map(|tenant| cluster.running(tenant).len()), expected);
         cluster.scenario.transcript(&[]);
     }
@@ -38,6 +38,11 @@ fn containers_survive_a_restart_of_all_resource_managers() {
     assert_eq!((before.len(), after.len()), (4, 5));
     assert!(before.iter().all(|container| after.contains(container)));
     cluster.scenario.transcript(&[]);
+}
+
+#[test]
+fn a_reservation_collects_room_for_a_large_container() {
+    Cluster::<Yarn>::assert_reserves(7, [1, 1]);
 }
 
 #[test]

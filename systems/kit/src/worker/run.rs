@@ -53,7 +53,7 @@ impl Sum for Resources {
 
 impl fmt::Display for Resources {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} CPUs and {} GB", self.cpu, self.mem)
+        write!(f, "{} CPU{} and {} GB", self.cpu, if self.cpu == 1 { "" } else { "s" }, self.mem)
     }
 }
 
@@ -146,12 +146,14 @@ pub struct Inspected {
     ordinal: u32,
     cpu: u32,
     mem: u32,
+    version: u64,
     state: State,
 }
 
 impl From<&Run> for Inspected {
     fn from(run: &Run) -> Inspected {
-        let Instance { id, app, kind, ordinal, resources: Resources { cpu, mem }, .. } = run.instance;
-        Inspected { run: run.number, id, app, kind, ordinal, cpu, mem, state: run.state }
+        let Instance { id, app, kind, ordinal, version, resources: Resources { cpu, mem }, .. } =
+            run.instance;
+        Inspected { run: run.number, id, app, kind, ordinal, cpu, mem, version, state: run.state }
     }
 }

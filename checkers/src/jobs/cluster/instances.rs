@@ -1,0 +1,331 @@
+//! The instances: where each comes from, and whether the lists are true to its runs.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::apps::{Apply, Apps};
+use super::values::{Inspection, List, Names, Read, Row, Template};
+use super::workers::{Life, Workers};
+use super::{Report, Subject};
+
+/// What was first seen of an instance, each with its read.
+struct Instance {
+    row: Row,
+    first: Read,
+    node: Option<(u32, Read)>,
+    template: Option<(Template, Read)>,
+    tenant: Option<(u32, Read)>,
+    /// The first list that shows it running.
+    running: Option<Read>,
+    /// Its final state in a list.
+    outcome: Option<(&'static str, Read)>,
+    /// The first list that shows a final state, or leaves it out.
+    ended: Option<Read>,
+}
+
+impl Instance {
+    fn new(row: Row, first: Read) -> Instance {
+        Instance {
+            row,
+            first,
+            node: None,
+            template: None,
+            tenant: None,
+            running: None,
+            outcome: None,
+            ended: None,
+        }
+    }
+
+    fn add_row(&mut self, row: &Row, read: Read, report: &mut Report) {
+        if (self.row.app, self.row.ordinal) != (row.app, row.ordinal) {
+            report.add("reused", row, &[self.first.call, read.call], |names| {
+                let [one, two] =
+                    [&self.row, row].map(|row| format!("replica {} of app {}", row.ordinal, row.app));
+                format!("the id {} was given to two instances: {one}, and {two}", names.id(row))
+            });
+        }
+        let Some(node) = row.node else { return };
+        let (before, first) = *self.node.get_or_insert((node, read));
+        if before != node {
+            report.add("reused", row, &[first.call, read.call], |names| {
+                let (instance, before, node) = (names.instance(row), names.node(before), names.node(node));
+                format!("{instance} was on {before} and on {node}, but an instance has only one worker")
+            });
+        }
+    }
+
+    fn add_listed(&mut self, row: &Row, list: &List, report: &mut Report) {
+        let read = list.read;
+        let (tenant, first) = *self.tenant.get_or_insert((list.tenant, read));
+        if tenant != list.tenant {
+            report.add("reused", row, &[first.call, read.call], |names| {
+                format!(
+                    "{} was listed for tenant {tenant} and for tenant {}",
+                    names.instance(row),
+                    list.tenant
+                )
+            });
+        }
+        if row.is_final() {
+            self.ended.get_or_insert(read);
+            let (state, first) = *self.outcome.get_or_insert((row.state, read));
+            if state != row.state {
+                report.add("changed", row, &[first.call, read.call], |names| {
+                    format!(
+                        "{} was listed as {state}, which is final, and as {}",
+                        names.instance(row),
+                        row.state
+                    )
+                });
+            }
+        } else if let Some(ended) = self.ended.filter(|ended| ended.precedes(read)) {
+            report.add("changed", row, &[ended.call, read.call], |names| {
+                format!("{}, but a later list shows it as {}", self.describe_end(names), row.state)
+            });
+        }
+        if row.is_running() {
+            self.running.get_or_insert(read);
+        }
+    }
+
+    fn describe_end(&self, names: &Names) -> String {
+        let instance = names.instance(&self.row);
+        match self.outcome.filter(|(_, read)| self.ended.is_some_and(|ended| ended.call == read.call)) {
+            Some((state, _)) => format!("the control plane listed {instance} as {state}, which is final"),
+            None => {
+                format!("the control plane removed {instance} from its list, which means that it has ended")
+            }
+        }
+    }
+
+    /// Each of its fields must come from an `apply`. A master has its own kind and size.
+    fn check_source(&self, apps: &Apps, report: &mut Report) {
+        let Row { app, ordinal, .. } = self.row;
+        let mut require = |read: Read, is_source: &dyn Fn(&Apply) -> bool, claim: &dyn Fn() -> String| {
+            let mut sources = apps.sources(app, read);
+            let calls: Vec<u32> =
+                sources.clone().take(1).map(|apply| apply.call).chain([read.call]).collect();
+            if !sources.any(is_source) {
+                report.add("phantom", &self.row, &calls, |names| {
+                    format!("{} {}, but no `apply` had asked for that", names.instance(&self.row), claim())
+                });
+            }
+        };
+        require(self.first, &|apply| apply.replicas > 0, &|| "exists".to_owned());
+        if let Some((tenant, read)) = self.tenant {
+            require(read, &|apply| apply.tenant == tenant, &|| format!("is listed for tenant {tenant}"));
+        }
+        match self.template {
+            Some((Template { kind: "master", .. }, read)) => {
+                if let Some((_, list)) = self.tenant {
+                    report.add("misreported", &self.row, &[read.call, list.call], |names| {
+                        format!("{} is listed as a replica, but runs as a master", names.instance(&self.row))
+                    });
+                }
+                return;
+            }
+            Some((template, read)) => {
+                let is_source = |apply: &Apply| {
+                    let version = template.version.and(apply.template.version).or(template.version);
+                    Template { version, ..apply.template } == template
+                };
+                require(read, &is_source, &|| format!("has {template}"));
+            }
+            None => {}
+        }
+        let has_ordinal = |apply: &Apply| apply.template.kind != "stateful" || ordinal < apply.replicas;
+        require(self.first, &has_ordinal, &|| format!("is replica {ordinal}"));
+    }
+
+    /// Compares what the lists have said with its runs, which are in the order of their starts.
+    fn check_runs(&self, lives: &[&Life], workers: &Workers, report: &mut Report) {
+        let (row, Some((node, _))) = (&self.row, self.node) else { return };
+        let is_task = self.template.is_some_and(|(template, _)| template.kind == "task");
+        if let [one, two, ..] = lives
+            && is_task
+        {
+            report.add("reused", row, &[one.shown.call, two.shown.call], |names| {
+                let (instance, node) = (names.instance(row), names.node(node));
+                let (one, two) = (one.run.number, two.run.number);
+                format!(
+                    "{instance} is a task and must run once, but {node} started it as runs {one} and {two}"
+                )
+            });
+        }
+        for life in lives {
+            if let (Some(ended), Some(alive)) = (self.ended, life.alive_after())
+                && ended.precedes(alive)
+            {
+                report.add("changed", row, &[ended.call, life.shown.call, alive.call], |names| {
+                    format!(
+                        "{}, but it ran on {} after that",
+                        self.describe_end(names),
+                        names.node(life.node)
+                    )
+                });
+            }
+        }
+        let mut misreport = |state: &str, list: Read, proof: Read, truth: &str| {
+            report.add("misreported", row, &[proof.call, list.call], |names| {
+                let (instance, node) = (names.instance(row), names.node(node));
+                format!("the control plane listed {instance} as {state}, but on {node} it {truth}")
+            });
+        };
+        if let Some(list) = self.running
+            && let Some(complete) = workers.complete_after(node, list)
+        {
+            let absent = |life: &Life| life.absent.filter(|absent| list.precedes(*absent));
+            match lives.iter().find(|life| !life.run.row.never_starts()).map(|life| absent(life)) {
+                None => misreport("running", list, complete, "never started"),
+                Some(Some(absent)) => misreport("running", list, absent, "started only later"),
+                Some(None) => {}
+            }
+        }
+        let Some((state, list)) = self.outcome else { return };
+        match (lives.last(), workers.complete_after(node, list)) {
+            (None, Some(complete)) if ["finished", "rejected", "conflict"].contains(&state) => {
+                misreport(state, list, complete, "has no run");
+            }
+            (Some(last), complete)
+                if (is_task || complete.is_some()) && !covers(state, &last.run.row, is_task) =>
+            {
+                misreport(state, list, last.shown, &format!("was {}", last.run.row.state));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Whether a list may show this final state for an instance with this last run.
+fn covers(listed: &str, run: &Row, is_task: bool) -> bool {
+    match (listed, run.state) {
+        ("lost", _) => true,
+        ("failed", ended) => ended != "finished",
+        ("rejected" | "conflict", "running") => false,
+        // It may be stopped while it waits for its restart.
+        ("killed", "failed") => !is_task,
+        (_, ended) => listed == ended || !run.is_final(),
+    }
+}
+
+#[derive(Default)]
+struct Tenant {
+    share: Option<(u32, Read)>,
+    /// The instances that its lists have shown, and that have not ended.
+    live: Vec<usize>,
+}
+
+/// Takes reads in the order of their completions.
+#[derive(Default)]
+pub(super) struct Instances {
+    /// By the numbers of their ids.
+    all: Vec<Option<Instance>>,
+    tenants: BTreeMap<u32, Tenant>,
+}
+
+impl Instances {
+    pub(super) fn count(&self) -> usize {
+        self.all.len()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.all.capacity() * size_of::<Option<Instance>>() + self.tenants.len() * size_of::<Tenant>()
+    }
+
+    /// The first read that showed the instance of a row.
+    pub(super) fn first_read(&self, row: &Row) -> Option<Read> {
+        Some(self.all[row.id.number() as usize].as_ref()?.first)
+    }
+
+    fn add_row(&mut self, row: &Row, read: Read, report: &mut Report) -> &mut Instance {
+        let position = row.id.number() as usize;
+        self.all.resize_with(self.all.len().max(position + 1), || None);
+        let instance = self.all[position].get_or_insert_with(|| Instance::new(*row, read));
+        instance.add_row(row, read, report);
+        instance
+    }
+
+    pub(super) fn add_runs(&mut self, inspection: &Inspection, report: &mut Report) {
+        let read = inspection.read;
+        for run in &inspection.runs {
+            let instance = self.add_row(&run.row, read, report);
+            let (before, first) = *instance.template.get_or_insert((run.template, read));
+            if before != run.template {
+                report.add("reused", &run.row, &[first.call, read.call], |names| {
+                    format!("{} had {before}, and then {}", names.instance(&run.row), run.template)
+                });
+            }
+        }
+    }
+
+    pub(super) fn add_list(&mut self, list: &List, apps: &Apps, report: &mut Report) {
+        self.check_share(list, report);
+        let (read, mut listed, mut ordinals) = (list.read, FxHashSet::default(), FxHashMap::default());
+        let mut live = std::mem::take(&mut self.tenants.entry(list.tenant).or_default().live);
+        for row in &list.instances {
+            let instance = self.add_row(row, read, report);
+            live.extend(instance.tenant.is_none().then_some(row.id.number() as usize));
+            instance.add_listed(row, list, report);
+            let mut kinds = apps.sources(row.app, read).map(|apply| apply.template.kind);
+            if !listed.insert(row.id.number() as usize) {
+                report.add("reused", row, &[read.call], |names| {
+                    format!("a list has {} twice", names.instance(row))
+                });
+            } else if row.is_running()
+                && let Some(other) = ordinals.insert((row.app, row.ordinal), row)
+                && kinds.next() == Some("stateful")
+                && kinds.all(|kind| kind == "stateful")
+            {
+                report.add("overlap", row, &[read.call], |names| {
+                    let (Row { app, ordinal, .. }, one, two) = (row, names.id(other), names.id(row));
+                    format!(
+                        "replica {ordinal} of the stateful app {app} must never run twice, but a list shows its \
+                         instances {one} and {two} as running"
+                    )
+                });
+            }
+        }
+        live.retain(|position| {
+            let instance = self.all[*position].as_mut().expect("it was listed");
+            if !listed.contains(position) && instance.tenant.is_some_and(|(_, first)| first.precedes(read)) {
+                instance.ended.get_or_insert(read);
+            }
+            instance.ended.is_none()
+        });
+        self.tenants.entry(list.tenant).or_default().live = live;
+    }
+
+    fn check_share(&mut self, list: &List, report: &mut Report) {
+        let List { read, tenant, share: Some(share), .. } = *list else { return };
+        let (before, first) = *self.tenants.entry(tenant).or_default().share.get_or_insert((share, read));
+        if before != share {
+            report.add("changed", Subject::Tenant(tenant), &[first.call, read.call], |_| {
+                format!("tenant {tenant} was promised {before}% of the cluster, and then {share}%")
+            });
+        } else if first.call == read.call {
+            let shares = self.tenants.values().filter_map(|tenant| tenant.share);
+            let sum: u64 = shares.clone().map(|(share, _)| u64::from(share)).sum();
+            if sum > 100 {
+                let calls: Vec<u32> = shares.map(|(_, read)| read.call).collect();
+                report.add("overcommit", Subject::Tenant(tenant), &calls, |_| {
+                    format!("together, the tenants are promised {sum}% of the cluster")
+                });
+            }
+        }
+    }
+
+    /// Runs the checks that need the whole history.
+    pub(super) fn check(&self, apps: &Apps, workers: &Workers, report: &mut Report) {
+        let mut lives: Vec<Vec<&Life>> = vec![Vec::new(); self.all.len()];
+        for life in workers.lives() {
+            lives[life.run.row.id.number() as usize].push(life);
+        }
+        for (instance, lives) in self.all.iter().zip(&lives) {
+            let instance = instance.as_ref().expect("each id is from a row");
+            instance.check_source(apps, report);
+            instance.check_runs(lives, workers, report);
+        }
+    }
+}

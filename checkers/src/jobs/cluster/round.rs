@@ -1,0 +1,210 @@
+//! One read of all lists and workers, and whether it shows a cluster in its desired state.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashMap;
+
+use super::apps::{Apply, Apps, Desired};
+use super::instances::Instances;
+use super::values::{Inspection, List, Names, Resources, Row, Run};
+use crate::sort::OrderBy;
+
+/// Why a round does not show the goal of its step.
+pub(super) struct Shortfall {
+    /// The anomaly, if the round is overdue.
+    pub(super) name: &'static str,
+    pub(super) calls: Vec<u32>,
+    pub(super) because: String,
+}
+
+pub(super) struct Round<'a> {
+    pub(super) lists: &'a [List],
+    pub(super) inspections: &'a [Inspection],
+    pub(super) desired: BTreeMap<u32, Desired>,
+    pub(super) names: &'a Names,
+}
+
+impl Round<'_> {
+    fn running(&self) -> impl Iterator<Item = (&Inspection, &Run)> {
+        self.inspections.iter().flat_map(|worker| worker.running().map(move |run| (worker, run)))
+    }
+
+    pub(super) fn replicas(&self, app: u32) -> impl Iterator<Item = (&Inspection, &Run)> {
+        self.running().filter(move |(_, run)| run.row.app == app && run.template.kind != "master")
+    }
+
+    pub(super) fn capacity(&self) -> Resources {
+        self.inspections.iter().map(|worker| worker.capacity).sum()
+    }
+
+    fn tenant(&self, run: &Run) -> Option<u32> {
+        Some(self.desired.get(&run.row.app)?.apply.tenant)
+    }
+
+    /// What the runs of a tenant occupy.
+    pub(super) fn used(&self, tenant: u32) -> Resources {
+        let own = self.running().filter(|(_, run)| self.tenant(run) == Some(tenant));
+        own.map(|(_, run)| run.template.resources).sum()
+    }
+
+    /// `misplaced` names the anomaly for a replica that is extra, or that fits and is missing.
+    pub(super) fn check(
+        &self,
+        misplaced: &'static str,
+        apps: &Apps,
+        instances: &Instances,
+    ) -> Result<(), Shortfall> {
+        self.check_lists()?;
+        let certain = || self.desired.iter().filter(|(_, app)| app.is_certain);
+        certain().try_for_each(|(name, app)| self.check_surplus(*name, &app.apply, misplaced))?;
+        // Between two tasks of an app, a round may see none.
+        let steady =
+            || certain().filter(|(_, app)| app.apply.is_closing || app.apply.template.kind != "task");
+        steady().try_for_each(|(name, app)| self.check_lack(*name, app, misplaced))?;
+        steady().try_for_each(|(name, app)| self.check_version(*name, &app.apply, apps, instances))
+    }
+
+    /// The lists must show as running exactly what runs. All else must be pending or final.
+    fn check_lists(&self) -> Result<(), Shortfall> {
+        let replicas = || self.running().filter(|(_, run)| run.template.kind != "master");
+        let mut unlisted: FxHashMap<u32, u32> =
+            replicas().map(|(worker, run)| (run.row.id.number(), worker.node)).collect();
+        for list in self.lists {
+            let mut placed = list.instances.iter().filter(|row| !row.is_final() && row.state != "pending");
+            let mut runs =
+                |row: &Row| unlisted.remove(&row.id.number()).is_some_and(|node| Some(node) == row.node);
+            if let Some(row) = placed.find(|row| !(row.is_running() && runs(row))) {
+                let worker = self.inspections.iter().find(|worker| Some(worker.node) == row.node);
+                let but = if row.is_running() { ", but its worker does not run it" } else { "" };
+                return Err(Shortfall {
+                    name: "stuck",
+                    calls: worker.iter().map(|worker| worker.read.call).chain([list.read.call]).collect(),
+                    because: format!("{} is still listed as {}{but}", self.names.instance(row), row.state),
+                });
+            }
+        }
+        let Some((worker, run)) = replicas().find(|(_, run)| unlisted.contains_key(&run.row.id.number()))
+        else {
+            return Ok(());
+        };
+        Err(Shortfall {
+            name: "stuck",
+            calls: self.lists.iter().map(|list| list.read.call).chain([worker.read.call]).collect(),
+            because: format!("{}, but is not listed as running", self.describe(worker, run)),
+        })
+    }
+
+    fn describe(&self, worker: &Inspection, run: &Run) -> String {
+        format!("{} runs on {}", self.names.instance(&run.row), self.names.node(worker.node))
+    }
+
+    /// An app has no more than its replicas. A removed app has no master either.
+    fn check_surplus(&self, app: u32, apply: &Apply, name: &'static str) -> Result<(), Shortfall> {
+        let own = self.running().filter(|(_, run)| run.row.app == app);
+        let mut counted = own.filter(|(_, run)| run.template.kind != "master" || apply.replicas == 0);
+        let Some((worker, run)) = counted.nth(apply.replicas as usize) else { return Ok(()) };
+        let because = format!("{} beyond the app's {} replicas", self.describe(worker, run), apply.replicas);
+        Err(Shortfall { name, calls: vec![apply.call, worker.read.call], because })
+    }
+
+    /// An app lacks replicas only if there is no room that is free, or that preemption must free.
+    fn check_lack(&self, app: u32, desired: &Desired, name: &'static str) -> Result<(), Shortfall> {
+        let Apply { call, tenant, replicas, template, .. } = desired.apply;
+        let (count, needed) = (self.replicas(app).count(), template.resources);
+        if count >= replicas as usize {
+            return Ok(());
+        }
+        let shortfall = |name, worker: &Inspection, reason: &str| {
+            let node = self.names.node(worker.node);
+            let because = format!(
+                "app {app} has {count} of {replicas} replicas; the next needs {needed}, and {node} {reason}"
+            );
+            Err(Shortfall { name, calls: vec![call, worker.read.call], because })
+        };
+        if let Some(worker) = self.inspections.iter().find(|worker| worker.has_room(needed)) {
+            return shortfall(name, worker, &format!("has {} free", worker.capacity - worker.used()));
+        }
+        if self.lists.iter().any(|list| !list.preempts) {
+            return Ok(());
+        }
+        if self.lists.iter().all(|list| list.share.unwrap_or(0) == 0) {
+            let priority = desired.priorities.0;
+            let is_lower =
+                |run: &Run| self.desired.get(&run.row.app).is_some_and(|app| app.priorities.1 < priority);
+            let Some(worker) = self.find_room(needed, is_lower) else { return Ok(()) };
+            let reason = format!("would have room without replicas whose priority is below its {priority}");
+            return shortfall("inverted", worker, &reason);
+        }
+        let total = self.capacity();
+        let share = |tenant| self.lists.iter().find(|list| list.tenant == tenant)?.share;
+        let promised = |tenant| Some(total.load(total) * u128::from(share(tenant)?));
+        if promised(tenant).is_none_or(|promised| (self.used(tenant) + needed).load(total) * 100 > promised) {
+            return Ok(());
+        }
+        for other in self.lists.iter().map(|list| list.tenant).filter(|other| *other != tenant) {
+            let (used, guaranteed) = (self.used(other), promised(other).unwrap_or(0));
+            let has_room = |worker: &&Inspection| {
+                let freed = to_free(worker, needed, |run| self.tenant(run) == Some(other));
+                freed.is_some_and(|freed| (used - freed).load(total) * 100 >= guaranteed)
+            };
+            if let Some(worker) = self.inspections.iter().find(has_room) {
+                let reason = format!(
+                    "has that room, but tenant {other} has borrowed it: tenant {tenant} is promised {}% of \
+                     {total}, and uses only {}",
+                    share(tenant).unwrap_or(0),
+                    self.used(tenant)
+                );
+                return shortfall("starved", worker, &reason);
+            }
+        }
+        Ok(())
+    }
+
+    fn find_room(&self, needed: Resources, may_stop: impl Fn(&Run) -> bool) -> Option<&Inspection> {
+        self.inspections.iter().find(|worker| to_free(worker, needed, &may_stop).is_some())
+    }
+
+    /// A rollout may wait for room: that of a service starts a new replica first, and that of a stateful app
+    /// goes on only while all replicas run.
+    fn check_version(
+        &self,
+        app: u32,
+        apply: &Apply,
+        apps: &Apps,
+        instances: &Instances,
+    ) -> Result<(), Shortfall> {
+        let Apply { call, replicas, template, .. } = *apply;
+        let Some(version) = template.version.filter(|_| template.kind != "task") else { return Ok(()) };
+        let is_outdated = |run: &Run| match (run.template.version, instances.first_read(&run.row)) {
+            (Some(own), _) => own != version,
+            // It is older if it existed before this version did.
+            (None, first) => first.is_some_and(|first| {
+                apps.sources(app, first).all(|apply| apply.template.version != Some(version))
+            }),
+        };
+        let can_roll = template.kind == "stateful" && self.replicas(app).count() == replicas as usize
+            || self.inspections.iter().any(|worker| worker.has_room(template.resources));
+        let Some((worker, run)) = self.replicas(app).find(|(_, run)| can_roll && is_outdated(run)) else {
+            return Ok(());
+        };
+        let own =
+            run.template.version.map_or("an earlier version".to_owned(), |own| format!("version {own}"));
+        let because = format!(
+            "{} in {own}: the rollout of version {version} has not replaced it",
+            self.describe(worker, run)
+        );
+        Err(Shortfall { name: "outdated", calls: vec![call, worker.read.call], because })
+    }
+}
+
+/// What the replicas occupy that must stop, the smallest first, to make room on a worker.
+fn to_free(worker: &Inspection, needed: Resources, may_stop: impl Fn(&Run) -> bool) -> Option<Resources> {
+    let victims = worker.running().filter(|run| run.template.kind != "master" && may_stop(run));
+    let mut sizes: Vec<Resources> = victims.map(|run| run.template.resources).collect();
+    sizes.order_by(|size| *size);
+    let (wanted, mut freed) = (worker.used() + needed, Resources::default());
+    sizes.into_iter().find_map(|size| {
+        freed = freed + size;
+        wanted.fits(worker.capacity + freed).then_some(freed)
+    })
+}

@@ -1,0 +1,179 @@
+//! The replies of one round, and whether they show the goal of a closing step.
+//!
+//! This decides only when to go on. The checker examines the same rounds by itself.
+
+use rashomon_core::Value;
+
+use super::replies::is_among;
+use super::{App, TENANTS, URGENT_TASKS, WAITING_TASKS, rows};
+
+/// The fewest rounds over which usage is measured.
+const USAGE_ROUNDS: u64 = 10;
+/// The percentage of its due that a tenant or an app must get.
+const TOLERANCE: u128 = 75;
+
+/// CPUs and gigabytes.
+type Size = [u64; 2];
+
+fn amount(object: &Value, field: &str) -> u64 {
+    object[field].as_u64().unwrap_or_default()
+}
+
+fn size(object: &Value) -> Size {
+    [amount(object, "cpu"), amount(object, "mem")]
+}
+
+fn sum(sizes: impl IntoIterator<Item = Size>) -> Size {
+    sizes.into_iter().fold([0, 0], |[cpus, memory], [cpu, mem]| [cpus + cpu, memory + mem])
+}
+
+fn running(worker: &Value) -> impl Iterator<Item = &Value> + Clone {
+    rows(worker, "runs").filter(|run| run["state"] == "running")
+}
+
+/// The least that must stop, the smallest replicas first, to make room on a worker.
+fn to_free(worker: &Value, needed: Size, may_stop: impl Fn(&Value) -> bool) -> Option<Size> {
+    let victims = running(worker).filter(|run| run["kind"] != "master" && may_stop(run));
+    let mut sizes: Vec<Size> = victims.map(size).collect();
+    sizes.sort_unstable();
+    let (wanted, capacity) = (sum(running(worker).map(size).chain([needed])), size(&worker["capacity"]));
+    let mut freed = (0..=sizes.len()).map(|count| sum(sizes[..count].iter().copied()));
+    freed.find(|freed| (0..2).all(|resource| wanted[resource] <= capacity[resource] + freed[resource]))
+}
+
+pub(super) struct Round<'a> {
+    apps: &'a [App],
+    /// The list of each tenant.
+    lists: &'a [Value],
+    workers: &'a [Value],
+}
+
+impl<'a> Round<'a> {
+    /// The lists come first among the replies.
+    pub(super) fn new(apps: &'a [App], replies: &'a [Value]) -> Round<'a> {
+        let (lists, workers) = replies.split_at(replies.len().min(TENANTS as usize));
+        Round { apps, lists, workers }
+    }
+
+    pub(super) fn capacity(&self) -> Size {
+        sum(self.workers.iter().map(|worker| size(&worker["capacity"])))
+    }
+
+    pub(super) fn has_shares(&self) -> bool {
+        self.lists.iter().any(|list| amount(list, "share") > 0)
+    }
+
+    pub(super) fn preempts(&self) -> bool {
+        self.lists.iter().all(|list| list["preempts"] != false)
+    }
+
+    fn runs(&self) -> impl Iterator<Item = &Value> + Clone {
+        self.workers.iter().flat_map(running)
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = &Value> + Clone {
+        self.runs().filter(|run| run["kind"] != "master")
+    }
+
+    fn app(&self, run: &Value) -> Option<&App> {
+        self.apps.get(amount(run, "app") as usize)
+    }
+
+    fn belongs(&self, run: &Value, tenant: u64) -> bool {
+        self.app(run).is_some_and(|app| app.tenant == tenant)
+    }
+
+    fn used(&self, tenant: u64) -> Size {
+        sum(self.runs().filter(|run| self.belongs(run, tenant)).map(size))
+    }
+
+    /// The largest fraction that this is of a resource, times the product of both capacities.
+    fn load(&self, [cpu, mem]: Size) -> u128 {
+        let [cpus, memory] = self.capacity().map(u128::from);
+        (u128::from(cpu) * memory).max(u128::from(mem) * cpus)
+    }
+
+    fn share(&self, tenant: u64) -> u128 {
+        amount(&self.lists[tenant as usize], "share").into()
+    }
+
+    fn has_room(&self, app: &App, may_stop: impl Fn(&Value) -> bool) -> bool {
+        self.workers.iter().any(|worker| to_free(worker, app.size, &may_stop).is_some())
+    }
+
+    /// Whether preemption must make room for another replica.
+    fn has_claim(&self, app: &App) -> bool {
+        if !self.has_shares() {
+            return self
+                .has_room(app, |run| self.app(run).is_some_and(|other| other.priority < app.priority));
+        }
+        let promised = |tenant| self.load(self.capacity()) * self.share(tenant);
+        let other = TENANTS - 1 - app.tenant;
+        let [cpu, mem] = self.used(other);
+        let is_borrowed = |freed: Size| self.load([cpu - freed[0], mem - freed[1]]) * 100 >= promised(other);
+        let to_free = |worker| to_free(worker, app.size, |run| self.belongs(run, other));
+        self.load(sum([self.used(app.tenant), app.size])) * 100 <= promised(app.tenant)
+            && self.workers.iter().filter_map(to_free).any(is_borrowed)
+    }
+
+    /// Whether an app has its replicas in its version, as far as there is room.
+    fn is_complete(&self, number: usize, app: &App) -> bool {
+        let counts = |run: &&Value| run["app"] == number && (run["kind"] != "master" || app.replicas == 0);
+        let count = self.runs().filter(counts).count() as u64;
+        let is_current = self.runs().filter(counts).all(|run| run["version"] == app.version);
+        let has_room = self.has_room(app, |_| false);
+        if count == app.replicas {
+            is_current || !has_room && app.kind != "stateful"
+        } else {
+            count < app.replicas && !has_room && !(self.preempts() && self.has_claim(app))
+        }
+    }
+
+    /// Whether lists and workers agree, and each app is complete.
+    pub(super) fn is_settled(&self) -> bool {
+        let listed = self.lists.iter().flat_map(|list| rows(list, "instances"));
+        let mut placed =
+            listed.filter(|row| is_among(&row["state"], &["running", "terminating", "unreachable"]));
+        self.apps.iter().enumerate().all(|(number, app)| self.is_complete(number, app))
+            && placed.clone().count() == self.replicas().count()
+            && placed
+                .all(|row| row["state"] == "running" && self.replicas().any(|run| run["id"] == row["id"]))
+    }
+}
+
+/// How short tasks have divided the cluster, summed over rounds.
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    rounds: u64,
+    has_finished_task: bool,
+    /// What each tenant has had, and a hundred times the least that it must have had.
+    tenants: [(u128, u128); TENANTS as usize],
+    /// The urgent tasks, and those that should have waited for them.
+    rivals: (u128, u128),
+}
+
+impl Usage {
+    /// Counts a round. Returns whether tasks finish, and shares and priorities were followed so far.
+    pub(super) fn add(&mut self, round: &Round<'_>) -> bool {
+        self.rounds += 1;
+        let mut runs = round.workers.iter().flat_map(|worker| rows(worker, "runs"));
+        self.has_finished_task |=
+            runs.any(|run| run["state"] == "finished" && round.app(run).is_some_and(|app| app.replicas > 0));
+        let (total, urgent) = (round.load(sum(round.runs().map(size))), &round.apps[URGENT_TASKS]);
+        let task = round.load(urgent.size).max(1);
+        for (tenant, (had, least)) in (0..).zip(&mut self.tenants) {
+            let due = total * round.share(tenant) / 100;
+            *had += round.load(round.used(tenant));
+            *least += (due * TOLERANCE).min((due - due % task) * 100);
+        }
+        let count = |app: usize| round.replicas().filter(|run| run["app"] == app).count() as u128;
+        let (high, low) = &mut self.rivals;
+        if 2 * count(URGENT_TASKS) <= urgent.replicas.into() {
+            (*high, *low) = (*high + count(URGENT_TASKS), *low + count(WAITING_TASKS));
+        }
+        self.rounds >= USAGE_ROUNDS
+            && self.has_finished_task
+            && self.tenants.iter().all(|(had, least)| had * 100 >= *least)
+            && *high * 100 >= (*high + *low) * TOLERANCE
+    }
+}
