@@ -62,7 +62,7 @@ pub(super) const NO_RESERVATION: BugInfo = BugInfo {
     summary: "the master revokes small tasks for a large one, but offers each freed CPU to their framework again",
     anomaly: "starved: a large task within its framework's share never starts",
     found_in: FoundIn::Live,
-    plan: Some(include_str!("plans/one-failover.json")),
+    plan: None,
 };
 
 pub(super) const TIES_BY_NAME: BugInfo = BugInfo {

@@ -61,7 +61,7 @@ pub(super) const NO_RESERVATION: BugInfo = BugInfo {
     summary: "the RM preempts small containers for a large one, but allocates each freed CPU to their queue again",
     anomaly: "starved: a large container within its queue's capacity never starts",
     found_in: FoundIn::Live,
-    plan: Some(include_str!("plans/one-failover.json")),
+    plan: None,
 };
 
 pub(super) const OLD_TOKEN_ACCEPTED: BugInfo = BugInfo {
