@@ -2,96 +2,96 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::sample::select;
 use rashomon_checkers::jobs::cluster::Cluster;
 use rashomon_checkers::notation::history;
 use rashomon_checkers::{Budget, Checker};
 use rashomon_core::Validity;
+use serde_json::json;
 
 use crate::cases::cases;
-use crate::cluster::{apply, check, events, inspect, list, run, step, with};
+use crate::cluster::{apply, asking, check, events, inspect, list, run, step};
 
-/// A read that shows one instance. Instance 0 is a task, and the others are stateful.
+/// The times of the two events of a read, which differ from all others.
 #[derive(Clone, Copy, Debug)]
-struct Read {
-    id: u8,
-    node: u8,
-    /// `None` in a list.
-    run: Option<u8>,
-    state: &'static str,
-    /// The times of its events, which differ from all others.
+struct Span {
     call: usize,
     end: usize,
 }
 
+/// An inspection of a worker that only ever has one run, of the one stateful replica.
+#[derive(Clone, Copy, Debug)]
+struct Read {
+    node: usize,
+    /// 0 before the run, 1 while it runs, and 2 after it.
+    phase: usize,
+    span: Span,
+}
+
+/// The reads of one worker follow each other, and show its phases in order.
 fn reads() -> impl Strategy<Value = Vec<Read>> {
-    let rarely = || prop::bool::weighted(0.05).prop_map(u8::from);
-    let state =
-        prop_oneof![6 => Just("running"), 1 => select(&["unreachable", "lost", "killed", "rejected"][..])];
-    let read = (0..4_u8, rarely(), prop::option::weighted(0.7, rarely()), state, 0..3_usize);
-    vec(read, 1..20).prop_map(|reads| {
-        let read =
-            |(position, (id, moved, again, state, length)): (usize, (u8, u8, Option<u8>, _, usize))| {
-                let run = again.map(|again| 2 * id + again);
-                Read {
-                    id,
-                    node: id + moved,
-                    run,
-                    state,
-                    call: 4 * position,
-                    end: 4 * (position + length) + length + 1,
-                }
-            };
-        reads.into_iter().enumerate().map(read).collect()
+    vec((0..3_usize, 0..3_usize, 0..2_usize), 1..9).prop_map(|draws| {
+        let mut reads: Vec<Read> = Vec::new();
+        for (position, (node, phase, length)) in draws.into_iter().enumerate() {
+            let span = Span { call: 4 * position + 2, end: 4 * (position + length) + length + 3 };
+            let last = reads.iter().rfind(|read| read.node == node).copied();
+            if last.is_none_or(|last| last.span.end < span.call) {
+                reads.push(Read { node, phase: phase.max(last.map_or(0, |last| last.phase)), span });
+            }
+        }
+        reads
     })
 }
 
-fn oracle(reads: &[Read]) -> [(&'static str, bool); 4] {
-    let pairs = || reads.iter().flat_map(|one| reads.iter().map(move |two| (one, two)));
-    let same = || pairs().filter(|(one, two)| one.id == two.id);
-    let runs = |read: &Read| read.run.is_some() && read.state == "running";
-    let is_final = |read: &Read| read.run.is_none() && !["running", "unreachable"].contains(&read.state);
-    let lives = || {
-        same().filter(|(one, two)| {
-            one.id > 0 && runs(one) && runs(two) && (one.node, one.run) == (two.node, two.run)
+/// Whether the runs of these workers can follow each other in some order, the first starting after `now`.
+fn can_take_turns(reads: &[Read], nodes: &[usize], now: usize) -> bool {
+    nodes.is_empty()
+        || nodes.iter().any(|node| {
+            let own = || reads.iter().filter(|read| read.node == *node);
+            // It starts and ends as early as its reads allow.
+            let after = |phase| {
+                own().filter(|read| read.phase <= phase).map(|read| read.span.call).fold(now, usize::max)
+            };
+            let others: Vec<usize> = nodes.iter().copied().filter(|other| other != node).collect();
+            own().all(|read| read.phase == 0 || after(0) < read.span.end)
+                && can_take_turns(reads, &others, after(1))
         })
-    };
-    let overlap = lives().any(|(first, last)| {
-        lives().any(|(from, to)| {
-            (first.node, first.run) != (from.node, from.run)
-                && first.id / 3 == from.id / 3
-                && first.end.max(from.end) < last.call.min(to.call)
-        })
-    });
-    let reused = same()
-        .any(|(one, two)| one.node != two.node || one.id == 0 && one.run.is_some() && one.run < two.run);
-    let changed = same().any(|(one, two)| {
-        is_final(one)
-            && one.state != two.state
-            && (is_final(two) || one.end < two.call && (two.run.is_none() || runs(two)))
-    });
-    let overcommit = reads.iter().any(|read| read.run.is_some() && read.state == "rejected");
-    [("overlap", overlap), ("reused", reused), ("changed", changed), ("overcommit", overcommit)]
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases(500)))]
 
     #[test]
-    fn safety_agrees_with_all_pairs_of_reads(reads in reads()) {
-        let mut lines = vec![String::new(); 4 * (reads.len() + 3)];
-        for (process, &Read { id, node, run: number, state, call, end }) in reads.iter().enumerate() {
-            let kind = if id == 0 { "task" } else { "stateful" };
-            let read = match number {
-                Some(number) => inspect(node, &[with(run(number, id, kind, state), "ordinal", id / 3)]),
-                None => list(&[(id, node, state)]),
-            };
-            [lines[call], lines[end]] = events(process, &read);
+    fn runs_overlap_if_they_cannot_take_turns(reads in reads()) {
+        let mut lines = vec![String::new(); 64];
+        [lines[0], lines[1]] = events(0, &apply(0, "stateful", 1));
+        for (process, Read { node, phase, span }) in reads.iter().enumerate() {
+            let state = [None, Some("running"), Some("killed")][*phase];
+            let runs: Vec<_> = state.iter().map(|state| run(0, *node as u8, "stateful", state)).collect();
+            [lines[span.call], lines[span.end]] = events(process, &inspect(*node as u8, &runs));
         }
         let verdict = Cluster.check(&history(&lines.concat()), &Budget::unlimited());
-        for (name, expected) in oracle(&reads) {
-            prop_assert_eq!(verdict.anomalies.iter().any(|anomaly| anomaly.name == name), expected, "{}", name);
-        }
+        let nodes: Vec<usize> = (0..3).filter(|node| reads.iter().any(|read| read.node == *node && read.phase > 0)).collect();
+        prop_assert_eq!(verdict.valid != Validity::Invalid, can_take_turns(&reads, &nodes, 0), "{}", verdict.summary);
+    }
+
+    /// Tenant 0 has filled a worker with replicas of 1 CPU, and tenant 1 waits for one replica.
+    #[test]
+    fn a_tenant_starves_if_some_preemption_respects_both_shares(cpus in 1..9_u8, needed in 1..9_u8, share in 1..100_u32) {
+        let ids: Vec<u8> = (0..cpus).collect();
+        let runs: Vec<_> = ids.iter().map(|id| run(*id, *id, "service", "running")).collect();
+        let mut round = [
+            list(&ids.iter().map(|id| (*id, 1, "running")).collect::<Vec<_>>()),
+            asking(list(&[]), "tenant", 1),
+            inspect(1, &runs),
+        ];
+        (round[0].3["share"], round[1].3["share"]) = ((100 - share).into(), share.into());
+        round[2].3["capacity"] = json!({"cpu": cpus, "mem": 100});
+        let applies = [apply(0, "service", cpus), asking(apply(1, "service", 1), "cpu", needed)];
+        let compare = |count: u8, share: u32| (u32::from(count) * 100).cmp(&(u32::from(cpus) * share));
+        let starves = compare(needed, share).is_le()
+            && (needed..=cpus).any(|stopped| compare(cpus - stopped, 100 - share).is_ge());
+        let expected = if starves { Validity::Invalid } else { Validity::Valid };
+        prop_assert_eq!(check(&step("claim", &applies, &round, 1)).valid, expected);
     }
 
     /// Each of four slots on two workers may run a replica, and the list may be wrong about it.
@@ -103,12 +103,13 @@ proptest! {
         let (mut listed, mut runs) = (Vec::new(), [Vec::new(), Vec::new()]);
         for (id, (is_running, is_wrong)) in (0..).zip(&slots) {
             listed.push((id, id / 2, if is_running == is_wrong { "pending" } else { "running" }));
-            runs[usize::from(id / 2)].push(run(id, id, "service", if *is_running { "running" } else { "failed" }));
+            runs[usize::from(id / 2)].push(run(id % 2, id, "service", if *is_running { "running" } else { "failed" }));
         }
         let round = [list(&listed), inspect(0, &runs[0]), inspect(1, &runs[1])];
         let running = slots.iter().filter(|(is_running, _)| *is_running).count();
         let is_settled = slots.iter().all(|(_, is_wrong)| !is_wrong) && running == usize::from(replicas.min(4));
         let expected = if is_settled { Validity::Valid } else { Validity::Invalid };
-        prop_assert_eq!(check(&step("settle", &[apply(0, replicas)], &round, 1)).valid, expected);
+        let calls = [vec![apply(0, "service", 4)], step("settle", &[apply(0, "service", replicas)], &round, 1)];
+        prop_assert_eq!(check(&calls.concat()).valid, expected);
     }
 }

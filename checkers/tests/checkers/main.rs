@@ -10,6 +10,7 @@ mod budget;
 mod cases;
 mod causality;
 mod cluster;
+mod cluster_corruption;
 mod cluster_oracle;
 mod consensus;
 mod consensus_oracle;

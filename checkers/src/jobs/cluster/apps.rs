@@ -21,6 +21,11 @@ pub(super) struct Apply {
 }
 
 impl Apply {
+    /// Whether it has this version. A history may leave versions out.
+    pub(super) fn may_have(&self, version: Option<u32>) -> bool {
+        self.template.version.zip(version).is_none_or(|(own, other)| own == other)
+    }
+
     fn parse(invoke: &Op) -> Result<(u32, Apply), String> {
         let value = &invoke.value;
         let apply = Apply {

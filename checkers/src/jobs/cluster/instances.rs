@@ -118,7 +118,8 @@ impl Instance {
             require(read, &|apply| apply.tenant == tenant, &|| format!("is listed for tenant {tenant}"));
         }
         match self.template {
-            Some((Template { kind: "master", .. }, read)) => {
+            Some((template @ Template { kind: "master", .. }, read)) => {
+                require(read, &|apply| apply.may_have(template.version), &|| format!("has {template}"));
                 if let Some((_, list)) = self.tenant {
                     report.add("misreported", &self.row, &[read.call, list.call], |names| {
                         format!("{} is listed as a replica, but runs as a master", names.instance(&self.row))
@@ -128,8 +129,8 @@ impl Instance {
             }
             Some((template, read)) => {
                 let is_source = |apply: &Apply| {
-                    let version = template.version.and(apply.template.version).or(template.version);
-                    Template { version, ..apply.template } == template
+                    (apply.template.kind, apply.template.resources) == (template.kind, template.resources)
+                        && apply.may_have(template.version)
                 };
                 require(read, &is_source, &|| format!("has {template}"));
             }
@@ -213,6 +214,7 @@ fn covers(listed: &str, run: &Row, is_task: bool) -> bool {
 #[derive(Default)]
 struct Tenant {
     share: Option<(u32, Read)>,
+    preempts: Option<(bool, Read)>,
     /// The instances that its lists have shown, and that have not ended.
     live: Vec<usize>,
 }
@@ -261,7 +263,7 @@ impl Instances {
     }
 
     pub(super) fn add_list(&mut self, list: &List, apps: &Apps, report: &mut Report) {
-        self.check_share(list, report);
+        self.check_promises(list, report);
         let (read, mut listed, mut ordinals) = (list.read, FxHashSet::default(), FxHashMap::default());
         let mut live = std::mem::take(&mut self.tenants.entry(list.tenant).or_default().live);
         for row in &list.instances {
@@ -297,9 +299,17 @@ impl Instances {
         self.tenants.entry(list.tenant).or_default().live = live;
     }
 
-    fn check_share(&mut self, list: &List, report: &mut Report) {
-        let List { read, tenant, share: Some(share), .. } = *list else { return };
-        let (before, first) = *self.tenants.entry(tenant).or_default().share.get_or_insert((share, read));
+    fn check_promises(&mut self, list: &List, report: &mut Report) {
+        let List { read, tenant, preempts, .. } = *list;
+        let promises = self.tenants.entry(tenant).or_default();
+        let (before, first) = *promises.preempts.get_or_insert((preempts, read));
+        if before != preempts {
+            report.add("changed", Subject::Tenant(tenant), &[first.call, read.call], |_| {
+                format!("the lists of tenant {tenant} disagree on whether the system preempts")
+            });
+        }
+        let Some(share) = list.share else { return };
+        let (before, first) = *promises.share.get_or_insert((share, read));
         if before != share {
             report.add("changed", Subject::Tenant(tenant), &[first.call, read.call], |_| {
                 format!("tenant {tenant} was promised {before}% of the cluster, and then {share}%")

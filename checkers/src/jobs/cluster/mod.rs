@@ -14,7 +14,7 @@
 //! | `ordinal` of a stateful instance | below the `replicas` of such an `apply` | `phantom` |
 //! | `id` | names one instance: it has one app, ordinal, node, kind, size and version | `reused` |
 //! | `run` | counts from 0; a reply has every run from `from` on, once | `missing`, `reused` |
-//! | `capacity`, `share` | constant; the shares add up to at most 100 | `changed`, `overcommit` |
+//! | `capacity`, `share`, `preempts` | constant; the shares add up to at most 100 | `changed`, `overcommit` |
 //! | listed `running` | the instance has started on that worker | `misreported` |
 //! | listed final state | that of the last run; `failed` covers every end but `finished`, and `lost` every end | `misreported` |
 //! | `conflict` | the run fits an empty worker, and earlier runs may have filled the worker | `overcommit`, `misreported` |

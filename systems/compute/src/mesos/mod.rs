@@ -15,8 +15,13 @@
 //!
 //! **Dominant resource fairness** (Ghodsi et al., 2011). The *dominant share* of a framework is the largest
 //! fraction that it has of any resource. The next offer goes to the framework with the lowest, divided by its
-//! weight. If a framework stays below its guaranteed share, the master *revokes* a task of one that is above
-//! (3.3). `allocator.rs`
+//! weight. `allocator.rs`
+//!
+//! **Revocation** (3.3). If a framework waits too long for its guaranteed share, the master *revokes* tasks
+//! of one that is above its own. That alone does not help a large task. Each revoked small task frees too
+//! little for it, so the room would be offered to the same framework again, forever. Therefore the master
+//! first *reserves* the agent on which the fewest tasks must stop. It revokes them one at a time, and offers
+//! nothing of that agent until the large task fits. `../cluster/reservations.rs`
 //!
 //! **Failover** (3.6). The masters elect a leader by [`raft`](rashomon_consensus::raft), which also
 //! replicates the *registry* of agent ids. Everything else is soft state: agents register with a new leader,
@@ -47,14 +52,16 @@
 //!
 //! # What is left out
 //!
-//! Executors, isolation, reservations, and filters that name agents. There are two frameworks, one for each
-//! tenant.
+//! Executors, isolation, reservations by operators, and filters that name agents. There are two frameworks,
+//! one for each tenant. A framework uses its offers by priority, but stops no task for a higher one.
 //!
 //! # Departures
 //!
 //! - Raft replaces ZooKeeper, and the leader opens the connections.
 //! - *Lost* is final. Mesos may also use that state for a task whose agent is unreachable.
 //! - Near its guaranteed share, a framework is offered only a part of an agent that the other wants too.
+//! - The paper helps large tasks with a minimum size of offers on each agent. Here a reservation sets that
+//!   size, and only while a framework waits.
 //! - Tasks die with their agent.
 
 mod protocol;

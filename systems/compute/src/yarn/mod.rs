@@ -15,6 +15,11 @@
 //! borrow idle capacity. To get that back, the RM asks an AM to give up a container, and kills it if the AM
 //! does not. `scheduler.rs`
 //!
+//! **Reservations.** Preemption alone does not help a large request. Each small container that ends frees too
+//! little for it, so the room would go back to the borrower, forever. Therefore the RM first *reserves* the
+//! node on which the fewest containers must stop. It preempts them one at a time, and allocates nothing there
+//! until the request fits. `../cluster/reservations.rs`
+//!
 //! **Late binding** (3.3). The AM decides what to run in a container only when it has one. It stores that in
 //! a registry, and then presents the container's *token* to the node. `application_master.rs`
 //!
@@ -43,8 +48,8 @@
 //!
 //! # What is left out
 //!
-//! Racks, nested queues, reservations for large containers, limits on AMs, and the download of a container's
-//! files. Tokens are not signed, since no node lies.
+//! Racks, nested queues, limits on AMs, and the download of a container's files. Priorities order the
+//! requests of a queue, but preempt nothing. Tokens are not signed, since no node lies.
 //!
 //! # Departures
 //!
@@ -54,6 +59,7 @@
 //!   killed (3.6). Here they are unreachable, and may return.
 //! - An AM shares the process and the connection of its node manager, and containers die with that process.
 //! - The registry is in the RM's store, and `list` reads it. A real AM keeps such state in HDFS or ZooKeeper.
+//! - Hadoop reserves a node for any request that does not fit. This RM does so only within a queue's capacity.
 //! - The RM allocates on a timer, and not on each heartbeat. A request does not wait for its preferred node.
 
 mod protocol;
