@@ -63,6 +63,15 @@ fn may_be_absent(change: &Change<'_>) -> bool {
     states(change, f)[0].is_empty() || !is_live_later(change, f) && !is_live_later(change, "inspect")
 }
 
+/// Whether the new row agrees with what the replies of its kind show before and after it.
+fn may_be_present(change: &Change<'_>) -> bool {
+    if is_live(&change.new["state"]) {
+        !has_ended_before(change)
+    } else {
+        !is_live_later(change, &change.invoke.f)
+    }
+}
+
 /// Whether no other reply shows it alive later, or with an end that the new state contradicts.
 fn may_end_so(change: &Change<'_>) -> bool {
     let (own, other) = if change.invoke.f == "list" { ("list", "inspect") } else { ("inspect", "list") };
@@ -98,7 +107,6 @@ fn of_operations() -> Vec<Harmless> {
                     || !runs.any(|run| (&run["app"], &run["version"]) == (app, version))
             },
         ),
-        harmless("apply", &[Accept], "an `apply` may take effect late, or be replaced before it does"),
         harmless("list", &[Refuse], "a read may fail"),
         harmless("inspect", &[Refuse], "a read may fail"),
         harmless("*", &[Accept], "nothing has changed since another read of this tenant or worker").when(
@@ -121,24 +129,14 @@ fn of_lists() -> Vec<Harmless> {
         harmless("list/instances/*", &[Swap], "instances have no order"),
         harmless("list/instances/*", &[Remove], "it may be created later, or end earlier")
             .when(may_be_absent),
-        harmless("list/instances", &[Insert], "it may be created earlier, or be listed longer").when(
-            |change| {
-                if is_live(&change.new["state"]) {
-                    !has_ended_before(change)
-                } else {
-                    !is_live_later(change, "list")
-                }
-            },
-        ),
+        harmless("list/instances", &[Insert], "it may be created earlier, or be listed longer")
+            .when(may_be_present),
         harmless(
             "list/instances/*/id",
             NUMBER,
             "it may be absent, and another may exist that no read finds running",
         )
         .when(may_be_absent),
-        harmless("list/instances/*/app", NUMBER, "no other reply shows the instance").when(is_only_mention),
-        harmless("list/instances/*/ordinal", NUMBER, "no other reply shows the instance")
-            .when(is_only_mention),
         harmless(
             "list/instances/*/node",
             &[Erase],
@@ -164,6 +162,13 @@ fn of_inspections() -> Vec<Harmless> {
     vec![
         harmless("inspect/runs/*", &[Swap], "runs have no order"),
         harmless("inspect/runs/*", &[Remove], "it may start later, or end earlier").when(may_be_absent),
+        harmless("inspect/runs", &[Insert], "a run of this worker may start earlier, or be shown longer")
+            .when(|change| {
+                mentions(change, "inspect").iter().all(|(read, _)| read.invoke.node == change.invoke.node)
+                    && may_be_present(change)
+            }),
+        harmless("inspect/runs/*/kind", &[Replace], "no other reply shows that it is a master")
+            .when(is_only_master),
         harmless("inspect/runs/*/state", &[Replace], "it may end later")
             .when(|change| change.new == "running" && !has_ended_before(change)),
         harmless("inspect/runs/*/state", &[Replace], "it may have ended so").when(may_end_so),
@@ -175,7 +180,7 @@ fn of_inspections() -> Vec<Harmless> {
         harmless("inspect/runs/*/ordinal", NUMBER, "no other reply shows the instance").when(is_only_mention),
         harmless(
             "inspect/runs/*/version",
-            &[Increment, Erase],
+            &[Increment, Decrement, Erase],
             "no other reply has the version, and it may be this",
         )
         .when(|change| {
