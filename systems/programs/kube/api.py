@@ -49,7 +49,7 @@ class Api(threading.local):
 
     def list(self, request):
         pods = self.call("GET", f"{PODS}?labelSelector=tenant%3D{request['tenant']}")["items"]
-        return dict(share=0, instances=[instance(pod) for pod in pods])
+        return dict(share=0, preempts=True, instances=[instance(pod) for pod in pods])
 
 
 def spec(app):

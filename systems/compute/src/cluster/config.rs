@@ -65,9 +65,13 @@ pub(crate) fn capacity(setup: &Setup) -> Result<Resources, BootError> {
 pub(crate) struct Shares(pub(crate) [u64; TENANTS]);
 
 impl Shares {
-    /// The option has the percentage of tenant 0.
+    /// The option has the percentage of tenant 0. Each tenant has at least 10: in a small cluster, even one
+    /// that is promised less keeps about that much, such as its masters.
     pub(crate) fn new(setup: &Setup, option: &OptionInfo) -> Result<Shares, BootError> {
         let first = setup.count(option, 90)? as u64;
+        if first < 10 {
+            return Err(BootError(format!("option `{}` is {first}; it must be at least 10", option.name)));
+        }
         Ok(Shares([first, 100 - first]))
     }
 
