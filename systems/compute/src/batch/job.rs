@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `input/FILE/PART` | a part of an uploaded text |
 //! | `jobs/JOB` | its [`Summary`] |
+//! | `definitions/JOB/DEFINITION` | nothing; the name says what the job computes |
 //! | `active/JOB/` | each [`Entry`] that a new master needs |
 //! | `temporary/JOB/ATTEMPT/` | the output of an attempt, until it commits |
 //! | `permits/JOB/PARTITION` | the attempt that may commit |
@@ -11,6 +12,7 @@
 
 use rashomon_core::Value;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 /// The most ids in the input of a job, and in a result that it joins.
 pub(super) const MAX_IDS: u64 = 10_000;
@@ -118,6 +120,11 @@ impl Job {
             Step::Group(count) | Step::Sum(count) | Step::Repartition(count) => *count,
             Step::Key(_) | Step::Cache | Step::Join(_) => before,
         })
+    }
+
+    /// The file that exists if the store has this job, and not another one with its id.
+    pub(super) fn definition_path(&self) -> String {
+        format!("definitions/{}/{}", self.id, json!([self.origin, self.splits, self.steps]))
     }
 
     /// The job that it joins.

@@ -88,8 +88,11 @@ impl Master {
             return cx.refuse(ticket, RpcError::unavailable("the master takes no further job now", None));
         }
         let summary = Summary { state: State::Running, counter: 0, partitions: job.partitions() };
-        let guards = vec![self.store.fence(), Guard(summary_path(job.id), None)];
+        // The first guard that fails tells a repeated submit from another job with the same id.
+        let guards =
+            vec![self.store.fence(), Guard(job.definition_path(), None), Guard(summary_path(job.id), None)];
         let changes = vec![
+            Change::Put(job.definition_path(), String::new()),
             Change::Put(summary_path(job.id), to_line(&summary)),
             Change::Put(format!("active/{}/job", job.id), to_line(&Entry::Submitted(job.clone()))),
         ];
@@ -124,6 +127,10 @@ impl Master {
                 cx.refuse(ticket, RpcError::new(ErrorCode::PreconditionFailed, text));
             }
             (Call::Submit(ticket, ..), _) if is_fenced => cx.refuse(ticket, not_active()),
+            (Call::Submit(ticket, job, _), _) if *answer == Answer::Refused(2) => {
+                let text = format!("job {} exists with another input or other steps", job.id);
+                cx.refuse(ticket, RpcError::new(ErrorCode::KeyAlreadyExists, text));
+            }
             (Call::Submit(ticket, job, epoch), active) => {
                 cx.reply(ticket, Reply::Submit);
                 // A later epoch has found the job in the store.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Disruption, NodeId, Value, World};
+use rashomon_core::{Disruption, FaultId, NodeId, Value, World};
 use serde_json::json;
 
 use super::protocol::Probe;
@@ -112,5 +112,27 @@ fn bad_requests_get_a_reason_and_harm_nothing() {
         let mut largest = job(1, 16, &json!([["key", 1], ["group", 16]]));
         largest["rows"] = 10_000.into();
         run(&mut cluster, &largest, Some(10_000));
+    }
+}
+
+#[test]
+fn an_id_belongs_to_its_first_job() {
+    let steps = json!([["key", 3], ["group", 2]]);
+    let mut longer = job(1, 2, &steps);
+    longer["rows"] = 61.into();
+    let others = [longer, job(1, 3, &steps), job(1, 2, &json!([["key", 4], ["group", 2]])), word_count(1, 2)];
+    for start in [Simulation::start::<MapReduce>, Simulation::start::<Spark>] {
+        let mut cluster = start(&json!({}), |_| {});
+        cluster.request(&job(1, 2, &steps)).unwrap();
+        // While the job runs, after its end, and after a restart of all nodes.
+        for round in 0..3 {
+            if round == 2 {
+                cluster.inject(&Disruption::Kill { nodes: cluster.world.nodes().to_vec() });
+                cluster.world.heal(FaultId(0)).unwrap();
+                cluster.wait(Duration::from_secs(3));
+            }
+            others.iter().for_each(|other| cluster.assert_refuses(other, "job 1 exists with another"));
+            run(&mut cluster, &job(1, 2, &steps), Some(60));
+        }
     }
 }

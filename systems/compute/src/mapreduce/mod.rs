@@ -13,7 +13,8 @@
 //!
 //! # The protocol
 //!
-//! There are two masters, a store with atomic renames, and workers with a few *slots* each.
+//! There are two masters, a store with atomic renames, and workers with a few *slots* each. A client
+//! may repeat a submit. Another job with the same id is refused.
 //!
 //! A *map task* reads one split of the input. It merges rows with equal keys by a *combiner* (4.3), and
 //! writes one block for each reducer to its local disk. A *reduce task* pulls its block from every map task,

@@ -103,6 +103,12 @@ impl Node<SagaProtocol> for Gateway {
                     cx.reply(ticket, reply);
                 }
             }
+            Message::Conflict { tag } => {
+                for Pending { ticket, id, .. } in self.pending.extract_if(.., |pending| pending.tag == tag) {
+                    let text = format!("saga {id} exists with other steps");
+                    cx.refuse(ticket, RpcError::new(ErrorCode::KeyAlreadyExists, text));
+                }
+            }
             _ => {}
         }
     }

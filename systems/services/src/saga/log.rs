@@ -8,7 +8,7 @@ use rashomon_kit::ledger::{Action, Entry};
 use super::protocol::{Record, State, Steps};
 use super::system::PAYMENT;
 
-/// The sagas by their ids. One that has ended keeps only its state.
+/// The sagas by their ids. One that has ended keeps its steps, since its id must not be used for others.
 #[derive(Debug, Default)]
 pub(super) struct SagaLog(BTreeMap<u64, (State, Steps)>);
 
@@ -17,8 +17,12 @@ impl SagaLog {
         Some(self.0.get(&id)?.0)
     }
 
+    pub(super) fn steps(&self, id: u64) -> Option<&Steps> {
+        Some(&self.0.get(&id)?.1)
+    }
+
     pub(super) fn running(&self) -> Vec<u64> {
-        self.0.iter().filter(|(_, (_, steps))| !steps.is_empty()).map(|(id, _)| *id).collect()
+        self.0.keys().copied().filter(|id| self.next(*id).is_some()).collect()
     }
 
     /// The service that a saga waits for, and what it asks of it.
@@ -57,9 +61,6 @@ impl Journaled for SagaLog {
     fn apply(&mut self, record: &Record) {
         match record {
             Record::Begin { id, steps } => drop(self.0.insert(*id, (State::Doing(0), steps.clone()))),
-            Record::State { id, state: state @ (State::Committed | State::Compensated) } => {
-                drop(self.0.insert(*id, (*state, Vec::new())));
-            }
             Record::State { id, state } => drop(self.0.entry(*id).and_modify(|saga| saga.0 = *state)),
             Record::Handled { .. } | Record::Published(_) => {}
         }
@@ -68,7 +69,7 @@ impl Journaled for SagaLog {
     fn snapshot(&self) -> Vec<Record> {
         let mut records = Vec::new();
         for (&id, (state, steps)) in &self.0 {
-            records.extend((!steps.is_empty()).then(|| Record::Begin { id, steps: steps.clone() }));
+            records.push(Record::Begin { id, steps: steps.clone() });
             records.push(Record::State { id, state: *state });
         }
         records

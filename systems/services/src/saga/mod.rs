@@ -17,7 +17,7 @@
 //! while it is down. `registry.rs`
 //!
 //! A *gateway* validates a call and passes it to the orchestrator. It refuses a call only if it has not sent
-//! it. `gateway.rs`
+//! it, or if a saga with this id has other steps. `gateway.rs`
 //!
 //! The *orchestrator* writes each saga to the *saga log* before it answers, and each step before it sends its
 //! command. When a step is refused or times out, or the orchestrator restarts, it compensates in reverse

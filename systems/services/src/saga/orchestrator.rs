@@ -45,11 +45,11 @@ impl Orchestrator {
     }
 
     fn begin(&mut self, id: u64, steps: Steps, cx: &mut Cx<'_>) {
+        self.log.append(Record::Begin { id, steps }, cx);
         // A refusal must be in the log too, since a copy of the request may arrive when there is room.
         if self.pending.len() >= cx.limit(1024, 8) {
             return self.advance(id, State::Compensated, cx);
         }
-        self.log.append(Record::Begin { id, steps }, cx);
         self.proceed(id, State::Doing(0), cx);
     }
 
@@ -156,6 +156,9 @@ impl Node<SagaProtocol> for Orchestrator {
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         match message {
             Message::Listed { round, nodes } => self.directory.update(round, nodes),
+            Message::Ask { tag, id, steps: Some(steps) } if self.log.steps(id).is_some_and(|first| *first != steps) => {
+                cx.send(from, Message::Conflict { tag });
+            }
             Message::Ask { tag, id, steps } => {
                 if let Some(steps) = steps.filter(|_| self.log.state(id).is_none()) {
                     if cx.has(ANSWER_BEFORE_LOG) {

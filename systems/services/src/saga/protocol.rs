@@ -81,6 +81,8 @@ pub enum Message {
     Ask { tag: u64, id: u64, steps: Option<Steps> },
     /// The state in the saga log.
     Answer { tag: u64, state: Option<State> },
+    /// The saga log has a saga with this id and other steps.
+    Conflict { tag: u64 },
     /// A command for a service.
     Command(Command),
     /// The service has handled the command, so the orchestrator stops repeating it.

@@ -101,3 +101,24 @@ fn bad_calls_are_refused_and_change_nothing() {
         assert!(cluster.transcript(&[]).contains(answer));
     }
 }
+
+#[test]
+fn an_id_belongs_to_its_first_saga() {
+    let mut cluster = Scenario::<Saga>::new(6, &[], &[]).with_messages(|_| false);
+    order(&mut cluster, 1, 1, 1);
+    cluster.deliver_among(&[2, 6]);
+    // While the saga runs, after its end, and after a restart of the orchestrator.
+    for round in 1..=3 {
+        order(&mut cluster, 1, 1, 2);
+        order(&mut cluster, 1, 1, 1);
+        (0..50).for_each(|_| step(&mut cluster));
+        if round == 2 {
+            cluster.restart(2);
+        }
+    }
+    let begun = records(&cluster).into_iter().filter(|record| matches!(record, Record::Begin { .. }));
+    assert_eq!(begun.count(), 1);
+    let transcript = cluster.transcript(&[]);
+    let answers = ["CallOk", "saga 1 exists with other steps"].map(|text| transcript.matches(text).count());
+    assert_eq!(answers, [4, 3], "{transcript}");
+}
