@@ -1,5 +1,6 @@
 //! A distributed system under test, written once and run in every world.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -80,11 +81,15 @@ pub struct OptionInfo {
     /// The default value.
     pub default: u64,
     /// The lowest and the highest value that a sweep draws. The system works with any combination of such
-    /// values. A few seeds draw a count above this range, if the nodes accept it.
+    /// values. A few seeds draw a count above this range, if the nodes accept it. A plan may set a time above
+    /// it, and the deadlines of the run then grow by the same factor.
     pub range: (u64, u64),
 }
 
 impl OptionInfo {
+    /// A time may be so many times the highest value of its range.
+    pub const MAX_FACTOR: u64 = 100;
+
     /// An option whose value is one of these names. The first is the default, and a sweep draws no other.
     pub const fn choice(
         name: &'static str,
@@ -152,6 +157,9 @@ impl Tolerance {
 /// The failures that a cluster tolerates, in all its groups at once.
 pub type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
 
+/// The kinds of fault that a cluster does not survive with its options, each with the reason.
+pub type FatalFaults = fn(&Setup) -> Result<Vec<(FaultKind, &'static str)>, BootError>;
+
 /// The static description of a system.
 ///
 /// Start from [`SystemInfo::DEFAULT`] and set only the fields that differ.
@@ -195,6 +203,9 @@ pub struct SystemInfo {
     pub membership: bool,
     /// Faults such as `slow-node` and `wipe` that are among its default faults, and that its sweeps draw.
     pub extra_faults: &'static [FaultKind],
+    /// The faults that some options rule out. A run does not draw them, and refuses a plan that names one.
+    #[serde(skip)]
+    pub fatal_faults: FatalFaults,
     /// How long an eventually consistent system needs to converge once all faults are healed. The final reads
     /// wait for it.
     #[serde(with = "humantime_serde")]
@@ -231,6 +242,7 @@ impl SystemInfo {
         tolerates: None,
         membership: false,
         extra_faults: &[],
+        fatal_faults: |_| Ok(Vec::new()),
         settle: Duration::ZERO,
         isolation: None,
         options: &[],
@@ -322,9 +334,27 @@ impl Setup {
         count.ok_or_else(|| BootError(format!("option `{}` is {value}; it can be at most {most}", info.name)))
     }
 
-    /// The duration that an option gives in milliseconds; it must not be 0.
+    /// The duration that an option gives in milliseconds. It must not be below its range, and at most
+    /// [`OptionInfo::MAX_FACTOR`] times above it.
     pub fn milliseconds(&self, info: &OptionInfo) -> Result<Duration, BootError> {
-        self.positive(info).map(Duration::from_millis)
+        self.milliseconds_in(info, info.range.0..=info.range.1 * OptionInfo::MAX_FACTOR)
+    }
+
+    /// The duration that an option gives in milliseconds, if the system works only with these values.
+    pub fn milliseconds_in(
+        &self,
+        info: &OptionInfo,
+        limits: RangeInclusive<u64>,
+    ) -> Result<Duration, BootError> {
+        let (name, value, (least, most)) = (info.name, self.option(info)?, limits.into_inner());
+        let limit = if value < least {
+            format!("must be at least {least}, or messages and disks could not keep up")
+        } else if value > most {
+            format!("can be at most {most}, or clients and the end of a run would wait too long")
+        } else {
+            return Ok(Duration::from_millis(value));
+        };
+        Err(BootError(format!("option `{name}` is {value}; it {limit}")))
     }
 
     /// Returns an error unless the first option is below the second.
@@ -410,7 +440,8 @@ mod tests {
             checked.err().map_or_else(String::new, |error| error.to_string())
         };
         assert_eq!(error(299.into()), "");
-        assert_eq!(error(0.into()), "option `ping` is 0; it must be at least 1");
+        assert!(error(9.into()).starts_with("option `ping` is 9; it must be at least 10, or "));
+        assert!(error(6001.into()).starts_with("option `ping` is 6001; it can be at most 6000, or "));
         assert_eq!(error(300.into()), "option `ping` must be below `dead`");
         let count = |most| setup(&[], &[]).unwrap().count(&PING, most).map_err(|error| error.to_string());
         assert_eq!(count(50), Ok(50));

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, AnySystem, BugInfo, Control, FaultKind, KnownFlaw, Map, NodeId, OptionInfo, Recovery, Role,
-    Roles, Scenario, Setup, SystemInfo, Tolerates, Unit, Value, WorldError,
+    AnyProbe, AnySystem, BugInfo, Control, FatalFaults, FaultKind, KnownFlaw, Map, NodeId, OptionInfo,
+    Recovery, Role, Roles, Scenario, Setup, SystemInfo, Tolerates, Unit, Value, WorldError,
 };
 use rashomon_live::program::Program;
 use rashomon_sim::{Config, SimWorld};
@@ -81,6 +81,14 @@ pub struct System {
     pub tolerates: Option<Tolerates>,
     pub membership: bool,
     pub extra_faults: Vec<FaultKind>,
+    #[serde(skip)]
+    pub fatal_faults: FatalFaults,
+    /// The faults that the options of the plan rule out, each with the reason.
+    #[serde(skip)]
+    pub ruled_out: Vec<(FaultKind, &'static str)>,
+    /// The factor by which the options of the plan lengthen all deadlines. `recovery` and `settle` include it.
+    #[serde(skip)]
+    pub slowness: f64,
     #[serde(with = "humantime_serde")]
     pub settle: Duration,
     pub isolation: Option<String>,
@@ -117,6 +125,9 @@ impl System {
             tolerates: info.tolerates,
             membership: info.membership,
             extra_faults: info.extra_faults.to_vec(),
+            fatal_faults: info.fatal_faults,
+            ruled_out: Vec::new(),
+            slowness: 1.0,
             settle: info.settle,
             isolation: info.isolation.map(str::to_owned),
             options: info.options,
@@ -124,6 +135,40 @@ impl System {
             controls: info.controls,
             flaw: info.flaw,
         }
+    }
+
+    /// The system with the deadlines and faults that follow from these options.
+    ///
+    /// It meets the usual deadlines with each time at the top of its range. So if no time is more than a
+    /// factor above its range, that factor is enough for the deadlines too.
+    pub(crate) fn with_options(self: Arc<System>, options: &Map<String, Value>) -> Arc<System> {
+        if options.is_empty() {
+            return self;
+        }
+        let factors = self.times(options).map(|(value, option)| value as f64 / option.range.1 as f64);
+        // The nodes refuse a larger factor, and they also report other bad options.
+        let slowness = factors.fold(1.0, f64::max).min(OptionInfo::MAX_FACTOR as f64);
+        let fatal = self.setup(self.nodes, options).and_then(|setup| (self.fatal_faults)(&setup).ok());
+        let stretch = |time: Duration| stretched(time, slowness / self.slowness);
+        Arc::new(System {
+            recovery: Recovery { timeout: stretch(self.recovery.timeout), ..self.recovery },
+            settle: stretch(self.settle),
+            ruled_out: fatal.unwrap_or_default(),
+            slowness,
+            ..System::clone(&self)
+        })
+    }
+
+    /// The time that the system needs with the options of the plan, if it needs `usual` within their ranges.
+    pub(crate) fn deadline(&self, usual: Duration) -> Duration {
+        stretched(usual, self.slowness)
+    }
+
+    /// The factor by which messages and disks must be faster, if one of these options is a time below its
+    /// range.
+    pub(crate) fn haste(&self, options: &Map<String, Value>) -> u32 {
+        let factors = self.times(options).map(|(value, option)| option.range.0.div_ceil(value.max(1)));
+        factors.fold(1, u64::max) as u32
     }
 
     /// A reference system with only the properties that a system file could declare.
@@ -185,15 +230,24 @@ impl System {
             let value = options.get(option.name)?.as_u64()?.min(nodes.into());
             (value > option.range.1).then_some((value, option.range.1))
         });
-        self.times(options).chain(larger).map(factor).fold(delay, Duration::mul_f64)
+        self.times(options)
+            .map(|(value, option)| (value, option.default))
+            .chain(larger)
+            .map(factor)
+            .fold(delay, Duration::mul_f64)
     }
 
-    /// The value and the default of each option that is a time.
-    fn times(&self, options: &Map<String, Value>) -> impl Iterator<Item = (u64, u64)> {
+    /// Each option that is a time, after its value.
+    fn times(&self, options: &Map<String, Value>) -> impl Iterator<Item = (u64, &OptionInfo)> {
         let times = self.options.iter().filter(|option| option.unit == Unit::Milliseconds);
         let value = |name| options.get(name).and_then(Value::as_u64);
-        times.map(move |option| (value(option.name).unwrap_or(option.default), option.default))
+        times.map(move |option| (value(option.name).unwrap_or(option.default), option))
     }
+}
+
+/// Multiplies a time, and rounds it to milliseconds.
+fn stretched(time: Duration, factor: f64) -> Duration {
+    Duration::from_millis((time.as_millis() as f64 * factor).round() as u64)
 }
 
 #[cfg(test)]
@@ -212,6 +266,18 @@ mod tests {
         System::new(SystemKind::Maelstrom, &info)
             .delay_with(Duration::from_millis(40), &options, 12)
             .as_millis()
+    }
+
+    #[test]
+    fn deadlines_grow_only_with_times_above_their_range() {
+        let info = SystemInfo { options: &[PING, DEAD, COPIES], ..SystemInfo::DEFAULT };
+        let timeout = |name: &str, value: u64| {
+            let options = [(name.to_owned(), value.into())].into_iter().collect();
+            let system = Arc::new(System::new(SystemKind::Maelstrom, &info)).with_options(&options);
+            system.with_options(&options).recovery.timeout.as_secs()
+        };
+        assert_eq!([100, 900, 2700, u64::MAX].map(|dead| timeout("dead", dead)), [10, 10, 30, 1000]);
+        assert_eq!(timeout("copies", 30), 10);
     }
 
     #[test]

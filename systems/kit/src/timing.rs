@@ -44,12 +44,19 @@ pub struct Timing {
 impl Timing {
     /// The timing that the options give.
     pub fn new(setup: &Setup) -> Result<Timing, BootError> {
-        setup.require_below(&HEARTBEAT, &ELECTION_MIN)?;
-        let timing = Timing {
-            heartbeat: setup.milliseconds(&HEARTBEAT)?,
-            election_min: setup.milliseconds(&ELECTION_MIN)?,
-            election_max: setup.milliseconds(&ELECTION_MAX)?,
+        // Section 9.3 of the Raft paper measures with times far below the usual ones.
+        let time = |option: &OptionInfo, least| {
+            setup.milliseconds_in(option, least..=option.range.1 * OptionInfo::MAX_FACTOR)
         };
+        let timing = Timing {
+            heartbeat: time(&HEARTBEAT, 5)?,
+            election_min: time(&ELECTION_MIN, 10)?,
+            election_max: time(&ELECTION_MAX, 10)?,
+        };
+        if timing.election_min < 2 * timing.heartbeat {
+            let text = "option `election-min` must be at least twice `heartbeat`, or followers would replace a leader that is up";
+            return Err(BootError(text.to_owned()));
+        }
         if timing.election_min > timing.election_max {
             return Err(BootError("option `election-min` is above `election-max`".to_owned()));
         }

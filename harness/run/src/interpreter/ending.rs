@@ -17,8 +17,8 @@ use crate::scenarios::{self, Stage};
 use crate::verdict::Deadline;
 
 /// Timeout for recovery invariants, pending requests and membership changes: several times the longest
-/// timeout of a system.
-pub(crate) const RECOVERY: Duration = Duration::from_secs(10);
+/// timeout of a system whose options are within their ranges.
+const RECOVERY: Duration = Duration::from_secs(10);
 
 /// What the clients do while the membership changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +40,11 @@ pub(crate) fn names(nodes: &[NodeId]) -> String {
 }
 
 impl Interpreter<'_> {
+    /// [`RECOVERY`] for the options of the plan.
+    pub(crate) fn repair_timeout(&self) -> Duration {
+        self.plan.system.deadline(RECOVERY)
+    }
+
     /// Heals all faults, runs the scenarios, and checks that the system is healthy. Returns a summary of the
     /// evidence.
     pub(super) fn end(&mut self) -> Step<String> {
@@ -59,7 +64,7 @@ impl Interpreter<'_> {
         let reads = reads?;
         scenarios::run(self, Stage::AfterFinalReads)?;
         let write = self.await_write()?;
-        self.await_answers(RECOVERY)?;
+        self.await_answers(self.repair_timeout())?;
         scenarios::run(self, Stage::Last)?;
         Ok(format!("every node runs; {reads} final reads succeeded{write}"))
     }
@@ -155,7 +160,7 @@ impl Interpreter<'_> {
     /// a member.
     pub(crate) fn await_membership(&mut self, goal: &str, clients: Clients) -> Step {
         let is_black_box = self.plan.system.kind.is_black_box();
-        let timeout = if is_black_box { self.recovery.timeout() } else { RECOVERY };
+        let timeout = if is_black_box { self.recovery.timeout() } else { self.repair_timeout() };
         let end = self.calm_from() + timeout;
         while !self.faults.membership_is_settled() {
             self.check_interruption()?;
@@ -171,7 +176,7 @@ impl Interpreter<'_> {
                     self.problem(Cause::Harness, &text);
                     return Err(Halt::Reported);
                 }
-                return Err(Failure::liveness("stuck-membership", RECOVERY, &text).into());
+                return Err(Failure::liveness("stuck-membership", timeout, &text).into());
             }
             match clients {
                 Clients::Wait => self.change_membership(end.min(now + TICK))?,
@@ -203,7 +208,7 @@ impl Interpreter<'_> {
     /// Checks the recovery invariants. Each must hold at some moment before the timeout, which `settle`
     /// extends. Nothing is checked after a crash, since the other nodes may depend on the crashed node.
     pub(crate) fn check_recovery(&mut self, settle: Duration, killed: &[NodeId]) -> Step {
-        let end = self.calm_from() + settle + RECOVERY;
+        let end = self.calm_from() + settle + self.repair_timeout();
         let mut broken = self.invariants.about_recovery();
         while self.crashed.is_empty() {
             self.check_interruption()?;

@@ -5,12 +5,17 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::registry;
+use crate::{System, registry};
 
-/// The workload of a plan that has an input and names none.
-pub(super) const DEFAULT_WORKLOAD: &str = rashomon_workloads::Batch::WORD_COUNT.name;
 /// Maximum input size in bytes, above the limit of every workload.
 const MAX_BYTES: u64 = 16 << 20;
+
+/// The first workload of a system that takes an input.
+pub(super) fn workload_of(system: &System) -> Option<String> {
+    let takes_input =
+        |name: &&String| registry::workload(name).is_some_and(|info| (info.make)().set_input("").is_some());
+    system.workloads.iter().find(takes_input).cloned()
+}
 
 /// A text that the workload accepts.
 #[derive(Clone, Debug)]
@@ -20,7 +25,7 @@ pub struct Input {
 }
 
 impl Input {
-    pub(super) fn read(file: &str, workload: &str) -> Result<Input, String> {
+    pub(super) fn read(file: &str, workload: &str, system: &System) -> Result<Input, String> {
         let wrong = |reason: &dyn std::fmt::Display| format!("the input {file}: {reason}");
         // The file is read again for each seed and each replay, which a pipe does not allow.
         let metadata = Path::new(file).metadata().map_err(|error| wrong(&error))?;
@@ -34,7 +39,10 @@ impl Input {
         match registry::workload(workload).and_then(|info| (info.make)().set_input(&text)) {
             Some(Ok(())) => Ok(Input { file: file.to_owned(), text: text.into() }),
             Some(Err(reason)) => Err(wrong(&reason)),
-            None => Err(format!("the workload {workload} takes no input; {DEFAULT_WORKLOAD} does")),
+            None => Err(match workload_of(system) {
+                Some(other) => format!("the workload {workload} takes no input; {other} does"),
+                None => format!("{} takes no input", system.name),
+            }),
         }
     }
 }

@@ -209,9 +209,6 @@ pub struct Plan {
 
 /// Overrides the fields of `base` with those that `over` sets. Maps, such as `options`, are merged by key.
 fn overlay(mut base: PlanFile, mut over: PlanFile) -> PlanFile {
-    if over.input.is_some() {
-        over.workload.get_or_insert_with(|| input::DEFAULT_WORKLOAD.to_owned());
-    }
     // These fields are replaced as a whole.
     let nemesis = over.nemesis.take().or(base.nemesis.take());
     let simulation = over.simulation.take().or(base.simulation.take());
@@ -388,7 +385,11 @@ impl Plan {
         let given = asked.clone();
         let wrong = |token: &str, reason| programs::locate(wrong(token, reason), token, &system, &given);
         asked = programs::complete(asked, &system, &mut faults)?;
+        if asked.input.is_some() && asked.workload.is_none() {
+            asked.workload = input::workload_of(&system);
+        }
         asked = onto_own_plans(asked, &system, base.is_some(), wrong)?;
+        let system = Arc::clone(&system).with_options(&asked.options);
         crate::scenarios::expand_groups(&mut asked);
         let bugs: BTreeSet<&String> = asked.bugs.iter().collect();
         if bugs.len() < asked.bugs.len() {
@@ -403,7 +404,7 @@ impl Plan {
         }
         let workload = workload(asked.workload.as_deref(), &system)
             .map_err(|reason| wrong(asked.workload.as_deref().unwrap_or_default(), reason))?;
-        let input = asked.input.as_ref().map(|file| Input::read(file, workload)).transpose();
+        let input = asked.input.as_ref().map(|file| Input::read(file, workload, &system)).transpose();
         let isolation = isolation(asked.isolation.as_deref(), &system, workload)
             .map_err(|reason| wrong("\"isolation\"", reason))?;
         let keys = asked.keys.filter(|_| has_keys(workload));

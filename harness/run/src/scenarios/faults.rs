@@ -22,7 +22,7 @@ pub(super) const LONGEST_FAULTS: Duration = Duration::from_secs(3);
 impl Interpreter<'_> {
     /// Waits until the system can be expected to tolerate failures again.
     pub(super) fn await_repair(&mut self) -> Step {
-        self.idle(self.calm_from().since(self.world.now()) + REPAIR)?;
+        self.idle(self.calm_from().since(self.world.now()) + self.plan.system.deadline(REPAIR))?;
         self.check_recovery(Duration::ZERO, &[])
     }
 

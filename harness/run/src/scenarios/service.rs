@@ -83,7 +83,7 @@ impl Service {
 
 impl Interpreter<'_> {
     pub(super) fn grace(&self) -> Duration {
-        GRACE + self.plan.system.settle
+        self.plan.system.deadline(GRACE) + self.plan.system.settle
     }
 
     /// Lets the clients continue until they were served for a while. `after` says what has happened.

@@ -129,7 +129,14 @@ pub fn draw_for(asked: &Plan, environment: Environment, time_limit: Option<Durat
     if asked.system.kind.is_reference_as_black_box() || environment == Environment::Processes {
         observed::draw_observed(asked, environment)
     } else {
-        draw(asked.seed.0, &asked.system, time_limit)
+        let mut drawn = draw(asked.seed.0, &asked.system, time_limit);
+        let haste = asked.system.haste(&asked.options);
+        for timing in drawn.simulation.iter_mut().map(|simulation| &mut simulation.timing) {
+            for range in [&mut timing.message, &mut timing.sync] {
+                (range.at_least, range.at_most) = (range.at_least / haste, range.at_most / haste);
+            }
+        }
+        drawn
     }
 }
 

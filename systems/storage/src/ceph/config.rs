@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{BootError, NodeId, OptionInfo, RoleInfo, Serves, Setup, Unit, Wipes};
+use rashomon_core::{BootError, FaultKind, NodeId, OptionInfo, RoleInfo, Serves, Setup, Skew, Unit, Wipes};
 
 use super::crush::RACKS;
 use super::map::MAX_OSDS;
@@ -72,11 +72,12 @@ pub(super) struct Config {
 
 impl Config {
     pub(super) fn new(setup: &Setup) -> Result<Config, BootError> {
-        const LONGEST: usize = 3_600_000;
+        let milliseconds = |option| setup.milliseconds(option).map(|time| time.as_millis() as usize);
         let ticks = |milliseconds: usize| milliseconds.div_ceil(TICK.as_millis() as usize) as u32;
         let [monitors, gateways, osds] =
             [MONITOR, GATEWAY, OSD].map(|role| setup.roles.nodes(role.name).to_vec());
-        let (size, drift) = (setup.count(&SIZE, RACKS)?.min(osds.len()), setup.count(&MAX_DRIFT, 99)?);
+        let (size, drift) =
+            (setup.count(&SIZE, RACKS)?.min(osds.len()), setup.count(&MAX_DRIFT, Skew::MAX_DRIFT.into())?);
         Ok(Config {
             monitors,
             gateways,
@@ -85,12 +86,22 @@ impl Config {
             size,
             min_size: setup.count(&MIN_SIZE, size)?,
             log_length: setup.count(&LOG_LENGTH, 128)? as u64,
-            backfill_ticks: ticks(setup.count(&BACKFILL, LONGEST)?),
+            backfill_ticks: ticks(milliseconds(&BACKFILL)?),
             lease: setup.milliseconds(&LEASE)?,
             // The first tick may come at once.
-            lease_ticks: 1 + ticks((setup.count(&LEASE, LONGEST)? * (100 + drift)).div_ceil(100 - drift)),
-            grace_ticks: ticks(setup.count(&GRACE, LONGEST)?),
-            down_out_ticks: ticks(setup.count(&DOWN_OUT, LONGEST)?),
+            lease_ticks: 1 + ticks((milliseconds(&LEASE)? * (100 + drift)).div_ceil(100 - drift)),
+            grace_ticks: ticks(milliseconds(&GRACE)?),
+            down_out_ticks: ticks(milliseconds(&DOWN_OUT)?),
         })
     }
+}
+
+/// The faults that break an assumption of these options.
+pub(super) fn fatal_faults(setup: &Setup) -> Result<Vec<(FaultKind, &'static str)>, BootError> {
+    let wipe =
+        (FaultKind::Wipe, "with `min-size=1`, one OSD may have the only copy of an acknowledged write");
+    let clock = (FaultKind::Clock, "a clock may drift by 90 percent, and leases allow only for `max-drift`");
+    let faults =
+        [(setup.option(&MIN_SIZE)? == 1, wipe), (setup.option(&MAX_DRIFT)? < Skew::MAX_DRIFT.into(), clock)];
+    Ok(faults.into_iter().filter_map(|(is_fatal, fault)| is_fatal.then_some(fault)).collect())
 }
