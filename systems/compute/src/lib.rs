@@ -4,6 +4,7 @@ mod batch;
 pub mod mapreduce;
 pub mod spark;
 pub mod flink;
+pub mod functions;
 
 mod cluster;
 pub mod kubernetes;

@@ -132,7 +132,7 @@ impl Cluster {
     /// A worker with a free slot, preferably one with this partition of the input on its disk.
     pub(crate) fn nearest_worker(&self, input: Input, partition: usize) -> Option<NodeId> {
         let any = self.free_worker(&|_| true)?;
-        let Input::Split(Origin::File(file), _) = input else { return Some(any) };
+        let Input::Split(Origin::File(file) | Origin::Lines(file), _) = input else { return Some(any) };
         self.free_worker(&|worker| self.replicas.contains(&(file, partition, worker))).or(Some(any))
     }
 
@@ -152,7 +152,7 @@ impl Cluster {
 
     pub(crate) fn launch(&mut self, worker: NodeId, task: Task, cx: &mut Cx<'_>) {
         let Task { job, stage, partition, input, sink, .. } = task;
-        if let Input::Split(Origin::File(file), _) = input
+        if let Input::Split(Origin::File(file) | Origin::Lines(file), _) = input
             && !self.replicas.contains(&(file, partition, worker))
         {
             self.replicas.push((file, partition, worker));

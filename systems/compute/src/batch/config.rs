@@ -13,6 +13,7 @@ use super::master::Master;
 use super::protocol::{BatchProtocol, Probe};
 use super::store::Store;
 use super::worker::Worker;
+use crate::functions::Pipeline;
 use crate::spark::cache::CACHE;
 
 /// The interval of pings and retries.
@@ -73,6 +74,8 @@ pub(crate) struct Config {
     pub(super) timeout: u32,
     pub(super) speculates: bool,
     pub(super) cache: usize,
+    /// The functions of the user, which replace the built-in ones.
+    pub(super) pipeline: Option<Pipeline>,
 }
 
 /// Starts a node. `worker` is the role that runs tasks, and `scheduler` makes the scheduler of an epoch.
@@ -81,14 +84,16 @@ pub(crate) fn boot(
     records: Vec<FileRecord>,
     worker: &str,
     scheduler: fn() -> Box<dyn Scheduler>,
+    pipeline: Option<Pipeline>,
 ) -> Result<Box<dyn Node<BatchProtocol>>, BootError> {
     let config = Config {
         store: setup.roles.nodes(STORE.name)[0],
         workers: setup.roles.nodes(worker).to_vec(),
         slots: setup.count(&SLOTS, 16)?,
-        timeout: setup.count(&TIMEOUT, 3_600_000)?.div_ceil(TICK.as_millis() as usize) as u32,
+        timeout: setup.milliseconds(&TIMEOUT)?.as_millis().div_ceil(TICK.as_millis()) as u32,
         speculates: setup.choice(&SPECULATION)? == "on",
         cache: setup.count(&CACHE, 4096)?,
+        pipeline,
     };
     Ok(match setup.role() {
         role if role == STORE.name => Box::new(Store::boot(records)),

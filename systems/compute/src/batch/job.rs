@@ -14,6 +14,8 @@ use rashomon_core::Value;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::functions::{Pipeline, Transformation};
+
 /// The most ids in the input of a job, and in a result that it joins.
 pub(super) const MAX_IDS: u64 = 10_000;
 /// The locations of all inputs of a task must fit into a message.
@@ -36,6 +38,8 @@ pub(crate) enum Step {
     Cache,
     /// Groups the rows with the result of this job, and keeps the keys that both have.
     Join(u64),
+    /// Applies the user's function at this position of the pipeline.
+    Call(usize),
 }
 
 impl Step {
@@ -70,6 +74,8 @@ pub(crate) enum Origin {
     Rows(u64),
     /// The words of this uploaded text.
     File(u64),
+    /// The numbered lines of this uploaded text.
+    Lines(u64),
 }
 
 /// A job as a client describes it.
@@ -94,6 +100,25 @@ pub(crate) struct Job {
 }
 
 impl Job {
+    /// The job that runs the user's functions.
+    pub(super) fn of_pipeline(submission: &Submission, pipeline: &Pipeline) -> Result<Job, String> {
+        let count = match &submission.steps[..] {
+            [step] if step[0] == "functions" && submission.rows.is_none() => step[1].as_u64(),
+            _ => None,
+        };
+        let (file, count) = (submission.file.zip(count))
+            .ok_or("a job has a `file`, and only the step `functions` with its number of partitions")?;
+        let count = within("the number of partitions", count, MAX_PARTITIONS)?;
+        let steps = pipeline.0.iter().enumerate().map(|(position, step)| match step {
+            Transformation::Call(_) => Step::Call(position),
+            Transformation::Group => Step::Group(count),
+            Transformation::Repartition => Step::Repartition(count),
+            Transformation::Cache => Step::Cache,
+        });
+        let (origin, splits) = (Origin::Lines(file), within("`splits`", submission.splits, MAX_PARTS)?);
+        Ok(Job { id: submission.job, origin, splits, steps: steps.collect(), joined_partitions: 0 })
+    }
+
     pub(super) fn parse(submission: &Submission) -> Result<Job, String> {
         let steps = submission.steps.iter().map(Step::parse).collect::<Result<Vec<_>, _>>()?;
         if steps.len() > MAX_STEPS || steps.iter().filter(|step| matches!(step, Step::Join(_))).count() > 1 {
@@ -118,7 +143,7 @@ impl Job {
     pub(crate) fn partitions(&self) -> usize {
         self.steps.iter().fold(self.splits, |before, step| match step {
             Step::Group(count) | Step::Sum(count) | Step::Repartition(count) => *count,
-            Step::Key(_) | Step::Cache | Step::Join(_) => before,
+            Step::Key(_) | Step::Cache | Step::Join(_) | Step::Call(_) => before,
         })
     }
 

@@ -208,8 +208,8 @@ impl Active {
                 job.on_committed(partition, Some(name), counter);
             }
         }
-        if progress == Progress::NoInput {
-            cluster.fail(job, Failure::NoInput);
+        if let Progress::Failed(failure) = progress {
+            cluster.fail(job, failure);
         }
         if !matches!(progress, Progress::FetchFailed(_)) {
             cluster.release(&|other| other.id == id, cx);
@@ -286,7 +286,11 @@ impl Node<BatchProtocol> for Master {
             // From its memory, a replaced master could report an ended job as running.
             Request::Status { job } => self.store.read(summary_path(job), Call::Status(ticket), cx),
             Request::Submit(submission) => {
-                match Job::parse(&submission).and_then(|job| active.scheduler.validate(&job).map(|()| job)) {
+                let job = match &self.config.pipeline {
+                    Some(pipeline) => Job::of_pipeline(&submission, pipeline),
+                    None => Job::parse(&submission),
+                };
+                match job.and_then(|job| active.scheduler.validate(&job).map(|()| job)) {
                     Ok(job) => match job.joined() {
                         Some(other) => self.store.read(summary_path(other), Call::Joined(ticket, job), cx),
                         None => self.submit(ticket, job, cx),
@@ -294,7 +298,10 @@ impl Node<BatchProtocol> for Master {
                     Err(text) => cx.refuse(ticket, RpcError::new(ErrorCode::MalformedRequest, text)),
                 }
             }
-            Request::Output { .. } | Request::Upload { .. } | Request::Counts { .. } => {
+            Request::Output { .. }
+            | Request::Upload { .. }
+            | Request::Counts { .. }
+            | Request::Pairs { .. } => {
                 cx.refuse(ticket, RpcError::wrong_role());
             }
         }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::job::{Origin, State, Submission};
 use super::rows::Reduce;
+use crate::functions::Pair;
 
 /// The types that the nodes of `mapreduce` and `spark` exchange.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +43,7 @@ pub(crate) enum Input {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Narrow {
     Key(u64),
+    Call(usize),
     Cache(EpochId),
 }
 
@@ -86,8 +88,8 @@ pub enum Progress {
     FetchFailed(MapOutput),
     /// The partition of this RDD is no longer in memory.
     Evicted(EpochId),
-    /// The input of the job does not exist.
-    NoInput,
+    /// No attempt of this task can succeed.
+    Failed(Failure),
     /// Its files are written, and it asks for permission to commit. The number is its counter.
     CommitPending(u64),
     /// It has completed, with this counter.
@@ -146,6 +148,7 @@ pub enum Request {
     Output { job: u64 },
     Upload { file: u64, part: usize, text: String },
     Counts { job: u64 },
+    Pairs { job: u64 },
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -161,6 +164,8 @@ pub enum Reply {
     Upload,
     #[serde(rename = "counts_ok")]
     Counts { counts: Vec<(String, u64)> },
+    #[serde(rename = "pairs_ok")]
+    Pairs { pairs: Vec<Pair> },
 }
 
 /// Why a job fails.
@@ -168,6 +173,8 @@ pub enum Reply {
 #[serde(rename_all = "kebab-case")]
 pub enum Failure {
     NoInput,
+    /// A function of the user has panicked, or cannot read its input.
+    BadRecord,
     DriverDied,
     CannotRollBack,
 }
@@ -197,6 +204,8 @@ pub enum Probe {
     WorkerLost { worker: NodeId },
     /// A worker has computed a partition.
     Computed { stage: EpochId, partition: usize },
+    /// A function of the user has failed on a worker.
+    BadRecord { job: u64, reason: String },
     /// An executor puts a partition into its cache.
     Cached { rdd: EpochId, partition: usize },
     /// A worker begins a commit.

@@ -1,24 +1,41 @@
 //! Rows, and the functions that tasks apply to them.
 
-use std::fmt::Write;
-
 use rashomon_core::Seed;
 use serde::{Deserialize, Serialize};
 
-/// A number with its input ids, or a word with its count. In a file it is one line: `key value value`.
+use crate::functions::Pair;
+
+/// A number with its input ids, a word with its count, or the user's key and values as JSON. In a file it is
+/// one line, with tabs between its fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Row {
     pub(super) key: String,
-    pub(super) values: Vec<u64>,
+    pub(super) values: Vec<String>,
+}
+
+impl From<Pair> for Row {
+    fn from((key, value): Pair) -> Row {
+        Row { key, values: vec![value] }
+    }
 }
 
 impl Row {
     pub(super) fn write(&self, file: &mut String) {
         file.push_str(&self.key);
         for value in &self.values {
-            let _ = write!(file, " {value}");
+            file.extend(["\t", value]);
         }
         file.push('\n');
+    }
+
+    /// Its values, unless one is no number.
+    pub(super) fn numbers(&self) -> Option<Vec<u64>> {
+        self.values.iter().map(|value| value.parse().ok()).collect()
+    }
+
+    /// The count of a word.
+    pub(super) fn count(&self) -> u64 {
+        self.values[0].parse().expect("only counts are added")
     }
 
     pub(super) fn hash(&self, partitions: usize) -> usize {
@@ -29,16 +46,16 @@ impl Row {
 /// The rows of a file.
 pub(super) fn parse(file: &str) -> impl Iterator<Item = Row> {
     file.lines().map(|line| {
-        let mut fields = line.split_ascii_whitespace();
+        let mut fields = line.split('\t');
         let key = fields.next().unwrap_or_default().to_owned();
-        Row { key, values: fields.map(|value| value.parse().expect("a task has written a number")).collect() }
+        Row { key, values: fields.map(str::to_owned).collect() }
     })
 }
 
 /// The map function of the word count. Words are separated by `[:space:]` of the C locale.
 pub(super) fn words(text: &str) -> impl Iterator<Item = Row> {
     let words = text.split([' ', '\t', '\n', '\x0b', '\x0c', '\r']).filter(|word| !word.is_empty());
-    words.map(|word| Row { key: word.to_owned(), values: vec![1] })
+    words.map(|word| Row { key: word.to_owned(), values: vec!["1".to_owned()] })
 }
 
 /// A reduce function. Each is associative and commutative, so it also serves as the combiner.
@@ -56,7 +73,7 @@ impl Reduce {
             let is_same = row.key == first.key;
             match self {
                 Reduce::Concatenate if is_same => first.values.append(&mut row.values),
-                Reduce::Sum if is_same => first.values[0] += row.values[0],
+                Reduce::Sum if is_same => first.values[0] = (first.count() + row.count()).to_string(),
                 Reduce::Concatenate | Reduce::Sum => {}
             }
             is_same

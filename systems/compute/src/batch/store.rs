@@ -30,14 +30,22 @@ impl Store {
         match request {
             Request::Output { job } => {
                 let rows: Option<_> =
-                    self.rows(job, cx).map(|row| Some((row.key.parse().ok()?, row.values))).collect();
-                let rows =
-                    rows.ok_or_else(|| malformed(format!("job {job} counts words; ask for its `counts`")))?;
+                    self.rows(job, cx).map(|row| Some((row.key.parse().ok()?, row.numbers()?))).collect();
+                let rows = rows.ok_or_else(|| {
+                    malformed(format!("job {job} reads a text; ask for its `counts` or `pairs`"))
+                })?;
                 Ok(Reply::Output { rows })
             }
             Request::Counts { job } => {
-                Ok(Reply::Counts { counts: self.rows(job, cx).map(|row| (row.key, row.values[0])).collect() })
+                let counts: Option<_> =
+                    self.rows(job, cx).map(|row| Some((row.key, row.values[0].parse().ok()?))).collect();
+                let counts = counts
+                    .ok_or_else(|| malformed(format!("job {job} has no counts; ask for its `pairs`")))?;
+                Ok(Reply::Counts { counts })
             }
+            Request::Pairs { job } => Ok(Reply::Pairs {
+                pairs: self.rows(job, cx).map(|row| (row.key, row.values.join(","))).collect(),
+            }),
             Request::Upload { part: MAX_PARTS.., .. } => {
                 Err(malformed(format!("a file has at most {MAX_PARTS} parts")))
             }

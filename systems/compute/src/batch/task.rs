@@ -9,8 +9,9 @@ use rashomon_kit::files::{Answer, Change, Files, Guard, to_line};
 
 use super::config::Config;
 use super::job::{Entry, Origin, commit_path, input_path, output_path, permit_path};
-use super::protocol::{Cx, Input, MapOutput, Message, Narrow, Probe, Progress, Sink, Task, Timer};
+use super::protocol::{Cx, Failure, Input, MapOutput, Message, Narrow, Probe, Progress, Sink, Task, Timer};
 use super::rows::{self, Reduce, Row};
+use crate::functions::Pipeline;
 use crate::mapreduce::bugs::{COMMIT_FILE_BY_FILE, MISSING_OUTPUT_SKIPPED};
 use crate::spark::bugs::{EVICTED_AS_EMPTY, SHARED_SHUFFLE_FILE};
 use crate::spark::cache::Cache;
@@ -90,9 +91,9 @@ impl Execution {
             Input::Split(Origin::Rows(count), splits) => {
                 let start = |split: usize| count * split as u64 / splits as u64;
                 let ids = start(partition)..start(partition + 1);
-                self.compute(ids.map(|id| Row { key: id.to_string(), values: vec![id] }).collect(), cx);
+                self.compute(ids.map(|id| Row::from((id.to_string(), id.to_string()))).collect(), cx);
             }
-            Input::Split(Origin::File(file), _) => {
+            Input::Split(Origin::File(file) | Origin::Lines(file), _) => {
                 let path = input_path(file, partition);
                 let node = if files.local().read(&path).is_some() { cx.me() } else { config.store };
                 files.read(node, path, tag, cx);
@@ -147,16 +148,22 @@ impl Execution {
     pub(super) fn on_answer(&mut self, call: Call, answer: &Answer, machine: &mut Machine, cx: &mut Cx<'_>) {
         let Task { job, partition, input, .. } = self.task;
         match (call, answer) {
-            (Call::Input, Answer::Missing) => self.report(Progress::NoInput, cx),
+            (Call::Input, Answer::Missing) => self.report(Progress::Failed(Failure::NoInput), cx),
             (Call::Input, _) => {
-                let Input::Split(Origin::File(file), _) = input else {
+                let Input::Split(origin @ (Origin::File(file) | Origin::Lines(file)), _) = input else {
                     return self.compute(rows::parse(answer.text()).collect(), cx);
                 };
                 let path = input_path(file, partition);
                 if machine.files.local().read(&path).is_none() {
                     machine.files.change_local(vec![Change::Put(path, answer.text().to_owned())], cx);
                 }
-                self.compute(rows::words(answer.text()).collect(), cx);
+                if origin == Origin::File(file) {
+                    return self.compute(rows::words(answer.text()).collect(), cx);
+                }
+                match Pipeline::read(answer.text()) {
+                    Ok(lines) => self.compute(lines.into_iter().map(Row::from).collect(), cx),
+                    Err(reason) => self.fail(reason, cx),
+                }
             }
             (Call::Fetch(position), Answer::Missing) if !cx.has(MISSING_OUTPUT_SKIPPED) => {
                 self.report_fetch_failure(position, cx);
@@ -205,6 +212,15 @@ impl Execution {
                             .to_string();
                     }
                 }
+                Narrow::Call(position) => {
+                    let pipeline = machine.config.pipeline.as_ref().expect("only its jobs have this step");
+                    for row in std::mem::take(&mut rows) {
+                        match pipeline.call(position, &row.key, &row.values) {
+                            Ok(pairs) => rows.extend(pairs.into_iter().map(Row::from)),
+                            Err(reason) => return self.fail(reason, cx),
+                        }
+                    }
+                }
                 Narrow::Cache(rdd) => {
                     machine.cache.insert(rdd, partition, rows.clone());
                     cx.probe(Probe::Cached { rdd, partition });
@@ -213,7 +229,7 @@ impl Execution {
         }
         let is_sum = input == Input::Shuffle(Some(Reduce::Sum));
         self.counter =
-            rows.iter().map(|row| if is_sum { row.values[0] } else { row.values.len() as u64 }).sum();
+            rows.iter().map(|row| if is_sum { row.count() } else { row.values.len() as u64 }).sum();
         cx.probe(Probe::Computed { stage, partition });
         match sink {
             Sink::Hash(combiner, count) => {
@@ -264,6 +280,11 @@ impl Execution {
         }
         let permit = Guard(permit_path(job, partition), Some(name.to_string()));
         machine.files.transact(machine.config.store, vec![permit], changes, (self.id, Call::Commit(end)), cx);
+    }
+
+    fn fail(&mut self, reason: String, cx: &mut Cx<'_>) {
+        cx.probe(Probe::BadRecord { job: self.task.job, reason });
+        self.report(Progress::Failed(Failure::BadRecord), cx);
     }
 
     fn report(&mut self, progress: Progress, cx: &mut Cx<'_>) {

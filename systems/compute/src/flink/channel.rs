@@ -4,6 +4,20 @@ use std::collections::VecDeque;
 
 use super::protocol::{Element, Input};
 
+/// The most bytes of elements in a message.
+const MAX_BYTES: usize = 6000;
+
+/// How many of the first items fit into so many bytes. One item always does.
+pub(super) fn fitting(sizes: impl Iterator<Item = usize>, most: usize) -> usize {
+    let mut sum = 0;
+    sizes
+        .take_while(|size| {
+            sum += size;
+            sum == *size || sum <= most
+        })
+        .count()
+}
+
 #[derive(Clone)]
 pub(super) struct Sender {
     /// The elements from position `confirmed` on.
@@ -25,7 +39,12 @@ impl Sender {
 
     /// Whether elements wait for credits.
     pub(super) fn has_backlog(&self) -> bool {
-        self.confirmed + self.queue.len() > self.limit
+        self.confirmed + self.queue.len() > self.end()
+    }
+
+    /// The first position that has no credit, or no room in the next message.
+    fn end(&self) -> usize {
+        self.limit.min(self.confirmed + fitting(self.queue.iter().map(Element::bytes), MAX_BYTES))
     }
 
     /// The message to send, if there is something new. It has all unconfirmed elements, so it may overtake
@@ -33,9 +52,9 @@ impl Sender {
     ///
     /// A retry is sent even without credits, since the message with new ones may be lost.
     pub(super) fn flush(&mut self, from: usize, is_retry: bool) -> Option<Input> {
-        let end = self.limit.min(self.confirmed + self.queue.len());
+        let end = self.end();
         let is_due = std::mem::replace(&mut self.sent, end) < end || is_retry && !self.queue.is_empty();
-        let elements = self.queue.iter().take(end - self.confirmed).copied();
+        let elements = self.queue.iter().take(end - self.confirmed).cloned();
         is_due.then(|| Input::Data { from, first: self.confirmed, elements: elements.collect() })
     }
 
@@ -61,7 +80,7 @@ impl Receiver {
     pub(super) fn on_data(&mut self, first: usize, elements: &[Element]) -> Result<(), &'static str> {
         let known = self.received.checked_sub(first).ok_or("a channel has skipped elements")?;
         let new = elements.get(known..).unwrap_or_default();
-        self.queue.extend(new);
+        self.queue.extend(new.iter().cloned());
         self.received += new.len();
         self.owes_credit = true;
         if self.queue.len() > self.buffers { Err("a channel has sent without credit") } else { Ok(()) }

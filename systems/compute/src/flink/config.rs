@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use rashomon_core::{BootError, NodeId, OptionInfo, RoleInfo, Serves, Setup, Unit};
+use rashomon_core::{BootError, NodeId, OptionInfo, RoleInfo, Seed, Serves, Setup, Unit};
+
+use crate::functions::StreamFunctions;
 
 /// The interval of pings and retries.
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -15,6 +17,11 @@ pub(super) const WINDOW: u64 = 100;
 
 pub(super) fn key_group(key: u64) -> usize {
     (key % KEY_GROUPS as u64) as usize
+}
+
+/// The key group of a key of the user.
+pub(super) fn hashed_key_group(key: &str) -> usize {
+    key_group(Seed(0).split(key).0)
 }
 
 /// The subtask that owns a key group. Each owns a contiguous range.
@@ -73,17 +80,19 @@ pub(super) struct Config {
     /// In ticks.
     pub(super) timeout: u32,
     pub(super) stops_globally: bool,
+    pub(super) functions: Option<StreamFunctions>,
 }
 
 impl Config {
-    pub(super) fn new(setup: &Setup) -> Result<Config, BootError> {
+    pub(super) fn new(setup: &Setup, functions: Option<StreamFunctions>) -> Result<Config, BootError> {
         Ok(Config {
             log: setup.roles.nodes(LOG.name)[0],
             store: setup.roles.nodes(STORE.name)[0],
             task_managers: setup.roles.nodes(TASK_MANAGER.name).to_vec(),
             interval: setup.milliseconds(&INTERVAL)?,
-            timeout: setup.count(&TIMEOUT, 3_600_000)?.div_ceil(TICK.as_millis() as usize) as u32,
+            timeout: setup.milliseconds(&TIMEOUT)?.as_millis().div_ceil(TICK.as_millis()) as u32,
             stops_globally: setup.choice(&SNAPSHOTS)? == "global-stop",
+            functions,
         })
     }
 }

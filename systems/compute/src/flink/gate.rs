@@ -46,7 +46,7 @@ impl Gate {
                 open.find_map(|(channel, input)| Some((channel, input.receiver.pop()?)))?;
             let input = &mut self.inputs[channel];
             let merged = match element {
-                Element::Record(_) => Some(element),
+                Element::Record(_) | Element::Pairs(..) => Some(element),
                 Element::Barrier(id) => self.align(channel, id).then_some(element),
                 Element::Watermark(time) => {
                     (input.watermark, input.is_idle) = (time, false);

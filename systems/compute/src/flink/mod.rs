@@ -20,6 +20,9 @@
 //! to the owner of its *key group* (2017, 3.1). It also sends *watermarks*, which say how far event time has
 //! come, or that it is *idle*. `source.rs`
 //!
+//! [Your own functions](crate::functions) are a second branch of that job. The source turns the line of a
+//! record into keys and values, and the owner of each key processes them with the key's state.
+//!
 //! A channel keeps its elements in order over a network that does not. The receiver gives *credits* for its
 //! free buffers, so a slow operator slows the sources down. `channel.rs`
 //!
@@ -57,7 +60,7 @@
 //!
 //! # What is left out
 //!
-//! - Other jobs, cycles (2015, 4.3), incremental and unaligned checkpoints, and the restart of only a part of
+//! - Your own windows, cycles (2015, 4.3), incremental and unaligned checkpoints, and the restart of only a part of
 //!   the job.
 //! - The log and the store are one node each, and keep input and output forever.
 //! - A task manager runs any number of subtasks.
@@ -90,4 +93,4 @@ mod views;
 #[cfg(test)]
 mod tests;
 
-pub use system::Flink;
+pub use system::{Flink, FlinkWith};

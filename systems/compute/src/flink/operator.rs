@@ -1,12 +1,16 @@
-//! The keyed operator: counts the records of each key, and collects them in tumbling windows.
+//! The keyed operator: counts the records of each key, and collects them in tumbling windows. It also
+//! keeps the state of the user's function.
+
+use std::collections::BTreeMap;
 
 use rashomon_kit::files::{from_lines, to_line};
 use serde::{Deserialize, Serialize};
 
-use super::config::{WINDOW, key_group};
+use super::config::{WINDOW, hashed_key_group, key_group};
 use super::protocol::{Cx, Output, Probe, Record};
+use crate::functions::{Pair, StreamFunctions};
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct KeyState {
     key: u64,
     count: u64,
@@ -14,10 +18,19 @@ struct KeyState {
     windows: Vec<(u64, Vec<u64>)>,
 }
 
+/// A line of a snapshot.
+#[derive(Serialize, Deserialize)]
+enum Saved {
+    Counted(KeyState),
+    Processed(String, u64, String),
+}
+
 #[derive(Default)]
 pub(super) struct Operator {
     /// In the order of their keys.
     keys: Vec<KeyState>,
+    /// For each key of the user: the number of its values so far, and its state.
+    processed: BTreeMap<String, (u64, String)>,
     /// As in Flink, it is in no checkpoint. So after a recovery, a record that would be late can open its
     /// window again.
     watermark: u64,
@@ -34,7 +47,7 @@ impl Operator {
         &mut self.keys[position]
     }
 
-    pub(super) fn on_record(&mut self, Record { id, key, time }: Record, cx: &mut Cx<'_>) {
+    pub(super) fn on_record(&mut self, &Record { id, key, time, .. }: &Record, cx: &mut Cx<'_>) {
         let state = self.state(key);
         state.count += 1;
         let count = Output::Count(key, id, state.count);
@@ -49,6 +62,23 @@ impl Operator {
             Some((_, ids)) => ids.push(id),
             None => windows.push((end, vec![id])),
         }
+    }
+
+    /// An error is that of the user's function.
+    pub(super) fn on_pairs(
+        &mut self,
+        id: u64,
+        pairs: Vec<(usize, Pair)>,
+        functions: StreamFunctions,
+    ) -> Result<(), String> {
+        for (position, (key, value)) in pairs {
+            let (before, state) = self.processed.remove(&key).unzip();
+            let (state, output) = (functions.process)(&key, state.as_deref(), &value)?;
+            let number = before.unwrap_or(0) + 1;
+            self.output += &to_line(&Output::Processed((key.clone(), number, id, position, output)));
+            self.processed.insert(key, (number, state));
+        }
+        Ok(())
     }
 
     pub(super) fn on_watermark(&mut self, watermark: u64) {
@@ -66,13 +96,20 @@ impl Operator {
     }
 
     pub(super) fn snapshot(&self, group: usize) -> String {
-        self.keys.iter().filter(|state| key_group(state.key) == group).map(to_line).collect()
+        let counted =
+            self.keys.iter().filter(|state| key_group(state.key) == group).cloned().map(Saved::Counted);
+        let processed = self.processed.iter().filter(|(key, _)| hashed_key_group(key) == group);
+        let processed =
+            processed.map(|(key, (number, state))| Saved::Processed(key.clone(), *number, state.clone()));
+        counted.chain(processed).map(|saved| to_line(&saved)).collect()
     }
 
     pub(super) fn restore(&mut self, snapshot: &str) {
-        for state in from_lines::<KeyState>(snapshot) {
-            let key = state.key;
-            *self.state(key) = state;
+        for saved in from_lines(snapshot) {
+            match saved {
+                Saved::Counted(state @ KeyState { key, .. }) => *self.state(key) = state,
+                Saved::Processed(key, number, state) => drop(self.processed.insert(key, (number, state))),
+            }
         }
     }
 }

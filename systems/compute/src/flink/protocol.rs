@@ -2,8 +2,10 @@
 
 use rashomon_core::{Context, NodeId, Protocol};
 use rashomon_kit::EpochId;
-use rashomon_kit::files::{FileMessage, FileRecord};
+use rashomon_kit::files::{FileMessage, FileRecord, to_line};
 use serde::{Deserialize, Serialize};
+
+use crate::functions::Pair;
 
 /// The types that the nodes of `flink` exchange.
 #[derive(Clone, Copy, Debug)]
@@ -21,23 +23,49 @@ impl Protocol for FlinkProtocol {
 pub(super) type Cx<'a> = Context<'a, FlinkProtocol>;
 
 /// A record of the input. `time` is its event time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub(super) id: u64,
     pub(super) key: u64,
     pub(super) time: u64,
+    /// The input of the user's functions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) line: Option<String>,
+}
+
+/// The most bytes of JSON for a record without a line.
+const RECORD_BYTES: usize = 90;
+
+impl Record {
+    /// An upper bound for its size in a message.
+    pub(super) fn bytes(&self) -> usize {
+        RECORD_BYTES + self.line.as_ref().map_or(0, |line| to_line(line).len())
+    }
 }
 
 /// What flows through a channel.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Element {
     Record(Record),
+    /// The id of a record, and pairs that the user's function has made of it, each with its position.
+    Pairs(u64, Vec<(usize, Pair)>),
     /// The source is active, and expects no earlier record.
     Watermark(u64),
     /// The source has no input, and must not hold back event time.
     Idle,
     Barrier(EpochId),
 }
+
+impl Element {
+    /// An upper bound for its size in a message.
+    pub(super) fn bytes(&self) -> usize {
+        RECORD_BYTES + if let Element::Pairs(_, pairs) = self { to_line(pairs).len() } else { 0 }
+    }
+}
+
+/// An output of the user's function: the key, the number of its values so far, the id of the record, the
+/// position of the pair among those of the record, and the result.
+pub(super) type Processed = (String, u64, u64, usize, String);
 
 /// A line of the output.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -47,6 +75,7 @@ pub(super) enum Output {
     /// Key, end and ids.
     Window(u64, u64, Vec<u64>),
     Late(u64),
+    Processed(Processed),
 }
 
 /// A partition of the log, and how far it was read.
@@ -175,7 +204,7 @@ pub enum Timer {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Request {
-    Emit { partition: usize, id: u64, key: u64, time: u64 },
+    Emit { partition: usize, id: u64, key: u64, time: u64, line: Option<String> },
     Results { cursor: usize },
     Savepoint,
     Rescale { parallelism: usize },
@@ -187,7 +216,14 @@ pub enum Reply {
     #[serde(rename = "emit_ok")]
     Emit,
     #[serde(rename = "results_ok")]
-    Results { cursor: usize, counts: Vec<[u64; 3]>, windows: Vec<(u64, u64, Vec<u64>)>, late: Vec<u64> },
+    Results {
+        cursor: usize,
+        counts: Vec<[u64; 3]>,
+        windows: Vec<(u64, u64, Vec<u64>)>,
+        late: Vec<u64>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        processed: Vec<Processed>,
+    },
     #[serde(rename = "savepoint_ok")]
     Savepoint,
     #[serde(rename = "rescale_ok")]

@@ -1,8 +1,9 @@
 //! The source: reads its splits, routes records by key group, and generates watermarks.
 
 use super::channel::Sender;
-use super::config::{PARTITIONS, key_group, owner};
+use super::config::{PARTITIONS, hashed_key_group, key_group, owner};
 use super::protocol::{Element, Record, Split};
+use crate::functions::StreamFunctions;
 
 /// How far the watermark of a split is behind its highest event time.
 const OUT_OF_ORDERNESS: u64 = 30;
@@ -24,11 +25,16 @@ impl Source {
         Source { splits: Vec::new(), outputs, empty_fetches: [0; PARTITIONS], watermark: 0, is_idle: false }
     }
 
-    pub(super) fn broadcast(&mut self, element: Element) {
-        self.outputs.iter_mut().for_each(|output| output.push(element));
+    pub(super) fn broadcast(&mut self, element: &Element) {
+        self.outputs.iter_mut().for_each(|output| output.push(element.clone()));
     }
 
-    pub(super) fn on_fetched(&mut self, batches: Vec<(Split, Vec<Record>)>) {
+    /// An error is that of the user's function.
+    pub(super) fn on_fetched(
+        &mut self,
+        batches: Vec<(Split, Vec<Record>)>,
+        functions: Option<StreamFunctions>,
+    ) -> Result<(), String> {
         let parallelism = self.outputs.len();
         for (asked, records) in batches {
             let is_current =
@@ -37,12 +43,24 @@ impl Source {
             let empty = &mut self.empty_fetches[split.partition];
             *empty = if records.is_empty() { empty.saturating_add(1) } else { 0 };
             split.offset += records.len();
-            for record in records {
+            for mut record in records {
                 split.watermark = split.watermark.max(record.time.saturating_sub(OUT_OF_ORDERNESS));
+                if let (Some(line), Some(functions)) = (record.line.take(), functions) {
+                    let mut routed = vec![Vec::new(); parallelism];
+                    for (position, pair) in (functions.flat_map)(&line)?.into_iter().enumerate() {
+                        routed[owner(hashed_key_group(&pair.0), parallelism)].push((position, pair));
+                    }
+                    for (output, pairs) in
+                        self.outputs.iter_mut().zip(routed).filter(|(_, pairs)| !pairs.is_empty())
+                    {
+                        output.push(Element::Pairs(record.id, pairs));
+                    }
+                }
                 self.outputs[owner(key_group(record.key), parallelism)].push(Element::Record(record));
             }
         }
         self.emit_watermark();
+        Ok(())
     }
 
     /// The watermark is the lowest of the active splits. Without any, no split holds back the others.
@@ -52,11 +70,11 @@ impl Source {
         let watermark = lowest.or(self.splits.iter().map(|split| split.watermark).max()).unwrap_or(0);
         if watermark > self.watermark || self.is_idle && lowest.is_some() {
             (self.watermark, self.is_idle) = (watermark.max(self.watermark), false);
-            self.broadcast(Element::Watermark(self.watermark));
+            self.broadcast(&Element::Watermark(self.watermark));
         }
         if lowest.is_none() && !self.is_idle {
             self.is_idle = true;
-            self.broadcast(Element::Idle);
+            self.broadcast(&Element::Idle);
         }
     }
 }

@@ -7,6 +7,7 @@ use rashomon_core::{Node, NodeId, Ticket};
 use rashomon_kit::EpochId;
 use rashomon_kit::files::{Change, FileRecord, Files, from_lines, to_line};
 
+use super::channel::fitting;
 use super::config::PARTITIONS;
 use super::protocol::{
     Cx, FlinkProtocol, Input, LATEST, Message, Metadata, OUTPUT, Output, Probe, Record, Reply, Request,
@@ -14,6 +15,10 @@ use super::protocol::{
 };
 
 const MAX_TIME: u64 = 1 << 53;
+/// The most bytes of a record, of the records of a split in one answer, and of the output in one reply.
+const MAX_RECORD_BYTES: usize = 900;
+const FETCH_BYTES: usize = 2 * MAX_RECORD_BYTES;
+const PAGE_BYTES: usize = 500_000;
 /// How long a read at the end of the output waits for more.
 const LONG_POLL: Duration = Duration::from_millis(150);
 
@@ -22,8 +27,15 @@ pub(super) fn malformed(text: String) -> RpcError {
 }
 
 /// The most records of a split in one answer of the log.
-pub(super) fn fetch_size(cx: &Cx<'_>) -> usize {
+fn fetch_size(cx: &Cx<'_>) -> usize {
     cx.limit(16, 4)
+}
+
+/// Whether the log may have more records than it has put into its answer.
+pub(super) fn is_full(records: &[Record], cx: &Cx<'_>) -> bool {
+    let lines = records.iter().filter(|record| record.line.is_some());
+    records.len() == fetch_size(cx)
+        || lines.map(Record::bytes).sum::<usize>() > FETCH_BYTES - MAX_RECORD_BYTES
 }
 
 pub(super) struct Log {
@@ -44,7 +56,7 @@ impl Log {
 
 impl Node<FlinkProtocol> for Log {
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
-        let Request::Emit { partition, id, key, time } = request else {
+        let Request::Emit { partition, id, key, time, line } = request else {
             return cx.refuse(ticket, RpcError::wrong_role());
         };
         if partition >= PARTITIONS || time >= MAX_TIME {
@@ -53,9 +65,12 @@ impl Node<FlinkProtocol> for Log {
                 malformed(format!("`partition` must be below {PARTITIONS}, and `time` below {MAX_TIME}")),
             );
         }
-        let record = Record { id, key, time };
-        self.partitions[partition].push(record);
+        let record = Record { id, key, time, line };
+        if record.bytes() > MAX_RECORD_BYTES {
+            return cx.refuse(ticket, malformed(format!("a record has at most {MAX_RECORD_BYTES} bytes")));
+        }
         self.files.change_local(vec![Change::Append(partition.to_string(), to_line(&record))], cx);
+        self.partitions[partition].push(record);
         cx.reply(ticket, Reply::Emit);
     }
 
@@ -63,7 +78,8 @@ impl Node<FlinkProtocol> for Log {
         let Message::Fetch(execution, subtask, splits) = message else { return };
         let size = fetch_size(cx);
         let read = |split: Split| {
-            (split, self.partitions[split.partition][split.offset..].iter().take(size).copied().collect())
+            let unread = &self.partitions[split.partition][split.offset..];
+            (split, unread[..fitting(unread.iter().take(size).map(Record::bytes), FETCH_BYTES)].to_vec())
         };
         cx.send(
             from,
@@ -109,13 +125,16 @@ impl Store {
         else {
             return cx.refuse(ticket, malformed(format!("unknown cursor {cursor}; begin with 0")));
         };
-        let length: usize = rest.split_inclusive('\n').take(cx.limit(512, 64)).map(str::len).sum();
-        let (mut counts, mut windows, mut late) = (Vec::new(), Vec::new(), Vec::new());
+        let lines = rest.split_inclusive('\n').take(cx.limit(512, 64)).map(str::len);
+        let length: usize = lines.clone().take(fitting(lines, PAGE_BYTES)).sum();
+        let (mut counts, mut windows, mut late, mut processed) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for line in from_lines(&rest[..length]) {
             match line {
                 Output::Count(key, id, count) => counts.push([key, id, count]),
                 Output::Window(key, end, ids) => windows.push((key, end, ids)),
                 Output::Late(id) => late.push(id),
+                Output::Processed(output) => processed.push(output),
             }
         }
         if length == rest.len()
@@ -124,7 +143,7 @@ impl Store {
         {
             cx.probe(Probe::Gap { checkpoint });
         }
-        cx.reply(ticket, Reply::Results { cursor: cursor + length, counts, windows, late });
+        cx.reply(ticket, Reply::Results { cursor: cursor + length, counts, windows, late, processed });
     }
 }
 

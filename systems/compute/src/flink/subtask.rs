@@ -16,7 +16,7 @@ use super::protocol::{
     Checkpoint, Cx, Deployment, Element, Input, Message, OUTPUT, Probe, Report, Split, Timer, pending_folder,
 };
 use super::source::Source;
-use super::storage::fetch_size;
+use super::storage::is_full;
 
 /// The time between two fetches, and the time that a full batch takes.
 const POLL: Duration = Duration::from_millis(90);
@@ -139,7 +139,7 @@ impl Subtask {
         input: Input,
         machine: &mut Machine,
         cx: &mut Cx<'_>,
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), String> {
         match input {
             Input::Assign(splits) => {
                 if !std::mem::replace(&mut self.is_assigned, true) {
@@ -150,16 +150,20 @@ impl Subtask {
             }
             Input::Fetched(_) if self.is_stopped => {}
             Input::Fetched(batches) => {
-                if batches.iter().any(|(_, records)| records.len() == fetch_size(cx)) {
+                if batches.iter().any(|(_, records)| is_full(records, cx)) {
                     cx.work(Timer::Poll(self.index), BATCH);
                 }
-                self.source.on_fetched(batches);
+                self.source.on_fetched(batches, machine.config.functions)?;
             }
             Input::Data { from, first, elements } => {
                 self.gate.inputs[from].receiver.on_data(first, &elements)?;
                 while let Some(element) = self.gate.next(cx) {
                     match element {
-                        Element::Record(record) => self.operator.on_record(record, cx),
+                        Element::Record(record) => self.operator.on_record(&record, cx),
+                        Element::Pairs(id, pairs) => {
+                            let functions = machine.config.functions.expect("they have made the pairs");
+                            self.operator.on_pairs(id, pairs, functions)?;
+                        }
                         Element::Watermark(time) => self.operator.on_watermark(time),
                         Element::Barrier(id) => self.snapshot(id, machine, cx),
                         Element::Idle => {}
@@ -172,7 +176,7 @@ impl Subtask {
             {
                 (self.triggered, self.acknowledgement) =
                     (Some((checkpoint, self.source.splits.clone())), None);
-                self.source.broadcast(Element::Barrier(checkpoint.id));
+                self.source.broadcast(&Element::Barrier(checkpoint.id));
                 self.is_stopped = machine.config.stops_globally;
             }
             Input::Trigger(_) => self.acknowledge(cx),

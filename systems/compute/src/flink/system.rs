@@ -1,5 +1,6 @@
 //! The system `flink`.
 
+use std::marker::PhantomData;
 use std::time::Duration;
 
 use rashomon_core::{
@@ -14,6 +15,7 @@ use super::protocol::{FlinkProtocol, Probe};
 use super::storage::{Log, Store};
 use super::task_manager::TaskManager;
 use super::{invariants, views};
+use crate::functions::{FlinkJob, StreamFunctions};
 
 const SCENARIOS: &[Scenario] = &[Scenario::SlowNetwork(Duration::from_millis(25))];
 
@@ -53,13 +55,7 @@ impl System for Flink {
     }
 
     fn boot(setup: &Setup, records: Vec<FileRecord>) -> Result<Box<dyn Node<FlinkProtocol>>, BootError> {
-        let config = Config::new(setup)?;
-        Ok(match setup.role() {
-            "job-manager" => Box::new(JobManager::boot(config)),
-            "log" => Box::new(Log::boot(records)),
-            "store" => Box::new(Store::boot(records)),
-            _ => Box::new(TaskManager::boot(config)),
-        })
+        Ok(boot(setup, records, Config::new(setup, None)?))
     }
 
     fn invariants() -> Vec<Invariant<Probe>> {
@@ -68,5 +64,39 @@ impl System for Flink {
 
     fn state_views(_: &Setup) -> Vec<StateView<Probe>> {
         views::all()
+    }
+}
+
+/// [`Flink`] with the functions of a job, under the name of that job.
+#[derive(Debug)]
+pub struct FlinkWith<J>(PhantomData<fn() -> J>);
+
+impl<J: FlinkJob> System for FlinkWith<J> {
+    type Protocol = FlinkProtocol;
+
+    fn info() -> SystemInfo {
+        let (name, workloads) = (J::NAME, const { &[J::NAME] });
+        SystemInfo { name, summary: "flink with your functions", workloads, ..Flink::info() }
+    }
+
+    fn boot(setup: &Setup, records: Vec<FileRecord>) -> Result<Box<dyn Node<FlinkProtocol>>, BootError> {
+        Ok(boot(setup, records, Config::new(setup, Some(StreamFunctions::of::<J>()))?))
+    }
+
+    fn invariants() -> Vec<Invariant<Probe>> {
+        Flink::invariants()
+    }
+
+    fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {
+        Flink::state_views(setup)
+    }
+}
+
+fn boot(setup: &Setup, records: Vec<FileRecord>, config: Config) -> Box<dyn Node<FlinkProtocol>> {
+    match setup.role() {
+        "job-manager" => Box::new(JobManager::boot(config)),
+        "log" => Box::new(Log::boot(records)),
+        "store" => Box::new(Store::boot(records)),
+        _ => Box::new(TaskManager::boot(config)),
     }
 }

@@ -55,7 +55,7 @@ impl TaskManager {
             if let Some(subtask) = find(&mut self.subtasks, index)
                 && let Err(reason) = subtask.on_input(input, &mut self.machine, cx)
             {
-                cx.probe(Probe::TaskFailed { subtask: index, reason: reason.to_owned() });
+                cx.probe(Probe::TaskFailed { subtask: index, reason });
                 self.cancel_subtasks(cx);
                 self.process = cx.rng().random();
             }

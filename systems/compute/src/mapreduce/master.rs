@@ -27,9 +27,12 @@ impl Phases {
         let function =
             if matches!(job.steps[shuffle], Step::Sum(_)) { Reduce::Sum } else { Reduce::Concatenate };
         let mut task = |input, sources, steps: &[Step], sink| {
-            let key =
-                |step: &Step| if let Step::Key(modulus) = step { Some(Narrow::Key(*modulus)) } else { None };
-            let (narrow, stage) = (steps.iter().map(key).collect::<Option<_>>()?, last_id.advance());
+            let narrow = |step: &Step| match *step {
+                Step::Key(modulus) => Some(Narrow::Key(modulus)),
+                Step::Call(position) => Some(Narrow::Call(position)),
+                _ => None,
+            };
+            let (narrow, stage) = (steps.iter().map(narrow).collect::<Option<_>>()?, last_id.advance());
             Some(Task { job: job.id, stage, partition: 0, input, sources, narrow, sink, name: stage })
         };
         let (before, after, reducers) = (&job.steps[..shuffle], &job.steps[shuffle + 1..], job.partitions());
@@ -137,7 +140,7 @@ impl Scheduler for JobTracker {
                     output.take_if(|output| *output == lost);
                 }
             }
-            Progress::Evicted(_) | Progress::NoInput | Progress::CommitPending(_) | Progress::Lost => {}
+            Progress::Evicted(_) | Progress::Failed(_) | Progress::CommitPending(_) | Progress::Lost => {}
         }
     }
 

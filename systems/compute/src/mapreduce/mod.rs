@@ -50,8 +50,8 @@
 //!
 //! # What is left out
 //!
-//! - A job chooses among built-in functions, so there are no bad records to skip (4.6). A timer stands for
-//!   their running time.
+//! - A job chooses among built-in functions, or runs [your own](crate::functions), which have no combiner. A
+//!   timer stands for their running time. A bad record fails its job, and is not skipped (4.6).
 //! - The store is one node; `gfs` is a chapter of its own. While it is down, no job ends.
 //! - Output is never deleted, nor are the temporary files of an attempt that outlives its job.
 //!
@@ -68,4 +68,4 @@ mod master;
 pub(crate) mod bugs;
 mod system;
 
-pub use system::MapReduce;
+pub use system::{MapReduce, MapReduceWith};

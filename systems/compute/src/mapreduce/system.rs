@@ -1,5 +1,7 @@
 //! The system `mapreduce`.
 
+use std::marker::PhantomData;
+
 use rashomon_core::{BootError, Invariant, Node, Setup, StateView, System, SystemInfo, Tolerance};
 use rashomon_kit::files::FileRecord;
 
@@ -8,6 +10,7 @@ use super::master::JobTracker;
 use crate::batch::config::{self, MASTER, SLOTS, SPECULATION, STORE, TIMEOUT, WORKER};
 use crate::batch::protocol::{BatchProtocol, Probe};
 use crate::batch::{invariants, views};
+use crate::functions::{MapReduceJob, Pipeline};
 
 /// MapReduce, under the name `mapreduce`.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +38,7 @@ impl System for MapReduce {
     }
 
     fn boot(setup: &Setup, records: Vec<FileRecord>) -> Result<Box<dyn Node<BatchProtocol>>, BootError> {
-        config::boot(setup, records, WORKER.name, || Box::<JobTracker>::default())
+        config::boot(setup, records, WORKER.name, || Box::<JobTracker>::default(), None)
     }
 
     fn invariants() -> Vec<Invariant<Probe>> {
@@ -44,5 +47,36 @@ impl System for MapReduce {
 
     fn state_views(_: &Setup) -> Vec<StateView<Probe>> {
         views::all("reduce")
+    }
+}
+
+/// [`MapReduce`] with the functions of a job, under the name of that job.
+#[derive(Debug)]
+pub struct MapReduceWith<J>(PhantomData<fn() -> J>);
+
+impl<J: MapReduceJob> System for MapReduceWith<J> {
+    type Protocol = BatchProtocol;
+
+    fn info() -> SystemInfo {
+        let (name, workloads) = (J::NAME, const { &[J::NAME] });
+        SystemInfo { name, summary: "mapreduce with your functions", workloads, ..MapReduce::info() }
+    }
+
+    fn boot(setup: &Setup, records: Vec<FileRecord>) -> Result<Box<dyn Node<BatchProtocol>>, BootError> {
+        config::boot(
+            setup,
+            records,
+            WORKER.name,
+            || Box::<JobTracker>::default(),
+            Some(Pipeline::of_map_reduce::<J>()),
+        )
+    }
+
+    fn invariants() -> Vec<Invariant<Probe>> {
+        MapReduce::invariants()
+    }
+
+    fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {
+        MapReduce::state_views(setup)
     }
 }

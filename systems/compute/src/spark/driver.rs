@@ -224,7 +224,7 @@ impl Scheduler for DagScheduler {
                     self.on_worker_lost(lost.node, cluster);
                 }
             }
-            Progress::NoInput | Progress::CommitPending(_) | Progress::Lost => {}
+            Progress::Failed(_) | Progress::CommitPending(_) | Progress::Lost => {}
         }
     }
 

@@ -88,6 +88,10 @@ impl Lineage {
                     rdd.narrow.push(Narrow::Key(modulus));
                     continue;
                 }
+                Step::Call(position) => {
+                    rdd.narrow.push(Narrow::Call(position));
+                    continue;
+                }
                 Step::Cache => {
                     rdd.narrow.push(Narrow::Cache(last_id.advance()));
                     continue;

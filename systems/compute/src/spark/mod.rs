@@ -55,7 +55,8 @@
 //!
 //! # What is left out
 //!
-//! - A job chooses among built-in functions, and a timer stands for their running time.
+//! - A job chooses among built-in functions, or runs [your own](crate::functions), which cannot join. A timer
+//!   stands for their running time.
 //! - A join always shuffles, even if its parents are partitioned alike.
 //! - A task waits for the executor with its cached input without a time limit. Executors do not read each
 //!   other's caches.
@@ -76,4 +77,4 @@ mod driver;
 pub(crate) mod bugs;
 mod system;
 
-pub use system::Spark;
+pub use system::{Spark, SparkWith};

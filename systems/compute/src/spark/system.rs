@@ -1,5 +1,7 @@
 //! The system `spark`.
 
+use std::marker::PhantomData;
+
 use rashomon_core::{BootError, Invariant, Node, RoleInfo, Setup, StateView, System, SystemInfo, Tolerance};
 use rashomon_kit::files::FileRecord;
 
@@ -9,6 +11,7 @@ use super::driver::DagScheduler;
 use crate::batch::config::{self, MASTER, SLOTS, SPECULATION, STORE, TIMEOUT, WORKER};
 use crate::batch::protocol::{BatchProtocol, Probe};
 use crate::batch::{invariants, views};
+use crate::functions::{Pipeline, SparkJob};
 
 const DRIVER: RoleInfo = RoleInfo {
     name: "driver",
@@ -46,7 +49,7 @@ impl System for Spark {
     }
 
     fn boot(setup: &Setup, records: Vec<FileRecord>) -> Result<Box<dyn Node<BatchProtocol>>, BootError> {
-        config::boot(setup, records, EXECUTOR.name, || Box::<DagScheduler>::default())
+        config::boot(setup, records, EXECUTOR.name, || Box::<DagScheduler>::default(), None)
     }
 
     fn invariants() -> Vec<Invariant<Probe>> {
@@ -55,5 +58,36 @@ impl System for Spark {
 
     fn state_views(_: &Setup) -> Vec<StateView<Probe>> {
         views::all("result")
+    }
+}
+
+/// [`Spark`] with the functions of a job, under the name of that job.
+#[derive(Debug)]
+pub struct SparkWith<J>(PhantomData<fn() -> J>);
+
+impl<J: SparkJob> System for SparkWith<J> {
+    type Protocol = BatchProtocol;
+
+    fn info() -> SystemInfo {
+        let (name, workloads) = (J::NAME, const { &[J::NAME] });
+        SystemInfo { name, summary: "spark with your functions", workloads, ..Spark::info() }
+    }
+
+    fn boot(setup: &Setup, records: Vec<FileRecord>) -> Result<Box<dyn Node<BatchProtocol>>, BootError> {
+        config::boot(
+            setup,
+            records,
+            EXECUTOR.name,
+            || Box::<DagScheduler>::default(),
+            Some(Pipeline::of_spark::<J>()),
+        )
+    }
+
+    fn invariants() -> Vec<Invariant<Probe>> {
+        Spark::invariants()
+    }
+
+    fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {
+        Spark::state_views(setup)
     }
 }

@@ -156,7 +156,9 @@ impl Node<SagaProtocol> for Orchestrator {
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         match message {
             Message::Listed { round, nodes } => self.directory.update(round, nodes),
-            Message::Ask { tag, id, steps: Some(steps) } if self.log.steps(id).is_some_and(|first| *first != steps) => {
+            Message::Ask { tag, id, steps: Some(steps) }
+                if self.log.steps(id).is_some_and(|first| *first != steps) =>
+            {
                 cx.send(from, Message::Conflict { tag });
             }
             Message::Ask { tag, id, steps } => {
