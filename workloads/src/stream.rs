@@ -6,9 +6,10 @@ use std::time::Duration;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Rng, Time, Value};
+use rashomon_core::{Kind, Op, ParseError, Rng, Time, Value};
 use serde_json::json;
 
+use crate::lines::{FlatMap, Lines, is_processed};
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, is_integers, list};
 
 const PARTITIONS: usize = 4;
@@ -45,6 +46,8 @@ pub struct Stream {
     /// Whether each of the [`CONTROLS`] has succeeded.
     has_controlled: [bool; 2],
     closing: Option<Closing>,
+    /// The input and the output of the user's functions.
+    lines: Option<Lines>,
 }
 
 /// The closing phase emits a last record to each partition, waits for all output, and reads it again.
@@ -91,14 +94,24 @@ impl Stream {
         ..WorkloadInfo::DEFAULT
     };
 
+    /// A stream whose records carry the lines of a text, for a job with this first function.
+    pub fn of_lines(flat_map: FlatMap) -> Stream {
+        Stream { lines: Some(Lines::new(flat_map)), ..Stream::default() }
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.awaited.iter().any(|ids| !ids.is_empty()) || self.lines.as_ref().is_some_and(Lines::is_waiting)
+    }
+
     fn emit(&mut self, partition: usize, time: u64, rng: &mut Rng) -> Invocation {
         self.last_id += 1;
         self.awaited[0].insert(self.last_id);
         self.awaited[1].extend((time < END_OF_TIME).then_some(self.last_id));
-        operation(
-            "emit",
-            json!({"partition": partition, "id": self.last_id, "key": rng.random_range(0..KEYS), "time": time}),
-        )
+        let mut record = json!({"partition": partition, "id": self.last_id, "key": rng.random_range(0..KEYS), "time": time});
+        if let Some(lines) = &mut self.lines {
+            record["line"] = lines.take(self.last_id).into();
+        }
+        operation("emit", record)
     }
 
     fn results(&self, pass: usize) -> Invocation {
@@ -130,6 +143,7 @@ impl Stream {
 
     /// The next operation of the closing phase. Each step ends when it is done, or at its deadline.
     fn next_closing(&mut self, now: Time, rng: &mut Rng) -> Option<Invocation> {
+        let is_waiting = self.is_waiting();
         loop {
             let closing = self.closing.as_mut()?;
             let is_overdue = now >= *closing.deadline.get_or_insert(now + closing.timeout);
@@ -141,7 +155,7 @@ impl Stream {
                     closing.last.push(self.last_id + 1);
                     return Some(self.emit(partition, END_OF_TIME, rng));
                 }
-                (1, _) if self.awaited.iter().any(|ids| !ids.is_empty()) => return Some(self.results(0)),
+                (1, _) if is_waiting => return Some(self.results(0)),
                 (2, _) if !closing.has_reread => {
                     return Some(operation(
                         "results",
@@ -163,8 +177,12 @@ impl Stream {
         for (output, id) in counted.chain(placed.map(|id| (1, id))) {
             self.awaited[output].remove(&id.as_u64().unwrap_or_default());
         }
+        if let Some(lines) = &mut self.lines {
+            items(&page["processed"]).for_each(|row| lines.on_processed(row));
+        }
         self.cursors[pass] = page["cursor"].as_u64().unwrap_or_default();
-        let is_empty = ["counts", "windows", "late"].iter().all(|output| page[output].get(0).is_none());
+        let is_empty =
+            ["counts", "windows", "late", "processed"].iter().all(|output| page[output].get(0).is_none());
         self.has_progressed |= !is_empty;
         if let Some(closing) = self.closing.as_mut().filter(|_| pass == 1) {
             // A long output takes long to read, so the deadline is for each page.
@@ -219,9 +237,11 @@ impl Generator<Invocation> for Stream {
             }
             ("emit", Kind::Ok) => self.closing.iter_mut().for_each(|closing| closing.acknowledged += 1),
             ("emit", Kind::Fail | Kind::Info) => {
+                let id = op.value["id"].as_u64().unwrap_or_default();
                 for ids in &mut self.awaited {
-                    ids.remove(&op.value["id"].as_u64().unwrap_or_default());
+                    ids.remove(&id);
                 }
+                self.lines.iter_mut().for_each(|lines| lines.forget(id));
             }
             (control, Kind::Ok) => self.has_controlled[usize::from(control == CONTROLS[1])] = true,
             _ => {}
@@ -233,6 +253,9 @@ impl Workload for Stream {
     fn request(&self, invocation: &Invocation) -> Request {
         let field = |name: &'static str| (name, invocation.value[name].clone());
         match &*invocation.f {
+            "emit" if self.lines.is_some() => {
+                Request::new("emit", ["partition", "id", "key", "time", "line"].map(field))
+            }
             "emit" => Request::new("emit", ["partition", "id", "key", "time"].map(field)),
             "results" => Request::new("results", [field("cursor")]).read_only(),
             "rescale" => Request::new("rescale", [("parallelism", invocation.value.clone())]),
@@ -249,7 +272,7 @@ impl Workload for Stream {
             reply.get("cursor").filter(|cursor| cursor.is_u64()).ok_or("`cursor` is not an integer")?;
         let is_window =
             |row: &Value| row[0].is_u64() && row[1].is_u64() && is_integers(&row[2]) && row.get(3).is_none();
-        Ok(Value::from_iter([
+        let mut page = Value::from_iter([
             ("cursor", cursor.clone()),
             (
                 "counts",
@@ -257,7 +280,19 @@ impl Workload for Stream {
             ),
             ("windows", list(reply, "windows", "[key, end, ids]", is_window)?),
             ("late", list(reply, "late", "ids", Value::is_u64)?),
-        ]))
+        ]);
+        if reply.contains_key("processed") && self.lines.is_some() {
+            page["processed"] = list(reply, "processed", "[key, n, id, position, output]", is_processed)?;
+        }
+        Ok(page)
+    }
+
+    fn set_input(&mut self, text: &str) -> Option<Result<(), ParseError>> {
+        Some(self.lines.as_mut()?.set_text(text).map_err(ParseError))
+    }
+
+    fn result_file(&self) -> Option<(&'static str, String)> {
+        Some(("output.txt", self.lines.as_ref()?.format_outputs()))
     }
 
     fn is_write(&self, invocation: &Invocation) -> bool {

@@ -12,7 +12,8 @@
 //! }
 //! ```
 //!
-//! The tutorial, `docs/guide/tutorial.md`, builds such a program.
+//! The tutorial, `docs/guide/tutorial.md`, builds such a program. [`functions`] adds jobs for `mapreduce`,
+//! `spark` and `flink`.
 
 #[macro_use]
 mod terminal;
@@ -20,6 +21,7 @@ mod terminal;
 mod args;
 mod commands;
 mod exit;
+pub mod functions;
 mod progress;
 
 use std::process::ExitCode;

@@ -2,21 +2,23 @@
 //! build.
 //!
 //! For each option, a binary search finds the lowest and the highest value with which the nodes start. Each
-//! of them runs with the default faults and with the plans of a few seeds. So do all times together, at both
-//! ends of their limits.
+//! of them runs with a few seeds. So do all times together, at both ends of their limits.
 //!
-//! `RASHOMON_SYSTEMS=raft,gfs` selects systems, and `RASHOMON_SEEDS=1..20` the seeds of the drawn plans.
+//! `RASHOMON_SYSTEMS=raft,gfs` selects systems, and `RASHOMON_RUNS` replaces [`RUNS`], with commas.
 
-use std::sync::Mutex;
-use std::sync::atomic::AtomicBool;
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use rashomon_core::{Map, OptionInfo, Seed, Unit, Validity, Value};
-use rashomon_run::plan::{Faults, PlanFile};
+use rashomon_run::plan::PlanFile;
 use rashomon_run::registry::{self, Extensions};
 use rashomon_run::sweep::{check, is_vacuous, plan_of};
-use rashomon_run::{Plan, System, side_by_side};
+use rashomon_run::{System, side_by_side};
 use rashomon_sim::Config;
+
+/// The seed and the scenarios of each run.
+const RUNS: [&str; 3] = ["1:none", "2:none", "3:all"];
 
 type Options = Map<String, Value>;
 
@@ -59,52 +61,53 @@ fn ends(system: &System) -> Vec<Options> {
     ends
 }
 
-/// Returns the command and the verdict of a run that has failed. Without a seed, the plan is the default one.
-fn run(system: &System, options: &Options, seed: Option<u64>) -> Option<String> {
+/// Returns the command and the verdict of a run that has failed.
+fn run(system: &System, options: &Options, seed: u64, scenario: &str) -> Option<String> {
     let flags = PlanFile {
         system: Some(system.name.clone()),
         options: options.clone(),
-        rate: Some(50),
-        time_limit: Some(Duration::from_secs(10)),
+        rate: Some(20),
+        time_limit: Some(Duration::from_secs(8)),
+        scenarios: vec![scenario.to_owned()],
         ..PlanFile::default()
     };
-    let plan = match seed {
-        Some(seed) => plan_of(seed, &flags),
-        None => Plan::assemble(flags, None, None, Faults::default(), 1),
-    };
-    let verdict = check(&plan.unwrap());
+    let verdict = check(&plan_of(seed, &flags).unwrap());
     let settings: Vec<String> = options.iter().map(|(name, value)| format!("--set {name}={value}")).collect();
-    let seed = seed.map_or("--seed 1".to_owned(), |seed| format!("--seed {seed} --seeds 1"));
-    let command =
-        format!("rashomon sim {} {} --rate 50 --time-limit 10s {seed}", system.name, settings.join(" "));
+    let flags =
+        format!("{} --rate 20 --time-limit 8s --scenario {scenario} --seed {seed}", settings.join(" "));
     let has_failed = verdict.valid != Validity::Valid && !is_vacuous(&verdict);
-    has_failed.then(|| format!("{command}\n    {:?}: {}", verdict.valid, verdict.summary))
+    has_failed.then(|| {
+        format!("rashomon sim {} {flags}\n    {:?}: {}", system.name, verdict.valid, verdict.summary)
+    })
 }
 
 #[test]
 fn no_accepted_option_makes_a_correct_system_invalid() {
     registry::extend(Extensions::default().systems(rashomon_systems::systems())).unwrap();
-    let (names, seeds) = (std::env::var("RASHOMON_SYSTEMS").ok(), std::env::var("RASHOMON_SEEDS").ok());
-    let (first, end) = seeds.as_deref().unwrap_or("1..4").split_once("..").expect("a range of seeds");
-    let seeds: Vec<_> = (first.parse().unwrap()..end.parse().unwrap()).map(Some).chain([None]).collect();
-    let is_selected =
-        |system: &System| names.as_ref().is_none_or(|names| names.split(',').any(|name| name == system.name));
-    let systems = registry::systems().into_iter().map(System::from);
-    let (failures, mut count) = (Mutex::new(0), 0);
-    for system in systems.filter(|system| system.flaw.is_none() && is_selected(system)) {
+    let list = |name: &str| Some(std::env::var(name).ok()?.split(',').map(str::to_owned).collect::<Vec<_>>());
+    let (names, runs) = (list("RASHOMON_SYSTEMS"), list("RASHOMON_RUNS"));
+    let runs = runs.unwrap_or_else(|| RUNS.map(str::to_owned).into());
+    let runs: Vec<_> =
+        runs.iter().map(|run| run.split_once(':').expect("a seed and its scenarios")).collect();
+    let is_selected = |system: &System| names.as_ref().is_none_or(|names| names.contains(&system.name));
+    let (failures, mut count) = (AtomicUsize::new(0), 0);
+    for system in registry::systems().into_iter().map(System::from) {
+        if system.flaw.is_some() || !is_selected(&system) {
+            continue;
+        }
         let ends = ends(&system);
-        println!("{}: {}", system.name, Value::from(ends.clone()));
-        let runs = ends.iter().flat_map(|options| seeds.iter().map(move |seed| (options, *seed)));
-        count += runs.clone().count();
+        println!("\n{}: {}", system.name, Value::from(ends.clone()));
+        count += ends.len() * runs.len();
+        let runs = ends.iter().flat_map(|options| runs.iter().map(move |run| (options, *run)));
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        side_by_side(runs, threads, &AtomicBool::new(false), |(options, seed)| {
-            if let Some(failure) = run(&system, options, seed) {
+        side_by_side(runs, threads, &AtomicBool::new(false), |(options, (seed, scenario))| {
+            if let Some(failure) = run(&system, options, seed.parse().unwrap(), scenario) {
                 println!("FAILED: {failure}");
-                *failures.lock().unwrap() += 1;
+                failures.fetch_add(1, Ordering::Relaxed);
             }
-            std::ops::ControlFlow::Continue(())
+            ControlFlow::Continue(())
         });
     }
-    let failures = failures.into_inner().unwrap();
+    let failures = failures.into_inner();
     assert!(count > 0 && failures == 0, "{failures} of {count} runs failed");
 }

@@ -72,4 +72,29 @@ impl Batch {
         make: || Box::new(Batch { text: jobs::sample_text(), ..Batch::default() }),
         ..Batch::INFO
     };
+
+    /// What the workloads of [`Batch::of_lines`] have in common. Each sets `name`, `checkers` and `make`.
+    pub const LINES: WorkloadInfo = WorkloadInfo {
+        summary: "upload a text, and run the functions of the job on its lines, one job after the other",
+        notes: "Each line of a part begins with its number and a tab. `[\"functions\", n]` runs the job with n partitions \
+                after each shuffle. Keys and values are JSON text, and `counter` is the number of pairs. The rest is as in \
+                `word-count`.",
+        ops: &["upload", "submit", "status", "pairs"],
+        requests: &[
+            RequestExample {
+                request: r#"{"type":"upload","file":0,"part":0,"text":"1\tso be so"}"#,
+                reply: r#"{"type":"upload_ok"}"#,
+            },
+            RequestExample {
+                request: r#"{"type":"submit","job":1,"file":0,"splits":1,"steps":[["functions",2]]}"#,
+                reply: r#"{"type":"submit_ok"}"#,
+            },
+            STATUS,
+            RequestExample {
+                request: r#"{"type":"pairs","job":1}"#,
+                reply: r#"{"type":"pairs_ok","pairs":[["\"be\"","[1]"],["\"so\"","[1]"]]}"#,
+            },
+        ],
+        ..WorkloadInfo::DEFAULT
+    };
 }

@@ -7,6 +7,8 @@ use rand::seq::IndexedRandom;
 use rashomon_core::{Rng, Value};
 use serde_json::json;
 
+use super::SerialRun;
+
 const MAX_TEXT: usize = 1 << 20;
 const MAX_PARTS: usize = 64;
 /// The most bytes of JSON that a node takes in a request, and sends in a reply.
@@ -37,8 +39,9 @@ pub(super) fn dag(joinable: &[usize], rng: &mut Rng) -> Value {
     job(&steps, rng)
 }
 
-pub(super) fn word_count(parts: usize, rng: &mut Rng) -> Value {
-    json!({"file": 0, "splits": parts, "steps": [wide("sum", rng)]})
+/// A job that reads the text with this step.
+pub(super) fn of_text(step: &str, parts: usize, rng: &mut Rng) -> Value {
+    json!({"file": 0, "splits": parts, "steps": [wide(step, rng)]})
 }
 
 fn key(rng: &mut Rng) -> Value {
@@ -54,7 +57,7 @@ fn job(steps: &[Value], rng: &mut Rng) -> Value {
 }
 
 /// The parts of the text that is counted if the user gives none.
-pub(super) fn sample_text() -> Vec<String> {
+pub(crate) fn sample_text() -> Vec<String> {
     let parts = [
         "the bandit says that he won the duel\n",
         "the wife says\tthat there was no duel\n",
@@ -63,22 +66,46 @@ pub(super) fn sample_text() -> Vec<String> {
     parts.map(str::to_owned).into()
 }
 
-/// Cuts a text into parts between its words.
-pub(super) fn split(text: &str) -> Result<Vec<String>, String> {
+/// Cuts a text into parts after these characters. `piece` says what is between them.
+fn split(text: &str, separators: &[char], piece: &str) -> Result<Vec<String>, String> {
     if text.len() > MAX_TEXT {
         return Err(format!("the text has more than {MAX_TEXT} bytes"));
     }
     let size = (text.len() / 4).clamp(1, MAX_TEXT / MAX_PARTS);
     let mut parts = vec![String::new()];
-    for word in text.split_inclusive(SPACES) {
+    for word in text.split_inclusive(separators) {
         match parts.last_mut() {
             Some(part) if part.len() < size => part.push_str(word),
             _ => parts.push(word.to_owned()),
         }
     }
     if parts.iter().any(|part| json!(part).to_string().len() > MAX_REQUEST) {
-        return Err("the text has a word that is too long, or too many control characters".to_owned());
+        return Err(format!("the text has a {piece} that is too long, or too many control characters"));
     }
+    Ok(parts)
+}
+
+/// Cuts a text into parts between its lines, and puts the number and a tab before each line.
+pub(super) fn split_lines(text: &str) -> Result<Vec<String>, String> {
+    let numbered = text.lines().zip(1_u64..).fold(String::new(), |mut numbered, (line, number)| {
+        let _ = writeln!(numbered, "{number}\t{line}");
+        numbered
+    });
+    split(&numbered, &['\n'], "line")
+}
+
+/// Returns an error unless the user's functions can read these parts, and their result fits into a reply.
+pub(super) fn try_functions(run: SerialRun, parts: &[String]) -> Result<(), String> {
+    let pairs = run(&parts.iter().map(String::as_str).collect::<Vec<_>>())?;
+    match json!(pairs).to_string().len() {
+        ..=MAX_REPLY => Ok(()),
+        bytes => Err(format!("the result would have {bytes} bytes, and a reply has at most {MAX_REPLY}")),
+    }
+}
+
+/// Cuts a text into parts between its words.
+pub(super) fn split_words(text: &str) -> Result<Vec<String>, String> {
+    let parts = split(text, &SPACES, "word")?;
     let mut words: Vec<&str> = text.split(SPACES).collect();
     words.sort_unstable();
     let rows =
@@ -100,4 +127,13 @@ pub(super) fn format_counts(counts: &Value) -> String {
         let _ = writeln!(text, "{count:7} {word}");
         text
     })
+}
+
+/// The keys and values that a system returned, one pair in each line, with a tab between them.
+pub(super) fn format_pairs(pairs: &Value) -> String {
+    let pairs =
+        pairs.as_array().into_iter().flatten().filter_map(|pair| pair[0].as_str().zip(pair[1].as_str()));
+    let mut lines: Vec<String> = pairs.map(|(key, value)| format!("{key}\t{value}\n")).collect();
+    lines.sort_unstable();
+    lines.concat()
 }

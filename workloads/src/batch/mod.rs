@@ -1,7 +1,7 @@
 //! Batch jobs: clients submit them, poll their status, and read their output.
 
 mod info;
-mod jobs;
+pub(crate) mod jobs;
 
 use std::time::Duration;
 
@@ -23,18 +23,23 @@ const MAX_JOINED: u64 = 100;
 /// A text gets the whole timeout for each so many parts.
 const PARTS_PER_TIMEOUT: usize = 8;
 
+/// Computes the keys and values of the user's job from the parts of a text, each as JSON text.
+pub type SerialRun = fn(&[&str]) -> Result<Vec<(String, String)>, String>;
+
 /// The workloads `batch`, `batch-dag` and `word-count`. Few jobs run at a time, whatever the rate is.
 #[derive(Debug, Default)]
 pub struct Batch {
     has_dags: bool,
     /// The parts of the text; empty if jobs have numbered rows.
     text: Vec<String>,
+    /// The functions that read the text, unless its words are counted.
+    functions: Option<SerialRun>,
     uploaded: usize,
     open: Vec<Job>,
     submitted: usize,
     succeeded: Vec<usize>,
     joinable: Vec<usize>,
-    /// The last counts of a job that had succeeded.
+    /// The last counts or pairs of a job that had succeeded.
     counts: Option<Value>,
     closing: Option<Closing>,
 }
@@ -68,9 +73,15 @@ struct Closing {
 }
 
 impl Batch {
+    /// Jobs that run the user's functions on the lines of a text.
+    pub fn of_lines(functions: SerialRun) -> Batch {
+        let text = jobs::split_lines(&jobs::sample_text().concat()).expect("the sample is small");
+        Batch { text, functions: Some(functions), ..Batch::default() }
+    }
+
     fn add_job(&mut self, rng: &mut Rng) {
         let mut description = if !self.text.is_empty() {
-            jobs::word_count(self.text.len(), rng)
+            jobs::of_text(if self.functions.is_some() { "functions" } else { "sum" }, self.text.len(), rng)
         } else if self.has_dags && self.closing.is_none() {
             jobs::dag(latest(&self.joinable, 4), rng)
         } else {
@@ -91,7 +102,12 @@ impl Batch {
     }
 
     fn read(&self, job: usize) -> Invocation {
-        Invocation::new(if self.text.is_empty() { "output" } else { "counts" }, job.to_string(), Value::Null)
+        let f = match self.functions {
+            Some(_) => "pairs",
+            None if self.text.is_empty() => "output",
+            None => "counts",
+        };
+        Invocation::new(f, job.to_string(), Value::Null)
     }
 
     fn next_request(&self, job: &Job, rng: &mut Rng) -> Invocation {
@@ -177,7 +193,7 @@ impl Generator<Invocation> for Batch {
             }
             (Phase::Succeeded, _) => {
                 job.phase = Phase::Ended;
-                self.counts = (op.f == "counts").then(|| op.value.clone());
+                self.counts = matches!(&*op.f, "counts" | "pairs").then(|| op.value.clone());
             }
             (Phase::Running | Phase::Overdue | Phase::Ended, _) => {}
         }
@@ -206,6 +222,9 @@ impl Workload for Batch {
             "counts" => list(reply, "counts", "[word, count]", |row| {
                 row[0].is_string() && row[1].is_u64() && row.get(2).is_none()
             }),
+            "pairs" => list(reply, "pairs", "[key, value]", |pair| {
+                pair[0].is_string() && pair[1].is_string() && pair.get(2).is_none()
+            }),
             "status" => {
                 match (
                     reply.get("state").and_then(Value::as_str),
@@ -223,11 +242,22 @@ impl Workload for Batch {
     }
 
     fn set_input(&mut self, text: &str) -> Option<Result<(), ParseError>> {
-        (!self.text.is_empty()).then(|| jobs::split(text).map(|parts| self.text = parts).map_err(ParseError))
+        let parts = match self.functions {
+            Some(run) => {
+                jobs::split_lines(text).and_then(|parts| jobs::try_functions(run, &parts).map(|()| parts))
+            }
+            None if self.text.is_empty() => return None,
+            None => jobs::split_words(text),
+        };
+        Some(parts.map(|parts| self.text = parts).map_err(ParseError))
     }
 
     fn result_file(&self) -> Option<(&'static str, String)> {
-        Some(("counts.txt", jobs::format_counts(self.counts.as_ref()?)))
+        let result = self.counts.as_ref()?;
+        Some(match self.functions {
+            Some(_) => ("output.txt", jobs::format_pairs(result)),
+            None => ("counts.txt", jobs::format_counts(result)),
+        })
     }
 
     fn close(&mut self, timeout: Duration) -> bool {

@@ -140,8 +140,9 @@ impl Job {
         let success = self.end().filter(|end| end.state == State::Succeeded);
         let Some(expected) = submit.content.1.run(inputs) else {
             if success.is_some() || self.reads.iter().any(|(output, _)| !output.is_empty()) {
-                checked.unverified =
-                    Some(format!("the input of job {id} is too large, or is not in the history"));
+                checked.unverified = Some(format!(
+                    "the input of job {id} is too large, or it or its functions are not in the history"
+                ));
             }
             return;
         };

@@ -17,6 +17,7 @@
 //!
 //! A `submit` may be refused after a reply that depends on it, so all checks wait for the end of the history.
 
+mod functions;
 mod job;
 mod serial;
 
@@ -35,12 +36,24 @@ use crate::recorder::{self, Findings, Recorder, RecorderStream};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
+pub use functions::BatchWith;
 use job::{Job, State, Status};
 use serial::{Inputs, Output, Program};
 
-/// The worst first. The last two are about progress.
-const ANOMALIES: [&str; 9] =
-    ["reused", "lost", "duplicate", "wrong-rows", "wrong-counter", "changed", "phantom", "failed", "stuck"];
+/// The worst first. The first two are about the user's functions, and the last two about progress.
+const ANOMALIES: [&str; 11] = [
+    "bad-record",
+    "nondeterministic",
+    "reused",
+    "lost",
+    "duplicate",
+    "wrong-rows",
+    "wrong-counter",
+    "changed",
+    "phantom",
+    "failed",
+    "stuck",
+];
 
 /// Checks batch jobs, such as those of MapReduce and Spark. `docs/reference/checkers.md` has the operations
 /// and anomalies.
@@ -63,6 +76,7 @@ impl Checker for Batch {
 
 #[derive(Default)]
 struct Jobs {
+    functions: Option<BatchWith>,
     by_id: BTreeMap<u64, Job>,
     /// The texts of each file and part.
     parts: BTreeMap<(u64, u64), Claims<String>>,
@@ -129,13 +143,16 @@ impl Jobs {
                 inputs.parts.insert((*file, *part), &upload.content);
             }
         }
+        if let Some(functions) = self.functions {
+            functions.run_all(self, &mut inputs, findings);
+        }
         inputs
     }
 }
 
 impl Recorder for Jobs {
     fn name(&self) -> &'static str {
-        Batch.name()
+        self.functions.map_or(Batch.name(), |functions| functions.name)
     }
 
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
@@ -148,11 +165,11 @@ impl Recorder for Jobs {
                 self.submit(id, pair).or(refused).ok_or("the job is malformed or too large")
             }
             ("status", Some(id)) => self.status(id, pair).ok_or("a status needs a `state` and a `counter`"),
-            ("output" | "counts", Some(id)) => returned(pair)
+            ("output" | "counts" | "pairs", Some(id)) => returned(pair)
                 .map_or(Some(()), |result| self.read(id, pair, result))
-                .ok_or("an output is a list of [key, ids], and counts are a list of [word, count]"),
+                .ok_or("an output is a list of [key, ids], counts are a list of [word, count], and pairs one of [key, value]"),
             _ => Err(
-                "expected `upload`, or `submit`, `status`, `output` or `counts` with the number of a job as its key",
+                "expected `upload`, or `submit`, `status`, `output`, `counts` or `pairs` with the number of a job as its key",
             ),
         };
         result.map_err(|reason| wrong(pair, reason))
@@ -192,7 +209,7 @@ impl Recorder for Jobs {
         };
         let counts = [("jobs", jobs), ("succeeded", succeeded), ("failed", failed), ("outputs", outputs)];
         let mut verdict =
-            findings.read_operations(archive)?.conclude(Batch.name(), &ANOMALIES, &facts, tested, &counts);
+            findings.read_operations(archive)?.conclude(self.name(), &ANOMALIES, &facts, tested, &counts);
         if verdict.anomalies.first().is_some_and(|worst| matches!(worst.name.as_str(), "failed" | "stuck")) {
             verdict.class = Class::Liveness;
         }

@@ -31,6 +31,11 @@ pub(super) enum Program {
         file: u64,
         parts: u64,
     },
+    /// The user's functions on the lines in so many parts of a file.
+    Lines {
+        file: u64,
+        parts: u64,
+    },
 }
 
 /// What jobs can read.
@@ -38,11 +43,18 @@ pub(super) enum Program {
 pub(super) struct Inputs<'t> {
     /// The text of each file and part.
     pub(super) parts: BTreeMap<(u64, u64), &'t str>,
+    /// The result of the user's functions for a file and a number of parts.
+    pub(super) pairs: BTreeMap<(u64, u64), Output>,
     /// The grouped results of the jobs that others join.
     results: BTreeMap<u64, Rows>,
 }
 
-impl Inputs<'_> {
+impl<'t> Inputs<'t> {
+    /// The first parts of a file, if all are known.
+    pub(super) fn texts(&self, file: u64, parts: u64) -> Option<Vec<&'t str>> {
+        (0..parts).map(|part| self.parts.get(&(file, part)).copied()).collect()
+    }
+
     pub(super) fn add_result(&mut self, job: u64, result: Output) {
         if let Output::Rows(mut rows) = result {
             group(&mut rows);
@@ -54,7 +66,12 @@ impl Inputs<'_> {
 impl Program {
     pub(super) fn parse(job: &Value) -> Option<Program> {
         if let Some(file) = job["file"].as_u64() {
-            return Some(Program::Words { file, parts: job["splits"].as_u64()? });
+            let (parts, has_functions) = (job["splits"].as_u64()?, job["steps"][0][0] == "functions");
+            return Some(if has_functions {
+                Program::Lines { file, parts }
+            } else {
+                Program::Words { file, parts }
+            });
         }
         let mut steps = Vec::new();
         for step in job["steps"].as_array()? {
@@ -79,9 +96,9 @@ impl Program {
     pub(super) fn run(&self, inputs: &Inputs<'_>) -> Option<Output> {
         match self {
             Program::Rows(count, steps) => Some(Output::Rows(run_steps(*count, steps, inputs)?).sorted()),
+            Program::Lines { file, parts } => inputs.pairs.get(&(*file, *parts)).cloned(),
             Program::Words { file, parts } => {
-                let texts: Option<Vec<_>> =
-                    (0..*parts).map(|part| inputs.parts.get(&(*file, part))).collect();
+                let texts = inputs.texts(*file, *parts);
                 let words =
                     texts?.into_iter().flat_map(|text| text.split(SPACES)).filter(|word| !word.is_empty());
                 let counts = tally(words.map(|word| (word, 1)));
@@ -132,10 +149,12 @@ fn run_steps(count: u64, steps: &[Step], inputs: &Inputs<'_>) -> Option<Rows> {
 }
 
 /// The output of a job. It is sorted, since order does not matter.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Output {
     Rows(Rows),
     Counts(Vec<(String, u64)>),
+    /// Keys and values as JSON text.
+    Pairs(Vec<(String, String)>),
 }
 
 /// What an output has a number of times.
@@ -143,6 +162,7 @@ pub(super) enum Output {
 enum Item<'o> {
     Id { key: u64, id: u64 },
     Word(&'o str),
+    Pair { key: &'o str, value: &'o str },
 }
 
 impl Item<'_> {
@@ -157,6 +177,19 @@ impl Item<'_> {
             (Item::Id { key, id }, ..) => {
                 format!(
                     "has id {id} {} in the group {key}; a serial run has it {}",
+                    times(found),
+                    times(expected)
+                )
+            }
+            (Item::Pair { key, value }, 0, _) => {
+                format!("lacks {value:.80} for the key {key:.80}, which a serial run has")
+            }
+            (Item::Pair { key, value }, _, 0) => {
+                format!("has {value:.80} for the key {key:.80}, which a serial run does not")
+            }
+            (Item::Pair { key, value }, ..) => {
+                format!(
+                    "has {value:.80} for the key {key:.80} {}; a serial run has it {}",
                     times(found),
                     times(expected)
                 )
@@ -181,12 +214,12 @@ fn times(count: u64) -> String {
 }
 
 impl Output {
-    /// The result of an operation `output` or `counts`.
+    /// The result of an operation `output`, `counts` or `pairs`.
     pub(super) fn parse(f: &str, result: &Value) -> Option<Output> {
-        let output = if f == "output" {
-            Vec::deserialize(result).map(Output::Rows)
-        } else {
-            Vec::deserialize(result).map(Output::Counts)
+        let output = match f {
+            "output" => Vec::deserialize(result).map(Output::Rows),
+            "counts" => Vec::deserialize(result).map(Output::Counts),
+            _ => Vec::deserialize(result).map(Output::Pairs),
         };
         output.ok().map(Output::sorted)
     }
@@ -200,15 +233,17 @@ impl Output {
                 rows.sort_unstable();
             }
             Output::Counts(counts) => counts.sort_unstable(),
+            Output::Pairs(pairs) => pairs.sort_unstable(),
         }
         self
     }
 
-    /// The number of ids in each row, or the count of each word.
+    /// The number of ids in each row, the count of each word, or 1 for each pair.
     fn sizes(&self) -> Vec<u64> {
         match self {
             Output::Rows(rows) => rows.iter().map(|(_, ids)| ids.len() as u64).collect(),
             Output::Counts(counts) => counts.iter().map(|(_, count)| *count).collect(),
+            Output::Pairs(pairs) => vec![1; pairs.len()],
         }
     }
 
@@ -218,6 +253,7 @@ impl Output {
                 rows.iter().flat_map(|(key, ids)| ids.iter().map(|id| (Item::Id { key: *key, id: *id }, 1))),
             ),
             Output::Counts(counts) => tally(counts.iter().map(|(word, count)| (Item::Word(word), *count))),
+            Output::Pairs(pairs) => tally(pairs.iter().map(|(key, value)| (Item::Pair { key, value }, 1))),
         }
     }
 
@@ -234,6 +270,7 @@ impl Output {
         match self {
             Output::Rows(rows) => size_of_val(&rows[..]) + 16 * count_ids(rows) as usize,
             Output::Counts(counts) => counts.iter().map(|(word, _)| 48 + word.len()).sum(),
+            Output::Pairs(pairs) => pairs.iter().map(|(key, value)| 64 + key.len() + value.len()).sum(),
         }
     }
 

@@ -29,6 +29,8 @@ struct Page {
     counts: Vec<(u64, u64, u64)>,
     windows: Vec<(u64, u64, Vec<u64>)>,
     late: Vec<u64>,
+    /// The output of the user's functions, which has its own checker.
+    processed: Vec<serde::de::IgnoredAny>,
 }
 
 /// How the output shows a record.
@@ -96,7 +98,11 @@ impl Records {
         {
             self.see(&mut pass, id, key, entry, read);
         }
-        if page.counts.is_empty() && page.windows.is_empty() && page.late.is_empty() {
+        if page.counts.is_empty()
+            && page.windows.is_empty()
+            && page.late.is_empty()
+            && page.processed.is_empty()
+        {
             self.find_retracted(&mut pass, read.invoke.index);
             if let Some(last) = question.closing.filter(|_| !self.has_final_read) {
                 self.find_lost(&last, read.invoke.index);
