@@ -116,7 +116,9 @@ impl Workload for Watch {
             "delete" => Request::new("delete", [("key", value.clone())]),
             "range" => Request::new("range", []).read_only(),
             "compact" => Request::new("compact", [("revision", value.clone())]),
-            _ => Request::new("watch", [("revision", value.clone())]).read_only(),
+            _ => {
+                Request::new("watch", [("revision", value.get("from").unwrap_or(value).clone())]).read_only()
+            }
         }
     }
 
@@ -151,10 +153,8 @@ impl Workload for Watch {
 
     fn final_reads(&self) -> Vec<Invocation> {
         let last = self.next.values().max().copied().unwrap_or(1);
-        vec![
-            invocation("watch", last.saturating_sub(LAST_REVISIONS).max(self.compacted).max(1)),
-            invocation("range", Value::Null),
-        ]
+        let first = last.saturating_sub(LAST_REVISIONS).max(self.compacted).max(1);
+        vec![invocation("watch", json!({"from": first, "final": true})), invocation("range", Value::Null)]
     }
 }
 
@@ -174,7 +174,7 @@ mod tests {
         watch.update(0, &ok(json!([[8, "put", "k1", 2], [9, "delete", "k1"]])));
         watch.update(0, &ok(json!([])));
         assert_eq!(watch.next[&0], 10);
-        assert_eq!(watch.final_reads()[0].value, 1);
+        assert_eq!(watch.final_reads()[0].value["from"], 1);
     }
 
     #[test]
@@ -197,6 +197,6 @@ mod tests {
         assert_eq!(compactions(&mut watch), BTreeSet::from([8]));
         watch.update(1, &ok(events));
         assert_eq!(compactions(&mut watch), BTreeSet::from([10]));
-        assert_eq!(watch.final_reads()[0].value, 10);
+        assert_eq!(watch.final_reads()[0].value["from"], 10);
     }
 }

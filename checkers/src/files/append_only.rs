@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Value, Verdict};
+use serde::Deserialize;
 
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, by_key, completed, impossible_read, wrong};
@@ -81,8 +82,8 @@ impl<'h> File<'h> {
                     return Err(wrong(&pair, format!("{value} was appended before")));
                 }
                 if let Some(result) = result {
-                    let offset = result.get(0).and_then(Value::as_u64).ok_or_else(malformed)?;
-                    let offset = usize::try_from(offset).map_err(|_| malformed())?;
+                    let echo = <(usize, i64)>::deserialize(result).ok().filter(|(_, echo)| *echo == value);
+                    let (offset, _) = echo.ok_or_else(malformed)?;
                     self.flushed.push(Flushed { offset, value, pair });
                 }
                 Ok(size_of::<Flushed<'_>>() + size_of::<(i64, Pair<'_>)>())

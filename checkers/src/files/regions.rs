@@ -98,7 +98,7 @@ impl<'h> File<'h> {
                 self.reads.push(Read { blocks, is_final, pair });
                 return Ok(size_of::<Read<'_>>());
             }
-            ("read", _) => return Ok(0),
+            ("read", _) if pair.outcome() != Kind::Ok => return Ok(0),
             ("write" | "append", Some([offset, length, number])) => {
                 let offset = size(offset).ok_or_else(malformed)?;
                 (Some(offset), length, number)
@@ -107,6 +107,11 @@ impl<'h> File<'h> {
             _ => return Err(malformed()),
         };
         let (offset, length, number) = write;
+        // A result repeats the request, after the offset of a record.
+        let asked = pair.invoke.value.as_array().filter(|asked| asked.len() >= 2).ok_or_else(malformed)?;
+        if !value.as_array().is_some_and(|result| result.ends_with(asked)) {
+            return Err(malformed());
+        }
         let length = size(length).filter(|length| *length > 0).ok_or_else(malformed)?;
         if offset.is_some_and(|offset| offset.checked_add(length).is_none()) {
             return Err(malformed());

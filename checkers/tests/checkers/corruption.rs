@@ -93,7 +93,7 @@ impl<'h> Change<'h> {
         self.invoke.f.clone() + &pointer(&self.path)
     }
 
-    fn apply(&self) -> History {
+    pub(crate) fn apply(&self) -> History {
         let mut ops = self.history.ops().to_vec();
         let op = &mut ops[self.completion.index as usize];
         match (self.edit, self.path.split_last()) {

@@ -131,7 +131,7 @@ fn writes_without_an_answer_may_explain_events() {
     assert!(of(&format!("{writes}2 ok watch [[5,\"put\",\"a\",1],[6,\"delete\",\"a\"]]")).is_empty());
     assert!(of(&format!("{writes}2 ok watch []")).is_empty());
     let twice = "[[5,\"put\",\"a\",1],[6,\"delete\",\"a\"],[7,\"delete\",\"a\"]]";
-    assert_eq!(of(&format!("{writes}2 ok watch {twice}")), ["invented-event"]);
+    assert_eq!(of(&format!("{writes}2 ok watch {twice}")), ["invented-event", "wrong-delete"]);
     assert_eq!(of(&format!("{writes}2 ok watch [[5,\"put\",\"a\",2]]")), ["invented-event"]);
     assert_eq!(
         of(&format!("{writes}2 ok watch [[5,\"put\",\"a\",1],[7,\"put\",\"a\",1]]")),

@@ -317,6 +317,8 @@ fn is_explained(events: &[Event]) -> bool {
         // A read cannot show what is written only later.
         let began = events[..place].iter().filter(|event| event.f != "get").map(|event| event.zxid).max();
         let is_past = event.node.is_none_or(|(_, _, modified)| Some(modified) <= began);
+        let is_past =
+            is_past && events[place + 1..].iter().all(|later| later.f == "get" || later.zxid > event.zxid);
         let is_forward = event.zxid >= *seen;
         *seen = event.zxid;
         let has_changed = |path: &str, since: u64| {

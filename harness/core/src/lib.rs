@@ -86,8 +86,8 @@ pub use seed::{Rng, Seed};
 pub use state_view::{Lane, LaneState, Lanes, RecordedView, StateView};
 pub use suggestion::unknown;
 pub use system::{
-    BootError, BugInfo, Control, FatalFaults, FoundIn, KnownFlaw, OptionInfo, Setup, System, SystemInfo,
-    Tolerance, Tolerates, Unit,
+    BootError, BugInfo, Control, FoundIn, KnownFlaw, OptionInfo, RuledOut, RulesOut, Setup, System,
+    SystemInfo, Tolerance, Tolerates, Unit,
 };
 pub use time::{DurationRange, Time};
 pub use timers::Timers;

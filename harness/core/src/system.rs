@@ -157,8 +157,17 @@ impl Tolerance {
 /// The failures that a cluster tolerates, in all its groups at once.
 pub type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
 
-/// The kinds of fault that a cluster does not survive with its options, each with the reason.
-pub type FatalFaults = fn(&Setup) -> Result<Vec<(FaultKind, &'static str)>, BootError>;
+/// What a cluster cannot be tested with, because of its options.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RuledOut {
+    /// A kind of fault that it does not survive.
+    Fault(FaultKind),
+    /// A workload whose promises it does not make.
+    Workload(&'static str),
+}
+
+/// Returns what the options of a cluster rule out, each with the reason.
+pub type RulesOut = fn(&Setup) -> Result<Vec<(RuledOut, &'static str)>, BootError>;
 
 /// The static description of a system.
 ///
@@ -203,9 +212,9 @@ pub struct SystemInfo {
     pub membership: bool,
     /// Faults such as `slow-node` and `wipe` that are among its default faults, and that its sweeps draw.
     pub extra_faults: &'static [FaultKind],
-    /// The faults that some options rule out. A run does not draw them, and refuses a plan that names one.
+    /// The faults and workloads that some options rule out. A run does not draw them, and refuses a plan that names one.
     #[serde(skip)]
-    pub fatal_faults: FatalFaults,
+    pub rules_out: RulesOut,
     /// How long an eventually consistent system needs to converge once all faults are healed. The final reads
     /// wait for it.
     #[serde(with = "humantime_serde")]
@@ -242,7 +251,7 @@ impl SystemInfo {
         tolerates: None,
         membership: false,
         extra_faults: &[],
-        fatal_faults: |_| Ok(Vec::new()),
+        rules_out: |_| Ok(Vec::new()),
         settle: Duration::ZERO,
         isolation: None,
         options: &[],

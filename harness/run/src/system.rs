@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, AnySystem, BugInfo, Control, FatalFaults, FaultKind, KnownFlaw, Map, NodeId, OptionInfo,
-    Recovery, Role, Roles, Scenario, Setup, SystemInfo, Tolerates, Unit, Value, WorldError,
+    AnyProbe, AnySystem, BugInfo, Control, FaultKind, KnownFlaw, Map, NodeId, OptionInfo, Recovery, Role,
+    Roles, RuledOut, RulesOut, Scenario, Setup, SystemInfo, Tolerates, Unit, Value, WorldError,
 };
 use rashomon_live::program::Program;
 use rashomon_sim::{Config, SimWorld};
@@ -82,10 +82,10 @@ pub struct System {
     pub membership: bool,
     pub extra_faults: Vec<FaultKind>,
     #[serde(skip)]
-    pub fatal_faults: FatalFaults,
-    /// The faults that the options of the plan rule out, each with the reason.
+    pub rules_out: RulesOut,
+    /// What the options of the plan rule out, each with the reason.
     #[serde(skip)]
-    pub ruled_out: Vec<(FaultKind, &'static str)>,
+    pub ruled_out: Vec<(RuledOut, &'static str)>,
     /// The factor by which the options of the plan lengthen all deadlines. `recovery` and `settle` include it.
     #[serde(skip)]
     pub slowness: f64,
@@ -125,7 +125,7 @@ impl System {
             tolerates: info.tolerates,
             membership: info.membership,
             extra_faults: info.extra_faults.to_vec(),
-            fatal_faults: info.fatal_faults,
+            rules_out: info.rules_out,
             ruled_out: Vec::new(),
             slowness: 1.0,
             settle: info.settle,
@@ -137,7 +137,7 @@ impl System {
         }
     }
 
-    /// The system with the deadlines and faults that follow from these options.
+    /// The system with the deadlines, faults and workloads that follow from these options.
     ///
     /// It meets the usual deadlines with each time at the top of its range. So if no time is more than a
     /// factor above its range, that factor is enough for the deadlines too.
@@ -148,12 +148,17 @@ impl System {
         let factors = self.times(options).map(|(value, option)| value as f64 / option.range.1 as f64);
         // The nodes refuse a larger factor, and they also report other bad options.
         let slowness = factors.fold(1.0, f64::max).min(OptionInfo::MAX_FACTOR as f64);
-        let fatal = self.setup(self.nodes, options).and_then(|setup| (self.fatal_faults)(&setup).ok());
+        let ruled_out = self.setup(self.nodes, options).and_then(|setup| (self.rules_out)(&setup).ok());
+        let (ruled_out, mut workloads) = (ruled_out.unwrap_or_default(), self.workloads.clone());
+        workloads.retain(|name| {
+            ruled_out.iter().all(|(what, _)| !matches!(what, RuledOut::Workload(other) if other == name))
+        });
         let stretch = |time: Duration| stretched(time, slowness / self.slowness);
         Arc::new(System {
             recovery: Recovery { timeout: stretch(self.recovery.timeout), ..self.recovery },
             settle: stretch(self.settle),
-            ruled_out: fatal.unwrap_or_default(),
+            ruled_out,
+            workloads,
             slowness,
             ..System::clone(&self)
         })

@@ -18,7 +18,7 @@ use rashomon_run::{System, side_by_side};
 use rashomon_sim::Config;
 
 /// The seed and the scenarios of each run.
-const RUNS: [&str; 3] = ["1:none", "2:none", "3:all"];
+const RUNS: [&str; 4] = ["7:none", "9:none", "12:none", "3:all"];
 
 type Options = Map<String, Value>;
 

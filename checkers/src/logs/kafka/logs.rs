@@ -124,9 +124,14 @@ impl Logs {
         {
             return 0..0;
         }
-        let after = (to.key, from.map_or(0, |from| from.offset + 1));
-        let place = |bound| self.entries.partition_point(|entry| (entry.key, entry.offset) < bound);
-        place(after)..place((to.key, to.offset))
+        self.before(to, from.map_or(0, |from| from.offset + 1))
+    }
+
+    /// The places of the messages before an entry, from this offset on.
+    pub(super) fn before(&self, to: Entry, from: u64) -> Range<usize> {
+        let place =
+            |offset| self.entries.partition_point(|entry| (entry.key, entry.offset) < (to.key, offset));
+        place(from)..place(to.offset)
     }
 
     /// Checks each message by itself: its offsets, its sender, and those that polled it.

@@ -25,7 +25,8 @@ use transactions::{Entry, Transactions};
 ///   that were assigned to another consumer in the meantime.
 /// - `assign` and `subscribe`, with the keys that a consumer polls from then on. An `assign` that goes back
 ///   to the beginning has the value `{"keys": [...], "seek-to-beginning": true}`.
-/// - `commit`, which stores offsets for later consumers, and is not checked itself;
+/// - `commit`, which stores offsets for later consumers, with `{key: offset}`. An `assign` may return
+///   them as `{"offsets": {key: offset}}`;
 /// - `crash`, after which the process gets another number.
 ///
 /// Jepsen has the rebalanced keys and `seek-to-beginning` next to the value. Each message is sent to a key
@@ -37,9 +38,11 @@ use transactions::{Entry, Transactions};
 /// - *lost-write*: a message was sent and never polled, although a later one was;
 /// - *poll-skip*, *nonmonotonic-poll*: between two polls of a process, a message is skipped, or the offset
 ///   does not increase. After a process went back to the beginning, this holds for its first poll, too.
+///   So it does for a poll that is invoked with its offsets, as `["poll", null, {key: offset}]`.
 ///   *int-poll-skip*, *int-nonmonotonic-poll*: the same within one operation;
 /// - *nonmonotonic-send*, *int-nonmonotonic-send*: the offsets of a process's messages to a key do not
 ///   increase;
+/// - *invented-offset*: an `assign` returns an offset that no `commit` has named. An old one is allowed;
 /// - *G1c*, *G1c-process*, *G1c-realtime*: transactions polled each other's messages in a cycle, which may
 ///   also need the order of a process, or real time.
 ///
@@ -58,7 +61,7 @@ pub struct Kafka;
 const NAME: &str = "kafka";
 
 /// The names of its anomalies, the most serious first.
-const ORDER: [&str; 16] = [
+const ORDER: [&str; 17] = [
     "garbage-read",
     "inconsistent-offsets",
     "lost-write",
@@ -74,6 +77,7 @@ const ORDER: [&str; 16] = [
     "G1c",
     "G1c-process",
     "G1c-realtime",
+    "invented-offset",
     "unseen",
 ];
 
@@ -101,6 +105,7 @@ impl Recorder for KafkaRecorder {
         let mut findings = Findings::within(budget);
         logs.check_messages(&transactions, &mut findings);
         let skipped = offsets::check(&transactions, &logs, &mut findings, budget)?;
+        offsets::check_commits(&transactions, &mut findings);
         let possibly_lost = logs.find_lost(&transactions, &skipped, &mut findings);
         cycles::find_cycles(&transactions, &mut findings, budget)?;
 

@@ -1,6 +1,7 @@
 //! Whether the offsets of each process increase, and whether its polls skip messages.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use rashomon_core::{Kind, Process};
 use rustc_hash::FxHashMap;
@@ -54,6 +55,20 @@ pub(super) fn check(
         skipped[entry.message as usize] |= times > 0;
     }
     Ok(skipped)
+}
+
+/// Finds committed offsets that no commit has named. 0 also stands for a key without a commit.
+pub(super) fn check_commits(transactions: &Transactions, findings: &mut Findings) {
+    for &(key, offset, call, end) in &transactions.listed {
+        if offset > 0 && transactions.commits.get(&(key, offset)).is_none_or(|commit| *commit > end) {
+            findings.report("invented-offset", &[call.into()], || {
+                let log = transactions.key_name(key);
+                format!(
+                    "op {call} returned {offset} as the committed offset of {log}, but no commit had named it"
+                )
+            });
+        }
+    }
 }
 
 impl Client {
@@ -128,7 +143,7 @@ impl OffsetChecker<'_> {
             }
             let position = client.positions.insert(key, Some((last, number)));
             match position.filter(|_| !client.is_in_group && !was_rebalanced) {
-                None => {}
+                None => self.check_start(number, first),
                 Some(None) => self.check_skip("poll-skip", [number; 2], None, first),
                 Some(Some((end, before))) if first.offset <= end.offset => {
                     self.add("nonmonotonic-poll", key, [before, number], |log, [op, next]| {
@@ -145,6 +160,27 @@ impl OffsetChecker<'_> {
             }
         }
         self.sorted = sorted;
+    }
+
+    /// Checks the first message of a consumer that is new in a log, if the history says where it asked to
+    /// begin.
+    fn check_start(&mut self, number: u32, first: Entry) {
+        let Some(asked) = self.transactions.asked(number, first.key) else { return };
+        if first.offset < asked {
+            return self.add("nonmonotonic-poll", first.key, [number], |log, [op]| {
+                format!(
+                    "op {op} polled {log} from the offset {asked} on, but got the offset {}",
+                    first.offset
+                )
+            });
+        }
+        self.report_skip(
+            "poll-skip",
+            [number; 2],
+            self.logs.before(first, asked),
+            &|| format!("the offset {asked}"),
+            first,
+        );
     }
 
     /// Checks the offsets of the messages that a transaction sent, also against those of earlier transactions
@@ -180,13 +216,25 @@ impl OffsetChecker<'_> {
 
     /// Finds messages between two that were polled one after the other, by these transactions.
     fn check_skip(&mut self, name: &'static str, polls: [u32; 2], from: Option<Entry>, to: Entry) {
+        let start = || from.map_or("the beginning".to_owned(), |from| format!("the offset {}", from.offset));
+        self.report_skip(name, polls, self.logs.between(from, to), &start, to);
+    }
+
+    /// Reports the messages at these places, if there are any.
+    fn report_skip(
+        &mut self,
+        name: &'static str,
+        polls: [u32; 2],
+        skipped: Range<usize>,
+        start: &dyn Fn() -> String,
+        to: Entry,
+    ) {
         let (transactions, logs) = (self.transactions, self.logs);
-        let skipped = logs.between(from, to);
         let Some(first) = logs.entries()[skipped.clone()].first() else { return };
         self.skips[skipped.start] += 1;
         self.skips[skipped.end] -= 1;
         self.add(name, to.key, [polls[0], polls[1], first.shown_by], |log, [_, poll, other]| {
-            let from = from.map_or("the beginning".to_owned(), |from| format!("the offset {}", from.offset));
+            let from = start();
             format!(
                 "the poll of op {poll} went from {from} of {log} to {} and skipped {}, which has the offset {} (op {other})",
                 to.offset,

@@ -1,6 +1,6 @@
 //! The operations of a history in compact arrays: what each sent and polled.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use rashomon_core::history::Pair;
@@ -36,6 +36,11 @@ impl Entry {
 fn parts(micro_op: &Value) -> Option<(&str, &[Value])> {
     let (verb, rest) = micro_op.as_array()?.split_first()?;
     Some((verb.as_str()?, rest))
+}
+
+/// The keys of an object with their offsets.
+fn offsets(value: &Value) -> impl Iterator<Item = (&str, u64)> {
+    value.as_object().into_iter().flatten().filter_map(|(key, offset)| Some((key.as_str(), offset.as_u64()?)))
 }
 
 /// A message that was sent to a key.
@@ -85,6 +90,12 @@ pub(super) struct Transactions {
     entries: Vec<Entry>,
     /// The keys that were assigned to another consumer during a transaction.
     rebalanced: BTreeSet<(u32, u32)>,
+    /// The offset from which a transaction asked to poll a key, if its invocation says that.
+    asked: FxHashMap<(u32, u32), u64>,
+    /// For each key the offsets that commits may have stored, each with the first such invocation.
+    pub(super) commits: BTreeMap<(u32, u64), u32>,
+    /// The committed offsets that assignments returned: key, offset, invocation and completion.
+    pub(super) listed: Vec<(u32, u64, u32, u32)>,
     numbers: FxHashMap<(u32, ValueId), u32>,
     keys: KeyTable,
     values: ValueTable,
@@ -96,6 +107,13 @@ impl Transactions {
         match pair.invoke.f.as_str() {
             "send" | "poll" | "txn" => self.add_transaction(pair),
             "assign" | "subscribe" if pair.outcome() == Kind::Ok => self.add_assignment(pair),
+            "commit" if pair.outcome() != Kind::Fail => {
+                for (key, offset) in offsets(&pair.invoke.value) {
+                    let first = self.commits.entry((self.keys.number(key), offset)).or_insert(NONE);
+                    *first = (pair.invoke.index as u32).min(*first);
+                }
+                Ok(())
+            }
             "assign" | "subscribe" | "commit" | "crash" | "debug-topic-partitions" => Ok(()),
             other => Err(format!("logs have no operation `{other}`")),
         }
@@ -124,16 +142,36 @@ impl Transactions {
             is_in_group: pair.invoke.f == "subscribe",
         };
         self.assignments.push(assignment);
+        if let Some(completion) = pair.completion {
+            for (key, offset) in offsets(&completion.value["offsets"]) {
+                self.listed.push((
+                    self.keys.number(key),
+                    offset,
+                    pair.invoke.index as u32,
+                    completion.index as u32,
+                ));
+            }
+        }
         Ok(())
     }
 
     fn add_transaction(&mut self, pair: &Pair<'_>) -> Result<(), String> {
         let result = pair.completion.map(|op| &op.value).filter(|value| value.is_array());
-        let value = result.unwrap_or(&pair.invoke.value);
+        let value = match pair.completion {
+            Some(completion) if completion.kind == Kind::Ok => &completion.value,
+            _ => result.unwrap_or(&pair.invoke.value),
+        };
         let list =
             value.as_array().ok_or_else(|| format!("a transaction is a list of micro-ops, not {value}"))?;
         let wrong = |micro_op: &Value| format!("{micro_op} is not a micro-op of logs");
         let (number, outcome) = (self.list.len() as u32, pair.outcome());
+        // Only the workload `kafka` names offsets.
+        let asked = &pair.invoke.value[0][2];
+        for (key, offset) in offsets(asked).filter(|_| outcome == Kind::Ok && pair.invoke.f == "poll") {
+            if value[0][1][key].get(0).is_some() {
+                self.asked.insert((number, self.keys.number(key)), offset);
+            }
+        }
         let sends = self.entries.len() as u32;
         let mut has_unknown_poll = false;
         for micro_op in list {
@@ -226,6 +264,11 @@ impl Transactions {
         !self.rebalanced.is_empty() && self.rebalanced.contains(&(number as u32, key))
     }
 
+    /// The offset from which a transaction asked to poll a key.
+    pub(super) fn asked(&self, number: u32, key: u32) -> Option<u64> {
+        self.asked.get(&(number, key)).copied()
+    }
+
     /// The transaction that sent a message, unless there is none.
     pub(super) fn sender(&self, message: u32) -> Option<&Transaction> {
         self.list.get(self.messages[message as usize].sender as usize)
@@ -247,6 +290,7 @@ impl Transactions {
             + self.messages.capacity() * size_of::<Message>()
             + self.numbers.capacity() * size_of::<(u32, ValueId, u32, u8)>()
             + self.assignments.capacity() * 2 * size_of::<Assignment>()
+            + (self.asked.capacity() + 2 * self.commits.len() + self.listed.capacity()) * 24
             + self.values.bytes()
     }
 }

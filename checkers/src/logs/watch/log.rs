@@ -1,5 +1,7 @@
 //! The events of a store, as writes, ranges and watches show them together.
 
+use std::collections::BTreeSet;
+
 use rashomon_core::history::Pair;
 use rashomon_core::{Kind, Op, Value};
 use rustc_hash::FxHashMap;
@@ -30,7 +32,7 @@ pub(super) struct Notice {
 pub(super) struct Event {
     pub(super) notice: Notice,
     /// Whether the operation did not cause the event itself.
-    is_read: bool,
+    pub(super) is_read: bool,
     /// The indices of its invocation and its completion.
     pub(super) call: u32,
     end: u32,
@@ -44,6 +46,8 @@ pub(super) struct Stream {
     pub(super) from: u64,
     /// What it delivered, in [`Log::notices`].
     pub(super) notices: std::ops::Range<usize>,
+    /// For a final watch: the latest answer before it began.
+    pub(super) due: Option<Answer>,
 }
 
 /// A range that returned.
@@ -67,11 +71,22 @@ struct Put {
 
 /// The greatest revision that had been returned when an operation ended.
 #[derive(Clone, Copy, Debug)]
-struct Answer {
+pub(super) struct Answer {
     end: u32,
-    revision: u64,
+    pub(super) revision: u64,
     /// The operation that returned it.
-    call: u32,
+    pub(super) call: u32,
+}
+
+/// A delete that found no key.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Miss {
+    pub(super) key: u32,
+    /// The latest revision that had been returned before it began.
+    pub(super) since: u64,
+    /// The indices of its invocation and its completion.
+    pub(super) call: u32,
+    pub(super) end: u32,
 }
 
 /// Everything that a history shows.
@@ -82,9 +97,11 @@ pub(super) struct Log {
     pub(super) notices: Vec<Notice>,
     pub(super) streams: Vec<Stream>,
     pub(super) ranges: Vec<Range>,
+    pub(super) misses: Vec<Miss>,
     /// By key and value.
     puts: FxHashMap<(u32, ValueId), Put>,
-    /// For each key the first delete without an answer, and how many there are.
+    /// For each key the first delete without an answer, and how many there are. After [`Log::explain`],
+    /// those that an event shows are not counted.
     unanswered: FxHashMap<u32, (u32, usize)>,
     /// Each greater than the one before.
     answers: Vec<Answer>,
@@ -131,7 +148,10 @@ impl Log {
             "delete" => {
                 let key = self.keys.number_of(argument);
                 match result {
-                    Some(Value::Null) => {}
+                    Some(Value::Null) => {
+                        let since = self.answer_before(call).map_or(0, |answer| answer.revision);
+                        self.misses.push(Miss { key, since, call, end: pair.completion?.index as u32 });
+                    }
                     Some(revision) => self.show_event(Some(revision.as_u64()?), key, Change::Delete, pair),
                     None if outcome == Kind::Fail => {}
                     None => {
@@ -163,7 +183,9 @@ impl Log {
                     }
                 }
                 let notices = start..self.notices.len();
-                self.streams.push(Stream { call, from: argument.as_u64()?, notices });
+                let from = argument.get("from").unwrap_or(argument).as_u64()?;
+                let due = self.answer_before(call).filter(|_| argument["final"] == true);
+                self.streams.push(Stream { call, from, notices, due });
             }
             // It takes events from later watches only.
             "compact" => {}
@@ -194,6 +216,11 @@ impl Log {
         });
     }
 
+    /// The greatest revision that had been returned before this invocation.
+    fn answer_before(&self, call: u32) -> Option<Answer> {
+        self.answers[..self.answers.partition_point(|answer| answer.end < call)].last().copied()
+    }
+
     /// Checks that revisions follow real time: a write has a higher one than all answers before it, and a
     /// range none lower.
     fn check_real_time(&mut self, pair: &Pair<'_>, findings: &mut Findings) {
@@ -201,8 +228,7 @@ impl Log {
         let result = &completion.value;
         let Some(revision) = result.get("revision").unwrap_or(result).as_u64() else { return };
         let (call, end) = (pair.invoke.index as u32, completion.index as u32);
-        let before = self.answers.partition_point(|answer| answer.end < call).checked_sub(1);
-        let before = before.map(|last| self.answers[last]);
+        let before = self.answer_before(call);
         let is_range = pair.invoke.f == "range";
         if let Some(before) = before
             && (revision < before.revision || (revision == before.revision && !is_range))
@@ -285,12 +311,18 @@ impl Log {
                 }
             }
         }
-        self.events = events;
+        (self.events, self.unanswered) = (events, unanswered);
     }
 
-    /// Whether a delete of this key has no answer.
+    /// Whether a delete of this key has neither an answer nor an event.
     pub(super) fn is_perhaps_deleted(&self, key: u32) -> bool {
-        self.unanswered.contains_key(&key)
+        self.unanswered.get(&key).is_some_and(|(_, left)| *left > 0)
+    }
+
+    /// The keys with a put that has neither an answer nor an event.
+    pub(super) fn perhaps_put(&self) -> BTreeSet<u32> {
+        let unknown = self.puts.iter().filter(|(_, put)| !put.has_failed && put.revision.is_none());
+        unknown.map(|((key, _), _)| *key).collect()
     }
 
     pub(super) fn key_name(&self, key: u32) -> &str {

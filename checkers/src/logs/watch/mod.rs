@@ -12,7 +12,7 @@ use crate::recorder::{self, Finding, Findings, Recorder, RecorderStream};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
-use log::{Change, Log, Notice, Range, Stream};
+use log::{Change, Event, Log, Miss, Notice, Range, Stream};
 
 /// Checks the watches and the ranges of a store in which every write has a *revision*, as in etcd.
 ///
@@ -24,8 +24,8 @@ use log::{Change, Log, Notice, Range, Stream};
 /// - `watch` with the first revision wanted, which returns what one stream delivered until it was cut, in
 ///   order: `[revision, "put", key, value]`, `[revision, "delete", key]`, and `[revision, "progress"]` for a
 ///   notification that all events up to this revision were delivered. A later `watch` resumes the stream from
-///   the revision after the last.
-///
+///   the revision after the last. A *final* watch has the value `{"from": r, "final": true}`, and is not cut
+///   before it has delivered all that was acknowledged when it began.
 /// - `compact` with a revision: later watches begin there or after it.
 ///
 /// Every event that another operation proves is expected in each stream that went beyond its revision.
@@ -36,6 +36,7 @@ use log::{Change, Log, Notice, Range, Stream};
 ///   contradicts another answer;
 /// - *false-progress*: a notification was followed by an event that it had covered, or it is older than the
 ///   stream;
+/// - *wrong-delete*: a delete removed a key that did not exist, or did not find one that did;
 /// - *wrong-range*, *stale-range*: a range differs from the events up to its revision, or it misses a write
 ///   that was acknowledged before.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,7 +45,7 @@ pub struct Watch;
 const NAME: &str = "watch";
 
 /// The names of its anomalies, the most serious first.
-const ORDER: [&str; 9] = [
+const ORDER: [&str; 10] = [
     "lost-event",
     "invented-event",
     "duplicate-event",
@@ -54,6 +55,7 @@ const ORDER: [&str; 9] = [
     "wrong-revision",
     "wrong-range",
     "stale-range",
+    "wrong-delete",
 ];
 
 impl Checker for Watch {
@@ -98,7 +100,9 @@ impl Recorder for WatchRecorder {
             budget.check(0, log.bytes())?;
             check_stream(&log, stream, (&mut delivered, number), &mut findings);
         }
-        check_ranges(&log, &mut findings);
+        let streamed = Streamed::of(&log);
+        check_ranges(&log, &streamed, &mut findings);
+        check_deletes(&log, &streamed, &mut findings);
 
         let received = log.notices.iter().filter(|notice| notice.change != Change::Progress).count();
         let facts = format!("{received} events in {} watches, {} known", log.streams.len(), log.events.len());
@@ -125,7 +129,7 @@ fn finding(because: String, calls: &[u32]) -> Finding {
 /// Checks what one stream delivered. `delivered` has the last stream that delivered each event.
 fn check_stream(log: &Log, stream: &Stream, delivered: (&mut [u32], u32), findings: &mut Findings) {
     let (delivered, number) = delivered;
-    let Stream { call: op, from, ref notices } = *stream;
+    let Stream { call: op, from, ref notices, due } = *stream;
     let first = log.events.partition_point(|event| event.notice.revision < from);
     let (mut next, mut last, mut progress) = (first, 0, 0);
     for notice in &log.notices[notices.clone()] {
@@ -172,6 +176,17 @@ fn check_stream(log: &Log, stream: &Stream, delivered: (&mut [u32], u32), findin
         next += 1;
     }
     let end = last.max(progress);
+    let undelivered =
+        log.events.get(log.events.partition_point(|event| event.notice.revision <= end).max(first));
+    if let Some((event, due)) =
+        undelivered.zip(due).filter(|(event, due)| event.notice.revision <= due.revision)
+    {
+        findings.add("lost-event", || {
+            let (event, revision) = (log.show(&event.notice), due.revision);
+            let because = format!("the final watch of op {op} ended before {event}, although op {} had returned revision {revision}", due.call);
+            finding(because, &[due.call, op])
+        });
+    }
     let expected = log.events[first..].iter().zip(&delivered[first..]);
     let expected = expected.take_while(|(event, _)| event.notice.revision <= end);
     for (event, _) in expected.filter(|(_, stream)| **stream != number) {
@@ -185,8 +200,73 @@ fn check_stream(log: &Log, stream: &Stream, delivered: (&mut [u32], u32), findin
     }
 }
 
+/// The revisions that streams went through, as first and last of each interval. All their events are known.
+struct Streamed(Vec<(u64, u64)>);
+
+impl Streamed {
+    fn of(log: &Log) -> Streamed {
+        let last =
+            |stream: &Stream| log.notices[stream.notices.clone()].iter().map(|notice| notice.revision).max();
+        let mut intervals: Vec<_> =
+            log.streams.iter().filter_map(|stream| Some((stream.from, last(stream)?))).collect();
+        intervals.sort_unstable();
+        intervals.dedup_by(|next, interval| {
+            let is_joined = next.0 <= interval.1.saturating_add(1);
+            if is_joined {
+                interval.1 = interval.1.max(next.1);
+            }
+            is_joined
+        });
+        Streamed(intervals)
+    }
+
+    /// Whether all events after the first revision are known, up to the second.
+    fn covers(&self, after: u64, last: u64) -> bool {
+        let begun = self.0.partition_point(|(first, _)| *first <= after.saturating_add(1));
+        after >= last || self.0[..begun].last().is_some_and(|(_, end)| *end >= last)
+    }
+}
+
+/// Checks that a delete has an event exactly if its key existed.
+fn check_deletes(log: &Log, streamed: &Streamed, findings: &mut Findings) {
+    let (mut by_key, perhaps_put) = (BTreeMap::<u32, Vec<&Event>>::new(), log.perhaps_put());
+    for event @ Event { notice, call, .. } in &log.events {
+        let events = by_key.entry(notice.key).or_default();
+        // A key may be older than the history.
+        if let Some(before) =
+            events.last().filter(|before| [before.notice.change, notice.change] == [Change::Delete; 2])
+            && (!perhaps_put.contains(&notice.key)
+                || streamed.covers(before.notice.revision, notice.revision))
+        {
+            findings.add("wrong-delete", || {
+                let [one, two] = [&before.notice, notice].map(|notice| log.show(notice));
+                finding(format!("{two} follows {one}, without a put between them"), &[before.call, *call])
+            });
+        }
+        events.push(event);
+    }
+    for &Miss { key, since, call, end } in log.misses.iter().filter(|miss| !log.is_perhaps_deleted(miss.key))
+    {
+        let events = by_key.get(&key).map_or(&[][..], Vec::as_slice);
+        let (before, after) = events.split_at(events.partition_point(|event| event.notice.revision <= since));
+        let next_delete = after.iter().find(|event| event.notice.change == Change::Delete);
+        if let Some(put) = before.last().filter(|last| last.notice.change != Change::Delete)
+            && next_delete.is_none_or(|delete| !delete.is_read && delete.call > end)
+        {
+            findings.add("wrong-delete", || {
+                let event = log.show(&put.notice);
+                let because = format!(
+                    "op {call} found no key to delete, but nothing had removed {event} (op {})",
+                    put.call
+                );
+                finding(because, &[put.call, call])
+            });
+        }
+    }
+}
+
 /// Compares each range with the events up to its revision.
-fn check_ranges(log: &Log, findings: &mut Findings) {
+fn check_ranges(log: &Log, streamed: &Streamed, findings: &mut Findings) {
     let mut ranges: Vec<&Range> = log.ranges.iter().collect();
     ranges.order_by(|range| range.revision);
     let mut events = log.events.iter().map(|event| event.notice).peekable();
@@ -203,7 +283,9 @@ fn check_ranges(log: &Log, findings: &mut Findings) {
         let differs = |key: &u32| {
             let (shown, known) = (shown.get(key), store.get(key));
             // A delete without an answer may have removed the key, if no watch shows it.
-            shown != known && !(shown.is_none() && log.is_perhaps_deleted(*key))
+            let is_hidden =
+                |put: &u64| log.is_perhaps_deleted(*key) && !streamed.covers(*put, range.revision);
+            shown != known && !(shown.is_none() && known.is_some_and(is_hidden))
         };
         if let Some(key) = store.keys().chain(shown.keys()).find(|key| differs(key)) {
             findings.add("wrong-range", || {

@@ -12,6 +12,7 @@ mod crash_points;
 mod embedded;
 mod events;
 mod formats;
+mod functions;
 mod health;
 mod jepsen;
 mod known;

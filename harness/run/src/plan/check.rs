@@ -211,7 +211,9 @@ fn kind_fits(
 ) -> Result<(), (String, String)> {
     let token = format!("\"{kind}\"");
     programs::supports(kind, system).map_err(|reason| (token.clone(), reason))?;
-    if let Some((_, reason)) = system.ruled_out.iter().find(|(other, _)| *other == kind) {
+    if let Some((_, reason)) =
+        system.ruled_out.iter().find(|(other, _)| *other == rashomon_core::RuledOut::Fault(kind))
+    {
         return Err((token, format!("{} does not promise to survive `{kind}`: {reason}", system.name)));
     }
     if let Err(reason) = world.supports(kind, of_clients) {

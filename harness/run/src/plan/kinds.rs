@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles, Seed};
+use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles, RuledOut, Seed};
 
 use super::{Capabilities, DEFAULT_KINDS, programs};
 use crate::{System, registry};
@@ -27,7 +27,7 @@ pub(crate) fn is_applicable(kind: FaultKind, system: &System, nodes: u16) -> boo
         Roles::assign(&system.roles, &NodeId::first(nodes)).is_ok_and(|roles| !roles.wipeable().is_empty())
     };
     nodes >= spec.min_nodes
-        && system.ruled_out.iter().all(|(other, _)| *other != kind)
+        && system.ruled_out.iter().all(|(other, _)| *other != RuledOut::Fault(kind))
         && (system.durable || !kind.ends_process() && spec.family != Family::Disk)
         && (spec.destroys != DataLoss::Everything || has_wipeable_node())
         && (kind != FaultKind::Membership || system.membership)

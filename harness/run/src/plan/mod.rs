@@ -22,7 +22,9 @@ use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{Fault, FaultKind, FoundIn, Map, NodeId, Roles, Scenario, Seed, Tolerance, Unit, Value};
+use rashomon_core::{
+    Fault, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed, Tolerance, Unit, Value,
+};
 
 use rashomon_live::{DiskKind, FabricKind};
 use rashomon_results::UntestedFault;
@@ -536,6 +538,10 @@ impl Plan {
 /// The workload of that name, or the first one that the system serves.
 fn workload<'a>(asked: Option<&'a str>, system: &'a System) -> Result<&'a str, String> {
     let Some(name) = asked else { return Ok(&system.workloads[0]) };
+    let is_asked = |what: &RuledOut| matches!(what, RuledOut::Workload(other) if *other == name);
+    if let Some((_, reason)) = system.ruled_out.iter().find(|(what, _)| is_asked(what)) {
+        return Err(format!("{} does not promise what the workload {name} checks: {reason}", system.name));
+    }
     let served = system.workloads.iter().map(String::as_str);
     let implies = |own| registry::workload(own).is_some_and(|info| info.implies.contains(&name));
     if served.clone().any(|own| own == name || implies(own)) {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{
-    BootError, Context, Invariant, Node, NodeId, OptionInfo, RoleInfo, Scenario, Serves, Setup, StateView,
-    System, SystemInfo, Tolerance, Unit,
+    BootError, Context, Invariant, Node, NodeId, OptionInfo, RoleInfo, RuledOut, Scenario, Serves, Setup,
+    StateView, System, SystemInfo, Tolerance, Unit,
 };
 
 use super::broker::Broker;
@@ -144,6 +144,11 @@ impl System for Queue {
             // A follower learns from its next fetch what is committed, and serves polls from that.
             settle: Duration::from_secs(1),
             tolerates: Some(|setup| Ok(vec![Tolerance::up_to(usize::MAX, setup.roles.nodes(BROKER.name))])),
+            rules_out: |setup| {
+                let reason = "without idempotence, a message that its producer repeats has two offsets";
+                let is_off = setup.choice(&IDEMPOTENCE)? == "off";
+                Ok(is_off.then_some((RuledOut::Workload("kafka"), reason)).into_iter().collect())
+            },
             options: &[
                 PARTITIONS,
                 HEARTBEAT,

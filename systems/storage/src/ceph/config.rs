@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use rashomon_core::{BootError, FaultKind, NodeId, OptionInfo, RoleInfo, Serves, Setup, Skew, Unit, Wipes};
+use rashomon_core::{
+    BootError, FaultKind, NodeId, OptionInfo, RoleInfo, RuledOut, Serves, Setup, Skew, Unit, Wipes,
+};
 
 use super::crush::RACKS;
 use super::map::MAX_OSDS;
@@ -97,10 +99,15 @@ impl Config {
 }
 
 /// The faults that break an assumption of these options.
-pub(super) fn fatal_faults(setup: &Setup) -> Result<Vec<(FaultKind, &'static str)>, BootError> {
-    let wipe =
-        (FaultKind::Wipe, "with `min-size=1`, one OSD may have the only copy of an acknowledged write");
-    let clock = (FaultKind::Clock, "a clock may drift by 90 percent, and leases allow only for `max-drift`");
+pub(super) fn rules_out(setup: &Setup) -> Result<Vec<(RuledOut, &'static str)>, BootError> {
+    let wipe = (
+        RuledOut::Fault(FaultKind::Wipe),
+        "with `min-size=1`, one OSD may have the only copy of an acknowledged write",
+    );
+    let clock = (
+        RuledOut::Fault(FaultKind::Clock),
+        "a clock may drift by 90 percent, and leases allow only for `max-drift`",
+    );
     let faults =
         [(setup.option(&MIN_SIZE)? == 1, wipe), (setup.option(&MAX_DRIFT)? < Skew::MAX_DRIFT.into(), clock)];
     Ok(faults.into_iter().filter_map(|(is_fatal, fault)| is_fatal.then_some(fault)).collect())

@@ -7,7 +7,7 @@ use rashomon_core::{
 };
 
 use super::bugs::{BUGS, CONTROLS};
-use super::config::{Config, GATEWAY, MONITOR, OPTIONS, OSD, fatal_faults};
+use super::config::{Config, GATEWAY, MONITOR, OPTIONS, OSD, rules_out};
 use super::gateway::Gateway;
 use super::monitor::Monitor;
 use super::osd::Osd;
@@ -52,7 +52,7 @@ impl System for Ceph {
                 ])
             }),
             extra_faults: &[FaultKind::Wipe],
-            fatal_faults,
+            rules_out,
             options: OPTIONS,
             bugs: BUGS,
             controls: CONTROLS,

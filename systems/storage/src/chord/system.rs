@@ -76,6 +76,11 @@ impl System for Chord {
     }
 
     fn boot(setup: &Setup, records: Vec<Record>) -> Result<Box<dyn Node<ChordProtocol>>, BootError> {
+        if setup.option(&SUCCESSORS)? < SUCCESSORS.range.0 {
+            return Err(BootError(
+                "option `successors` must be at least 2, or one failure breaks the ring".to_owned(),
+            ));
+        }
         let config = Config {
             me: setup.me,
             nodes: setup.nodes.clone(),

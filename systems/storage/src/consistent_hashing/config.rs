@@ -120,7 +120,7 @@ impl Config {
             nodes: setup.nodes.clone(),
             promise,
             replicas: usize::try_from(setup.positive(&REPLICAS)?).unwrap_or(usize::MAX),
-            virtual_nodes: setup.positive(&VIRTUAL_NODES)?,
+            virtual_nodes: setup.count(&VIRTUAL_NODES, 1024)? as u64,
             retry: setup.milliseconds(&RETRY)?,
             gossip: setup.milliseconds(&GOSSIP)?,
             checkpoint_every: usize::try_from(setup.positive(&CHECKPOINT_EVERY)?).unwrap_or(usize::MAX),

@@ -1,15 +1,22 @@
 //! Whether a consumer group processes every message once, and a new process of a producer fences the earlier
 //! ones.
 
+mod coordinator;
+mod polls;
+
 use std::collections::BTreeMap;
 
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Map, Process, Value, Verdict};
+use serde::Deserialize;
+use serde_json::json;
 
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, anomaly, wrong};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
+use coordinator::{Subscription, check_epochs, check_generations};
+use polls::Poll;
 
 /// Checks the promises of Kafka's exactly-once semantics.
 ///
@@ -20,21 +27,40 @@ use crate::undecided::Undecided;
 /// - `send` and `poll` as for [`Kafka`](crate::logs::kafka::Kafka), with one micro-op each;
 /// - `commit` with `{"generation": g, "offsets": {log: [first, last]}}`: the messages that a member has
 ///   processed since its last commit. What it did with them takes effect if the commit succeeds;
-/// - `subscribe`, which is not checked.
+/// - `subscribe`, which returns `{"generation": g, "offsets": {log: next}}`: the logs of the member.
 ///
 /// Anomalies:
 ///
 /// - *never-processed*: the group has committed a later offset, and no commit includes the message;
 /// - *processed-twice*: two successful commits include the same offset;
-/// - *fenced-message*: a message of a producer's process follows one of a later process with the same name.
+/// - *fenced-message*: a message of a producer's process follows one of a later process with the same name;
+/// - *inconsistent-offsets*, *garbage-read*, *poll-skip*, *nonmonotonic-poll*: as for `Kafka`. A message may
+///   have several offsets, since a producer need not be idempotent;
+/// - *stale-generation*: a commit or a subscription succeeds in a generation that had ended before it began;
+///   *shared-log*: two members of a generation have the same log;
+/// - *wrong-offset*: a member does not continue behind the last commit; *wrong-epoch*: the epoch of a new
+///   process is not new.
 ///
 /// A commit of unknown outcome may have included its messages, so it excuses a gap and never counts as the
-/// second one. *Unknown* is a history in which no message was processed.
+/// second one. *Unknown* is a history in which no message was processed, or in which the final polls miss
+/// an acknowledged one.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ConsumerGroup;
 
 /// The names of its anomalies, the most serious first.
-const ORDER: [&str; 3] = ["never-processed", "processed-twice", "fenced-message"];
+const ORDER: [&str; 11] = [
+    "never-processed",
+    "processed-twice",
+    "fenced-message",
+    "garbage-read",
+    "inconsistent-offsets",
+    "poll-skip",
+    "nonmonotonic-poll",
+    "stale-generation",
+    "shared-log",
+    "wrong-offset",
+    "wrong-epoch",
+];
 
 /// What a history shows of one log.
 #[derive(Debug, Default)]
@@ -42,6 +68,11 @@ struct Log<'h> {
     /// The message at each offset, with the operation that shows it.
     messages: BTreeMap<u64, (u64, Pair<'h>)>,
     commits: Vec<Commit<'h>>,
+    /// The sends that have not failed, by message.
+    sends: BTreeMap<u64, Pair<'h>>,
+    /// The offset and the message of each successful send.
+    acknowledged: Vec<((u64, u64), Pair<'h>)>,
+    polls: Vec<Poll<'h>>,
 }
 
 /// A commit that succeeded, or may have.
@@ -66,6 +97,13 @@ struct Facts<'h> {
     logs: BTreeMap<&'h str, Log<'h>>,
     /// By message.
     senders: BTreeMap<u64, Sender<'h>>,
+    /// The epochs that each producer got.
+    epochs: BTreeMap<&'h str, Vec<(u64, Pair<'h>)>>,
+    subscriptions: Vec<Subscription<'h>>,
+    /// The generation of each successful commit.
+    commits: Vec<(u64, Pair<'h>)>,
+    /// Whether a poll without a generation has found the end of its logs.
+    has_final_poll: bool,
 }
 
 impl<'h> Facts<'h> {
@@ -79,34 +117,50 @@ impl<'h> Facts<'h> {
             let outcome = pair.outcome();
             match pair.invoke.f.as_str() {
                 "init" if outcome == Kind::Ok => {
-                    let epoch = value[0].as_str().zip(value[1].as_u64()).ok_or_else(malformed)?;
+                    let epoch = <(&str, u64)>::deserialize(value).ok();
+                    let epoch = epoch.filter(|(name, _)| pair.invoke.value == *name).ok_or_else(malformed)?;
+                    facts.epochs.entry(epoch.0).or_default().push((epoch.1, pair));
                     epochs.insert(pair.invoke.process, epoch);
                 }
                 "send" if outcome != Kind::Fail => {
-                    let [_, log, sent] = parts(value).ok_or_else(malformed)?;
-                    let offset = sent[0].as_u64();
-                    let message = if offset.is_some() { sent[1].as_u64() } else { sent.as_u64() };
-                    let (log, message) = log.as_str().zip(message).ok_or_else(malformed)?;
+                    let [_, log, sent] = parts(&pair.invoke.value).ok_or_else(malformed)?;
+                    let (log, message) = log.as_str().zip(sent.as_u64()).ok_or_else(malformed)?;
+                    let offset = value[0][2][0].as_u64().filter(|_| outcome == Kind::Ok);
+                    if outcome == Kind::Ok
+                        && (offset.is_none() || *value != json!([["send", log, [offset, message]]]))
+                    {
+                        return Err(malformed().into());
+                    }
+                    let log = facts.logs.entry(log).or_default();
+                    log.sends.insert(message, pair);
                     if let Some((name, epoch)) = epochs.get(&pair.invoke.process) {
                         facts.senders.insert(message, (name, *epoch, pair));
                     }
                     if let Some(offset) = offset {
-                        facts.logs.entry(log).or_default().messages.entry(offset).or_insert((message, pair));
+                        log.messages.entry(offset).or_insert((message, pair));
+                        log.acknowledged.push(((offset, message), pair));
                     }
                     entries += 1;
                 }
                 "poll" if outcome == Kind::Ok => {
-                    for (log, polled) in value[0][1].as_object().ok_or_else(malformed)? {
-                        let log = facts.logs.entry(log).or_default();
-                        for entry in polled.as_array().ok_or_else(malformed)? {
-                            let (offset, message) =
-                                entry[0].as_u64().zip(entry[1].as_u64()).ok_or_else(malformed)?;
-                            log.messages.entry(offset).or_insert((message, pair));
-                            entries += 1;
-                        }
+                    entries += facts.add_poll(pair, value).ok_or_else(malformed)?
+                }
+                "subscribe" if outcome == Kind::Ok => {
+                    let offsets = BTreeMap::deserialize(&value["offsets"]).map_err(|_| malformed())?;
+                    let generation = value["generation"].as_u64().ok_or_else(malformed)?;
+                    for log in offsets.keys() {
+                        facts.logs.entry(*log).or_default();
                     }
+                    entries += 1 + offsets.len();
+                    facts.subscriptions.push(Subscription { generation, offsets, pair });
+                }
+                "commit" if outcome == Kind::Ok && *value != pair.invoke.value => {
+                    return Err(malformed().into());
                 }
                 "commit" if outcome != Kind::Fail => {
+                    let value = &pair.invoke.value;
+                    let generation = value["generation"].as_u64().filter(|_| outcome == Kind::Ok);
+                    facts.commits.extend(generation.map(|generation| (generation, pair)));
                     for (log, range) in value["offsets"].as_object().ok_or_else(malformed)? {
                         let (first, last) = range[0].as_u64().zip(range[1].as_u64()).ok_or_else(malformed)?;
                         facts.logs.entry(log).or_default().commits.push(Commit { first, last, pair });
@@ -120,6 +174,27 @@ impl<'h> Facts<'h> {
         }
         facts.logs.values_mut().for_each(|log| log.commits.order_by(|commit| (commit.first, commit.last)));
         Ok(facts)
+    }
+
+    /// Returns the number of messages, or `None` if the result is malformed.
+    fn add_poll(&mut self, pair: Pair<'h>, result: &'h Value) -> Option<usize> {
+        let [("poll", logs)] = <[(&str, BTreeMap<&str, Vec<(u64, u64)>>); 1]>::deserialize(result).ok()?
+        else {
+            return None;
+        };
+        let (asked, count) = (&pair.invoke.value[0], logs.values().map(Vec::len).sum());
+        self.has_final_poll |= count == 0 && asked[1].is_null() && asked[2].is_object();
+        for (name, entries) in logs {
+            if asked[2].is_object() && asked[2].get(name).is_none() {
+                return None;
+            }
+            let log = self.logs.entry(name).or_default();
+            for (offset, message) in &entries {
+                log.messages.entry(*offset).or_insert((*message, pair));
+            }
+            log.polls.push(Poll { from: asked[2][name].as_u64(), entries, pair });
+        }
+        Some(count)
     }
 }
 
@@ -220,12 +295,22 @@ impl Decide for ConsumerGroup {
                 processed += log.find_unprocessed(name, furthest, &mut anomalies);
             }
             log.find_fenced(name, &facts.senders, &mut anomalies);
+            log.check_polls(name, &mut anomalies);
+            log.check_starts(name, &facts.subscriptions, &mut anomalies);
         }
+        check_generations(&facts.subscriptions, &facts.commits, &mut anomalies);
+        for (name, epochs) in &facts.epochs {
+            check_epochs(name, epochs, &mut anomalies);
+        }
+        let unseen: usize = facts.logs.values().filter(|_| facts.has_final_poll).map(Log::unseen).sum();
         let messages: usize = facts.logs.values().map(|log| log.messages.len()).sum();
         let summary = format!("{processed} of {messages} messages processed, {} logs", facts.logs.len());
         let verdict = match anomalies.verdict(self.name(), &ORDER, &summary) {
             Some(invalid) => invalid,
             None if processed == 0 => return Err(Undecided::vacuous("no message was processed")),
+            None if unseen > 0 => {
+                return Err(format!("{unseen} acknowledged messages were never polled").into());
+            }
             None => Verdict::valid(self.name(), summary),
         };
         Ok(verdict.with_stat("messages", messages).with_stat("processed", processed))

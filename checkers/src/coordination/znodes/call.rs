@@ -1,0 +1,104 @@
+//! An operation with its request and its answer.
+
+use rashomon_core::Kind;
+use rashomon_core::history::Pair;
+use serde::Deserialize;
+
+use crate::anomalies::wrong;
+
+/// What a client asked for.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Asked {
+    #[serde(default)]
+    pub(super) path: String,
+    pub(super) value: Option<i64>,
+    pub(super) version: Option<u64>,
+    #[serde(default)]
+    pub(super) mode: String,
+    #[serde(default)]
+    pub(super) watch: bool,
+    pub(super) former: Option<u64>,
+    pub(super) client: Option<Session>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(super) struct Session {
+    pub(super) id: u64,
+    /// The last state that the client has seen.
+    #[serde(default)]
+    pub(super) zxid: u64,
+}
+
+/// What it got.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Answer {
+    pub(super) zxid: u64,
+    pub(super) id: Option<u64>,
+    pub(super) events: Vec<String>,
+    pub(super) path: Option<String>,
+    pub(super) version: Option<u64>,
+    pub(super) node: Option<Node>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+pub(super) struct Node {
+    pub(super) value: i64,
+    pub(super) version: u64,
+    pub(super) created: Option<u64>,
+    pub(super) modified: u64,
+    pub(super) owner: Option<u64>,
+}
+
+/// An operation.
+#[derive(Clone, Debug)]
+pub(super) struct Call<'h> {
+    pub(super) pair: Pair<'h>,
+    pub(super) asked: Asked,
+    /// None if it did not succeed, as far as the client knows.
+    pub(super) answer: Option<Answer>,
+}
+
+impl<'h> Call<'h> {
+    pub(super) fn new(pair: Pair<'h>) -> Result<Call<'h>, String> {
+        let malformed = |_| wrong(&pair, "this is no operation on znodes");
+        if !matches!(pair.invoke.f.as_str(), "connect" | "create" | "set" | "delete" | "get" | "sync") {
+            return Err(wrong(&pair, format!("a tree of znodes has no operation `{}`", pair.invoke.f)));
+        }
+        let asked = Asked::deserialize(&pair.invoke.value).map_err(malformed)?;
+        let ok = pair.completion.filter(|op| op.kind == Kind::Ok);
+        let answer = ok.map(|op| Answer::deserialize(&op.value)).transpose().map_err(malformed)?;
+        let is_complete = |answer: &Answer| match pair.invoke.f.as_str() {
+            "connect" => answer.id.is_some(),
+            "set" => answer.version.is_some(),
+            _ => true,
+        };
+        if !answer.as_ref().is_none_or(is_complete) {
+            return Err(wrong(&pair, "the answer lacks a field"));
+        }
+        Ok(Call { pair, asked, answer })
+    }
+
+    pub(super) fn is_write(&self) -> bool {
+        matches!(self.pair.invoke.f.as_str(), "create" | "set" | "delete")
+    }
+
+    /// Whether this request can leave the node in this state, whatever its answer was.
+    pub(super) fn may_write(&self, node: Node) -> bool {
+        let Asked { version, client, ref mode, .. } = self.asked;
+        let is_in_order = client.is_none_or(|session| session.zxid < node.modified);
+        let fits = if self.pair.invoke.f == "create" {
+            let owner = client
+                .filter(|_| ["ephemeral", "sequential"].contains(&mode.as_str()))
+                .map(|session| session.id);
+            (node.version, node.created.unwrap_or(node.modified), node.owner) == (0, node.modified, owner)
+        } else {
+            node.version.checked_sub(1).is_some_and(|before| version.is_none_or(|version| version == before))
+                && node.created < Some(node.modified)
+        };
+        is_in_order && fits
+    }
+
+    pub(super) fn index(&self) -> u64 {
+        self.pair.invoke.index
+    }
+}

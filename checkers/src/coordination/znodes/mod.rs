@@ -1,0 +1,150 @@
+//! Whether a tree like ZooKeeper's keeps its promises to clients.
+
+mod call;
+mod facts;
+
+use std::collections::BTreeMap;
+
+use rashomon_core::{History, Verdict};
+
+use crate::Budget;
+use crate::anomalies::{Anomalies, Decide, completed};
+use crate::sort::OrderBy;
+use crate::undecided::Undecided;
+use call::Call;
+use facts::Facts;
+
+/// Checks what a coordination service promises to its clients.
+///
+/// Every answer has a *zxid*, the number of the state that it shows; a write has that of its own change. So
+/// the order of all writes is known, and each answer can be compared with what was written up to its state.
+/// `docs/reference/checkers.md` lists the operations.
+///
+/// - *lost-write*: a read misses a change that its state includes; *invented-node*: it shows a node that no
+///   write explains;
+/// - *wrong-order*: a write has no higher zxid than an answer before it began;
+///   *impossible-write*: a write succeeded where its path has another version, no node, or one already;
+/// - *view-goes-back*: a client sees a state, and then an earlier one;
+/// - *outlived-session*: an ephemeral node exists, or a request succeeds, after its session has ended;
+/// - *lost-event*: a client sees a state in which a watched path has changed, and was not notified;
+///   *invented-event*: it was notified, and nothing had changed;
+/// - *repeated-name*: the number of a sequential node is not higher than that of one before it, or two
+///   sessions have one id.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Znodes;
+
+/// The names of its anomalies, the most serious first.
+const ORDER: [&str; 9] = [
+    "lost-write",
+    "invented-node",
+    "wrong-order",
+    "impossible-write",
+    "view-goes-back",
+    "outlived-session",
+    "lost-event",
+    "invented-event",
+    "repeated-name",
+];
+
+/// Checks that writes have different zxids, which follow real time.
+fn check_order(calls: &[Call<'_>], anomalies: &mut Anomalies) {
+    let writes = calls.iter().filter(|call| call.is_write() || call.pair.invoke.f == "connect");
+    let mut writes: Vec<(u64, &Call<'_>)> =
+        writes.filter_map(|call| Some((call.answer.as_ref()?.zxid, call))).collect();
+    let mut report = |(one, before): (u64, &Call<'_>), (two, after): (u64, &Call<'_>)| {
+        anomalies.report("wrong-order", [before.pair, after.pair], || {
+            let (before, after) = (before.index(), after.index());
+            format!("op {after} wrote at {two}, but op {before} was at {one}, and it was first")
+        });
+    };
+    // Of the answers that had ended, the last one in the order of zxids.
+    let mut ended: Vec<_> =
+        calls.iter().filter_map(|call| Some((call.answer.as_ref()?.zxid, call))).collect();
+    ended.order_by(|(_, call)| completed(&call.pair));
+    let mut latest = ended.clone();
+    for place in 1..latest.len() {
+        if latest[place - 1].0 > latest[place].0 {
+            latest[place] = latest[place - 1];
+        }
+    }
+    for write in &writes {
+        let count = ended.partition_point(|(_, call)| completed(&call.pair) < write.1.index());
+        if let Some(before) = latest[..count].last().filter(|before| before.0 >= write.0) {
+            report(*before, *write);
+        }
+    }
+    writes.order_by(|(zxid, _)| *zxid);
+    for two in writes.windows(2).filter(|two| two[0].0 == two[1].0) {
+        report(two[0], two[1]);
+    }
+    let sequential = writes.iter().filter(|(_, call)| call.asked.mode == "sequential");
+    let named: Vec<(&str, &Call<'_>)> =
+        sequential.filter_map(|(_, call)| Some((call.answer.as_ref()?.path.as_deref()?, *call))).collect();
+    for two in named.windows(2).filter(|two| two[0].0 >= two[1].0) {
+        let [(one, before), (two, after)] = [two[0], two[1]];
+        anomalies.report("repeated-name", [before.pair, after.pair], || {
+            format!("op {} created {two} after {one} (op {})", after.index(), before.index())
+        });
+    }
+}
+
+impl Decide for Znodes {
+    fn name(&self) -> &'static str {
+        "znodes"
+    }
+
+    fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
+        let mut calls = Vec::new();
+        for pair in history.pairs() {
+            calls.push(Call::new(pair)?);
+            budget.check(pair.invoke.index, calls.len() * 2 * size_of::<Call<'_>>())?;
+        }
+        let mut anomalies = Anomalies::within(budget);
+        check_order(&calls, &mut anomalies);
+        let mut facts = Facts::new(&calls);
+        let reads: Vec<&Call<'_>> = calls.iter().filter(|call| call.pair.invoke.f == "get").collect();
+        for read in &reads {
+            facts.check_read(read, &mut anomalies);
+        }
+        for read in &reads {
+            facts.check_state(read, &mut anomalies);
+            facts.check_origin(read, &mut anomalies);
+        }
+        for write in calls.iter().filter(|call| call.is_write()) {
+            facts.check_write(write, &mut anomalies);
+        }
+        let mut sessions: BTreeMap<u64, Vec<&Call<'_>>> = BTreeMap::new();
+        for call in &calls {
+            let begun =
+                call.answer.as_ref().and_then(|answer| answer.id).filter(|_| call.pair.invoke.f == "connect");
+            if let Some(session) = begun.or(call.asked.client.map(|session| session.id)) {
+                sessions.entry(session).or_default().push(call);
+            } else {
+                facts.check_watches(&[call], &mut anomalies);
+            }
+        }
+        let mut events = 0;
+        for (session, calls) in &sessions {
+            facts.check_session(*session, calls, &mut anomalies);
+            let answers: Vec<(u64, &Call<'_>)> =
+                calls.iter().filter_map(|call| Some((call.answer.as_ref()?.zxid, *call))).collect();
+            for two in answers.windows(2).filter(|two| two[0].0 > two[1].0) {
+                anomalies.report("view-goes-back", [two[0].1.pair, two[1].1.pair], || {
+                    let [before, after] = [two[0].1.index(), two[1].1.index()];
+                    format!(
+                        "op {after} shows the state {}, after op {before} has shown {}",
+                        two[1].0, two[0].0
+                    )
+                });
+            }
+            events += facts.check_watches(calls, &mut anomalies);
+        }
+        let writes = calls.iter().filter(|call| call.is_write() && call.answer.is_some()).count();
+        let reads = reads.iter().filter(|call| call.answer.is_some()).count();
+        let facts =
+            format!("{writes} writes, {reads} reads and {events} events in {} sessions", sessions.len());
+        let tested = if writes > 0 && reads > 0 { Ok("") } else { Err("") };
+        let counts = [("writes", writes), ("reads", reads), ("events", events), ("sessions", sessions.len())];
+        Ok(anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts))
+    }
+}
