@@ -2,6 +2,7 @@
 
 mod info;
 pub(crate) mod jobs;
+mod typed;
 
 use std::time::Duration;
 
@@ -42,6 +43,7 @@ pub struct Batch {
     /// The last counts or pairs of a job that had succeeded.
     counts: Option<Value>,
     closing: Option<Closing>,
+    typed: typed::Typed,
 }
 
 #[derive(Debug)]
@@ -79,9 +81,14 @@ impl Batch {
         Batch { text, functions: Some(functions), ..Batch::default() }
     }
 
+    /// The only step of a job that reads the text.
+    fn text_step(&self) -> &'static str {
+        if self.functions.is_some() { "functions" } else { "sum" }
+    }
+
     fn add_job(&mut self, rng: &mut Rng) {
         let mut description = if !self.text.is_empty() {
-            jobs::of_text(if self.functions.is_some() { "functions" } else { "sum" }, self.text.len(), rng)
+            jobs::of_text(self.text_step(), self.text.len(), rng)
         } else if self.has_dags && self.closing.is_none() {
             jobs::dag(latest(&self.joinable, 4), rng)
         } else {
@@ -170,6 +177,7 @@ impl Generator<Invocation> for Batch {
     }
 
     fn update(&mut self, thread: usize, op: &Op) {
+        self.update_typed(thread, op);
         let job = self.open.iter_mut().find(|job| job.thread == Some(thread));
         let Some(job) = job.filter(|_| op.kind != Kind::Invoke) else { return };
         job.thread = None;
@@ -281,5 +289,9 @@ impl Workload for Batch {
             .iter()
             .map(|job| self.read(*job));
         outputs.chain(self.succeeded.last().map(|job| status(*job, Value::Null))).collect()
+    }
+
+    fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        self.adopt_typed(thread, invocation)
     }
 }
