@@ -18,7 +18,7 @@ use crate::verdict::Deadline;
 
 /// Timeout for recovery invariants, pending requests and membership changes: several times the longest
 /// timeout of a system whose options are within their ranges.
-const RECOVERY: Duration = Duration::from_secs(10);
+pub(crate) const RECOVERY: Duration = Duration::from_secs(10);
 
 /// What the clients do while the membership changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(crate) fn names(nodes: &[NodeId]) -> String {
 
 impl Interpreter<'_> {
     /// [`RECOVERY`] for the options of the plan.
-    pub(crate) fn repair_timeout(&self) -> Duration {
+    fn repair_timeout(&self) -> Duration {
         self.plan.system.deadline(RECOVERY)
     }
 

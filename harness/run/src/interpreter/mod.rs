@@ -54,7 +54,7 @@ use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
 use crate::scenarios::ScenarioState;
 use crate::starvation::Monitor;
-pub(crate) use ending::{Clients, after, names};
+pub(crate) use ending::{Clients, RECOVERY, after, names};
 pub(crate) use events::event_view;
 pub use faults::Faults;
 pub(crate) use health::{Failure, Halt, Step};

@@ -302,3 +302,30 @@ fn a_program_gets_the_faults_that_it_promises_to_survive_and_none_is_dropped_sil
         assert!(!is_applicable(name.parse().unwrap(), &cache.system, 3), "{name}");
     }
 }
+
+#[test]
+fn options_rule_out_faults_workloads_and_scenarios() {
+    let plan = |fields: &str| {
+        let file = parse("plan", &format!(r#"{{"version": 1, {fields}}}"#)).unwrap();
+        Plan::assemble(file, None, None, Faults::default(), 1)
+    };
+    let one_copy = r#""system": "ceph", "options": {"min-size": 1}"#;
+    let repeating = r#""system": "queue", "options": {"idempotence": "off"}"#;
+    let slow = r#""system": "flink", "options": {"checkpoint-interval": 30000}"#;
+    assert!(plan(r#""system": "ceph""#).unwrap().kinds().contains(&FaultKind::Wipe));
+    assert!(!plan(one_copy).unwrap().kinds().contains(&FaultKind::Wipe));
+    assert_eq!(plan(repeating).unwrap().workload, "consumer-group");
+    let patient = plan(&format!(r#"{slow}, "scenarios": ["all"]"#)).unwrap();
+    assert_eq!(
+        (patient.system.recovery.timeout.as_secs(), patient.scenario_names()),
+        (500, vec!["failover"])
+    );
+    for (fields, asked, reason) in [
+        (one_copy, r#""nemesis": {"kinds": ["wipe"]}"#, "the only copy"),
+        (repeating, r#""workload": "kafka""#, "two offsets"),
+        (slow, r#""scenarios": ["liveness"]"#, "above the range"),
+    ] {
+        let error = plan(&format!("{fields}, {asked}")).unwrap_err();
+        assert!(error.reason.contains(reason), "{error}");
+    }
+}

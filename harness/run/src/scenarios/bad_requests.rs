@@ -39,7 +39,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
             return Err(Halt::Reported);
         }
     }
-    run.await_answers(run.plan.system.deadline(LONGEST_WORK))
+    run.await_answers(LONGEST_WORK)
 }
 
 /// Copies of a request, each with an extreme value in one field.

@@ -2,7 +2,7 @@
 
 use rashomon_core::{CustomScenario, Rng, ScenarioStep};
 
-use crate::interpreter::{Interpreter, Step};
+use crate::interpreter::{Interpreter, RECOVERY, Step};
 
 pub(super) fn run(run: &mut Interpreter<'_>, scenario: &CustomScenario, rng: &mut Rng) -> Step {
     run.await_repair()?;
@@ -13,5 +13,5 @@ pub(super) fn run(run: &mut Interpreter<'_>, scenario: &CustomScenario, rng: &mu
             ScenarioStep::Refuse(request) => run.expect_refusal(request)?,
         }
     }
-    run.await_answers(run.repair_timeout())
+    run.await_answers(RECOVERY)
 }

@@ -101,9 +101,17 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
         Err((name.to_owned(), reason))
     };
     let can_fail = plan.can_fail_over();
+    // Clients do not wait longer for a slower system. Only the final reads of a failover do.
+    let is_too_slow =
+        |scenario: &Scenario| plan.system.slowness > 1.0 && !matches!(scenario, Scenario::Failover);
     for name in &asked.scenarios {
         match scenarios.iter().find(|scenario| scenario.name() == name) {
             Some(scenario) if needs_failover(*scenario) && !can_fail => return impossible(name),
+            Some(scenario) if is_too_slow(scenario) => {
+                let reason =
+                    format!("{system} does not promise `{name}` with a time above the range of its option");
+                return Err((name.clone(), reason));
+            }
             Some(_) => {}
             None => {
                 let known = scenarios.iter().map(|scenario| scenario.name());
@@ -115,7 +123,7 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
     scenarios.retain(|scenario| {
         let is_in_group = match scenario {
             Scenario::Failover => failover,
-            other => liveness && (failover || !needs_failover(*other)),
+            other => liveness && !is_too_slow(other) && (failover || !needs_failover(*other)),
         };
         is_in_group || asked.scenarios.iter().any(|name| name == scenario.name())
     });

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use rashomon_core::NodeId;
 
-use crate::interpreter::{Failure, Interpreter, Step, TICK, after};
+use crate::interpreter::{Failure, Interpreter, RECOVERY, Step, TICK, after};
 
 /// How long nothing must happen: longer than the timeouts of a system.
 const QUIET: Duration = Duration::from_secs(3);
 
 pub(super) fn run(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step {
     let activity = |run: &Interpreter<'_>| (run.faults.leader_changes(), run.world.records_written());
-    let timeout = run.repair_timeout();
-    let end = run.calm_from() + timeout;
+    let end = run.calm_from() + RECOVERY;
     let (mut last, mut since) = (activity(run), run.world.now());
     while run.world.now().since(since) < QUIET {
         run.idle(TICK)?;
@@ -24,8 +23,8 @@ pub(super) fn run(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step {
         }
         if since >= end {
             let what = if last.0 == before.0 { "a node wrote to its disk" } else { "the leader changed" };
-            let text = format!("{what} after {timeout:?} without a request, after {}", after(killed));
-            return Err(Failure::liveness("not-quiescent", timeout, &text).into());
+            let text = format!("{what} after {RECOVERY:?} without a request, after {}", after(killed));
+            return Err(Failure::liveness("not-quiescent", RECOVERY, &text).into());
         }
     }
     Ok(())

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rashomon_core::Rng;
 
 use super::faults::LONGEST_FAULTS;
-use crate::interpreter::{Interpreter, Step, after};
+use crate::interpreter::{Interpreter, RECOVERY, Step, after};
 use crate::nemesis::up_to;
 
 /// How often faults are repeated.
@@ -45,5 +45,5 @@ fn expect_recovery(run: &mut Interpreter<'_>) -> Step {
         run.idle(SECOND_LOOK)?;
         run.check_recovery(Duration::ZERO, &[])?;
     }
-    run.await_answers(run.repair_timeout())
+    run.await_answers(RECOVERY)
 }

@@ -83,7 +83,7 @@ impl Service {
 
 impl Interpreter<'_> {
     pub(super) fn grace(&self) -> Duration {
-        self.plan.system.deadline(GRACE) + self.plan.system.settle
+        GRACE + self.plan.system.settle
     }
 
     /// Lets the clients continue until they were served for a while. `after` says what has happened.

@@ -49,7 +49,7 @@ fn serve_one_client(run: &mut Interpreter<'_>, factor: u32, after: &str, rng: &m
     let mut grace = run.grace();
     if run.plan.system.durable && rng.random_bool(0.5) {
         run.restart(run.nodes.clone())?;
-        grace = run.plan.system.deadline(SLOW_RECOVERY);
+        grace = SLOW_RECOVERY;
     }
     let one = run.pool.free().choose(rng).into_iter().copied().collect();
     let all = run.pool.replace_free(one);

@@ -80,14 +80,16 @@ pub(super) struct Config {
 
 impl Config {
     pub(super) fn new(setup: &Setup) -> Result<Config, BootError> {
+        // A client waits during these times, and its own timeout does not grow with them.
+        let awaited = |option: &OptionInfo| setup.milliseconds_in(option, option.range.0..=option.range.1);
         Ok(Config {
             me: setup.me,
             servers: setup.roles.nodes(SERVER.name).to_vec(),
             resource: setup.roles.nodes(RESOURCE.name)[0],
             lease: setup.milliseconds(&LEASE)?,
             retry: setup.milliseconds(&RETRY)?,
-            acquire_timeout: setup.milliseconds(&ACQUIRE_TIMEOUT)?,
-            work: setup.milliseconds(&WORK)?,
+            acquire_timeout: awaited(&ACQUIRE_TIMEOUT)?,
+            work: awaited(&WORK)?,
             checkpoint_every: setup.positive(&CHECKPOINT_EVERY)?,
             setup: setup.clone(),
         })
