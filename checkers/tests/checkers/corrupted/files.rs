@@ -75,11 +75,7 @@ fn files() {
 
 #[test]
 fn append_only() {
-    let mut entries = vec![
-        harmless("read", &[Refuse], "a read may fail"),
-        harmless("close", &[Refuse], "a close changes no value"),
-    ];
-    entries.extend(of_reads("a value that is not flushed yet may be in a read or not", |change| {
+    let differs_in_open_values = |change: &Change<'_>| {
         let new = change.result();
         let is_open = |value: &Value| {
             mutations(change)
@@ -87,6 +83,12 @@ fn append_only() {
         };
         let same = items(change.at(0)).iter().zip(items(&new)).take_while(|(one, two)| one == two).count();
         [change.at(0), &new].iter().all(|values| items(values)[same..].iter().all(is_open))
-    }));
+    };
+    let entries = [
+        harmless("read", &[Refuse], "a read may fail"),
+        harmless("close", &[Refuse], "a close changes no value"),
+        harmless("read/*", &[Remove], "a read may lack a value that is not flushed yet")
+            .when(differs_in_open_values),
+    ];
     assert_catches_corruption("append-only", &[recording("hdfs")], &entries);
 }

@@ -57,6 +57,11 @@ fn znodes() {
             &[Erase],
             "the client refuses such a reply, and other histories lack the field",
         ),
+        harmless(
+            "create/path",
+            &[Erase],
+            "the client refuses such a reply, and other histories lack the field",
+        ),
         harmless("get/node", &[Erase], "the session of an ephemeral node may have ended")
             .when(may_have_expired),
         harmless("get/zxid", &[Increment, Decrement, Invent], "another state looks the same")
