@@ -60,7 +60,7 @@ impl Batch {
         let is_part_count = step[1].as_u64().is_some_and(|count| (1..=MAX_PARTS).contains(&count));
         let fits = match step[0].as_str().unwrap_or_default() {
             _ if !step[2].is_null() => false,
-            name if !self.text.is_empty() => name == "sum" && is_part_count,
+            name if !self.text.is_empty() => name == self.text_step() && is_part_count,
             "key" => step[1].as_u64().is_some_and(|modulus| (1..=1000).contains(&modulus)),
             "group" => is_part_count,
             "repartition" => self.has_dags && is_part_count,
@@ -69,6 +69,7 @@ impl Batch {
             _ => false,
         };
         let steps = match (self.text.is_empty(), self.has_dags) {
+            (false, _) if self.functions.is_some() => "`functions N`",
             (false, _) => "`sum N`",
             (true, false) => "`key MODULUS` or `group N`",
             (true, true) => {
@@ -79,7 +80,10 @@ impl Batch {
     }
 
     fn adopt_upload(&mut self, invocation: &mut Invocation) -> Result<(), String> {
-        let text = invocation.value["text"].as_str().unwrap_or_default().to_owned();
+        let mut text = invocation.value["text"].as_str().unwrap_or_default().to_owned();
+        if self.functions.is_some() {
+            text = format!("{}\t{}", self.uploaded + 1, text.replace('\n', " "));
+        }
         if text.len() > MAX_TEXT || self.uploaded as u64 == MAX_PARTS {
             return Err(format!("a text has at most {MAX_PARTS} parts of {MAX_TEXT} bytes"));
         }
