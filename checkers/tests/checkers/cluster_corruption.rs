@@ -1,6 +1,6 @@
 //! The checker `cluster` on recorded histories that are corrupted field by field.
 //!
-//! The recording of `mesos` has all closing steps. The others have faults, and end before the closing phase.
+//! The recording of `mesos` has all closing steps. The others have faults, and are cut off before them.
 
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Value};

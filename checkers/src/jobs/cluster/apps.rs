@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use rashomon_core::history::Pair;
 use rashomon_core::{Kind, Op};
 
-use super::values::{KINDS, Read, Resources, Template, number, optional, word};
+use super::values::{KINDS, Resources, Template, number, optional, word};
+use crate::jobs::span::Span;
 
 #[derive(Clone, Copy)]
 pub(super) struct Apply {
-    pub(super) call: u32,
+    pub(super) invoked: u32,
     pub(super) tenant: u32,
     pub(super) replicas: u32,
     pub(super) priority: u32,
@@ -29,7 +30,7 @@ impl Apply {
     fn parse(invoke: &Op) -> Result<(u32, Apply), String> {
         let value = &invoke.value;
         let apply = Apply {
-            call: invoke.index as u32,
+            invoked: invoke.index as u32,
             tenant: number(value, "tenant")?,
             replicas: number(value, "replicas")?,
             priority: optional(value, "priority")?.unwrap_or(0),
@@ -94,9 +95,9 @@ impl Apps {
     }
 
     /// The applies of an app that a read may reflect, the latest first.
-    pub(super) fn sources(&self, app: u32, read: Read) -> impl Iterator<Item = &Apply> + Clone {
+    pub(super) fn sources(&self, app: u32, read: Span) -> impl Iterator<Item = &Apply> + Clone {
         let applies = self.0.get(&app).map_or(&[][..], |app| &app.applies);
-        let earlier = &applies[..applies.partition_point(|apply| apply.call < read.end)];
+        let earlier = &applies[..applies.partition_point(|apply| apply.invoked < read.ended)];
         earlier.iter().rev().filter(|apply| apply.outcome != Kind::Fail)
     }
 

@@ -5,27 +5,28 @@ use std::collections::BTreeMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::apps::{Apply, Apps};
-use super::values::{Inspection, List, Names, Read, Row, Template};
+use super::values::{Inspection, List, Names, Row, Template};
 use super::workers::{Life, Workers};
 use super::{Report, Subject};
+use crate::jobs::span::Span;
 
 /// What was first seen of an instance, each with its read.
 struct Instance {
     row: Row,
-    first: Read,
-    node: Option<(u32, Read)>,
-    template: Option<(Template, Read)>,
-    tenant: Option<(u32, Read)>,
+    first: Span,
+    node: Option<(u32, Span)>,
+    template: Option<(Template, Span)>,
+    tenant: Option<(u32, Span)>,
     /// The first list that shows it running.
-    running: Option<Read>,
+    running: Option<Span>,
     /// Its final state in a list.
-    outcome: Option<(&'static str, Read)>,
+    outcome: Option<(&'static str, Span)>,
     /// The first list that shows a final state, or leaves it out.
-    ended: Option<Read>,
+    ended: Option<Span>,
 }
 
 impl Instance {
-    fn new(row: Row, first: Read) -> Instance {
+    fn new(row: Row, first: Span) -> Instance {
         Instance {
             row,
             first,
@@ -38,9 +39,9 @@ impl Instance {
         }
     }
 
-    fn add_row(&mut self, row: &Row, read: Read, report: &mut Report) {
+    fn add_row(&mut self, row: &Row, read: Span, report: &mut Report) {
         if (self.row.app, self.row.ordinal) != (row.app, row.ordinal) {
-            report.add("reused", row, &[self.first.call, read.call], |names| {
+            report.add("reused", row, &[self.first.invoked, read.invoked], |names| {
                 let [one, two] =
                     [&self.row, row].map(|row| format!("replica {} of app {}", row.ordinal, row.app));
                 format!("the id {} was given to two instances: {one}, and {two}", names.id(row))
@@ -49,7 +50,7 @@ impl Instance {
         let Some(node) = row.node else { return };
         let (before, first) = *self.node.get_or_insert((node, read));
         if before != node {
-            report.add("reused", row, &[first.call, read.call], |names| {
+            report.add("reused", row, &[first.invoked, read.invoked], |names| {
                 let (instance, before, node) = (names.instance(row), names.node(before), names.node(node));
                 format!("{instance} was on {before} and on {node}, but an instance has only one worker")
             });
@@ -60,7 +61,7 @@ impl Instance {
         let read = list.read;
         let (tenant, first) = *self.tenant.get_or_insert((list.tenant, read));
         if tenant != list.tenant {
-            report.add("reused", row, &[first.call, read.call], |names| {
+            report.add("reused", row, &[first.invoked, read.invoked], |names| {
                 format!(
                     "{} was listed for tenant {tenant} and for tenant {}",
                     names.instance(row),
@@ -72,7 +73,7 @@ impl Instance {
             self.ended.get_or_insert(read);
             let (state, first) = *self.outcome.get_or_insert((row.state, read));
             if state != row.state {
-                report.add("changed", row, &[first.call, read.call], |names| {
+                report.add("changed", row, &[first.invoked, read.invoked], |names| {
                     format!(
                         "{} was listed as {state}, which is final, and as {}",
                         names.instance(row),
@@ -81,7 +82,7 @@ impl Instance {
                 });
             }
         } else if let Some(ended) = self.ended.filter(|ended| ended.precedes(read)) {
-            report.add("changed", row, &[ended.call, read.call], |names| {
+            report.add("changed", row, &[ended.invoked, read.invoked], |names| {
                 format!("{}, but a later list shows it as {}", self.describe_end(names), row.state)
             });
         }
@@ -92,7 +93,7 @@ impl Instance {
 
     fn describe_end(&self, names: &Names) -> String {
         let instance = names.instance(&self.row);
-        match self.outcome.filter(|(_, read)| self.ended.is_some_and(|ended| ended.call == read.call)) {
+        match self.outcome.filter(|(_, read)| self.ended.is_some_and(|ended| ended.invoked == read.invoked)) {
             Some((state, _)) => format!("the control plane listed {instance} as {state}, which is final"),
             None => {
                 format!("the control plane removed {instance} from its list, which means that it has ended")
@@ -103,10 +104,10 @@ impl Instance {
     /// Each of its fields must come from an `apply`. A master has its own kind and size.
     fn check_source(&self, apps: &Apps, report: &mut Report) {
         let Row { app, ordinal, .. } = self.row;
-        let mut require = |read: Read, is_source: &dyn Fn(&Apply) -> bool, claim: &dyn Fn() -> String| {
+        let mut require = |read: Span, is_source: &dyn Fn(&Apply) -> bool, claim: &dyn Fn() -> String| {
             let mut sources = apps.sources(app, read);
             let calls: Vec<u32> =
-                sources.clone().take(1).map(|apply| apply.call).chain([read.call]).collect();
+                sources.clone().take(1).map(|apply| apply.invoked).chain([read.invoked]).collect();
             if !sources.any(is_source) {
                 report.add("phantom", &self.row, &calls, |names| {
                     format!("{} {}, but no `apply` had asked for that", names.instance(&self.row), claim())
@@ -121,7 +122,7 @@ impl Instance {
             Some((template @ Template { kind: "master", .. }, read)) => {
                 require(read, &|apply| apply.may_have(template.version), &|| format!("has {template}"));
                 if let Some((_, list)) = self.tenant {
-                    report.add("misreported", &self.row, &[read.call, list.call], |names| {
+                    report.add("misreported", &self.row, &[read.invoked, list.invoked], |names| {
                         format!("{} is listed as a replica, but runs as a master", names.instance(&self.row))
                     });
                 }
@@ -147,7 +148,7 @@ impl Instance {
         if let [one, two, ..] = lives
             && is_task
         {
-            report.add("reused", row, &[one.shown.call, two.shown.call], |names| {
+            report.add("reused", row, &[one.shown.invoked, two.shown.invoked], |names| {
                 let (instance, node) = (names.instance(row), names.node(node));
                 let (one, two) = (one.run.number, two.run.number);
                 format!(
@@ -159,7 +160,7 @@ impl Instance {
             if let (Some(ended), Some(alive)) = (self.ended, life.alive_after())
                 && ended.precedes(alive)
             {
-                report.add("changed", row, &[ended.call, life.shown.call, alive.call], |names| {
+                report.add("changed", row, &[ended.invoked, life.shown.invoked, alive.invoked], |names| {
                     format!(
                         "{}, but it ran on {} after that",
                         self.describe_end(names),
@@ -168,8 +169,8 @@ impl Instance {
                 });
             }
         }
-        let mut misreport = |state: &str, list: Read, proof: Read, truth: &str| {
-            report.add("misreported", row, &[proof.call, list.call], |names| {
+        let mut misreport = |state: &str, list: Span, proof: Span, truth: &str| {
+            report.add("misreported", row, &[proof.invoked, list.invoked], |names| {
                 let (instance, node) = (names.instance(row), names.node(node));
                 format!("the control plane listed {instance} as {state}, but on {node} it {truth}")
             });
@@ -213,8 +214,8 @@ fn covers(listed: &str, run: &Row, is_task: bool) -> bool {
 
 #[derive(Default)]
 struct Tenant {
-    share: Option<(u32, Read)>,
-    preempts: Option<(bool, Read)>,
+    share: Option<(u32, Span)>,
+    preempts: Option<(bool, Span)>,
     /// The instances that its lists have shown, and that have not ended.
     live: Vec<usize>,
 }
@@ -237,11 +238,11 @@ impl Instances {
     }
 
     /// The first read that showed the instance of a row.
-    pub(super) fn first_read(&self, row: &Row) -> Option<Read> {
+    pub(super) fn first_read(&self, row: &Row) -> Option<Span> {
         Some(self.all[row.id.number() as usize].as_ref()?.first)
     }
 
-    fn add_row(&mut self, row: &Row, read: Read, report: &mut Report) -> &mut Instance {
+    fn add_row(&mut self, row: &Row, read: Span, report: &mut Report) -> &mut Instance {
         let position = row.id.number() as usize;
         self.all.resize_with(self.all.len().max(position + 1), || None);
         let instance = self.all[position].get_or_insert_with(|| Instance::new(*row, read));
@@ -255,7 +256,7 @@ impl Instances {
             let instance = self.add_row(&run.row, read, report);
             let (before, first) = *instance.template.get_or_insert((run.template, read));
             if before != run.template {
-                report.add("reused", &run.row, &[first.call, read.call], |names| {
+                report.add("reused", &run.row, &[first.invoked, read.invoked], |names| {
                     format!("{} had {before}, and then {}", names.instance(&run.row), run.template)
                 });
             }
@@ -272,7 +273,7 @@ impl Instances {
             instance.add_listed(row, list, report);
             let mut kinds = apps.sources(row.app, read).map(|apply| apply.template.kind);
             if !listed.insert(row.id.number() as usize) {
-                report.add("reused", row, &[read.call], |names| {
+                report.add("reused", row, &[read.invoked], |names| {
                     format!("a list has {} twice", names.instance(row))
                 });
             } else if row.is_running()
@@ -280,7 +281,7 @@ impl Instances {
                 && kinds.next() == Some("stateful")
                 && kinds.all(|kind| kind == "stateful")
             {
-                report.add("overlap", row, &[read.call], |names| {
+                report.add("overlap", row, &[read.invoked], |names| {
                     let (Row { app, ordinal, .. }, one, two) = (row, names.id(other), names.id(row));
                     format!(
                         "replica {ordinal} of the stateful app {app} must never run twice, but a list shows its \
@@ -304,21 +305,21 @@ impl Instances {
         let promises = self.tenants.entry(tenant).or_default();
         let (before, first) = *promises.preempts.get_or_insert((preempts, read));
         if before != preempts {
-            report.add("changed", Subject::Tenant(tenant), &[first.call, read.call], |_| {
+            report.add("changed", Subject::Tenant(tenant), &[first.invoked, read.invoked], |_| {
                 format!("the lists of tenant {tenant} disagree on whether the system preempts")
             });
         }
         let Some(share) = list.share else { return };
         let (before, first) = *promises.share.get_or_insert((share, read));
         if before != share {
-            report.add("changed", Subject::Tenant(tenant), &[first.call, read.call], |_| {
+            report.add("changed", Subject::Tenant(tenant), &[first.invoked, read.invoked], |_| {
                 format!("tenant {tenant} was promised {before}% of the cluster, and then {share}%")
             });
-        } else if first.call == read.call {
+        } else if first.invoked == read.invoked {
             let shares = self.tenants.values().filter_map(|tenant| tenant.share);
             let sum: u64 = shares.clone().map(|(share, _)| u64::from(share)).sum();
             if sum > 100 {
-                let calls: Vec<u32> = shares.map(|(_, read)| read.call).collect();
+                let calls: Vec<u32> = shares.map(|(_, read)| read.invoked).collect();
                 report.add("overcommit", Subject::Tenant(tenant), &calls, |_| {
                     format!("together, the tenants are promised {sum}% of the cluster")
                 });

@@ -78,7 +78,11 @@ impl Round<'_> {
                 let but = if row.is_running() { ", but its worker does not run it" } else { "" };
                 return Err(Shortfall {
                     name: "stuck",
-                    calls: worker.iter().map(|worker| worker.read.call).chain([list.read.call]).collect(),
+                    calls: worker
+                        .iter()
+                        .map(|worker| worker.read.invoked)
+                        .chain([list.read.invoked])
+                        .collect(),
                     because: format!("{} is still listed as {}{but}", self.names.instance(row), row.state),
                 });
             }
@@ -89,7 +93,7 @@ impl Round<'_> {
         };
         Err(Shortfall {
             name: "stuck",
-            calls: self.lists.iter().map(|list| list.read.call).chain([worker.read.call]).collect(),
+            calls: self.lists.iter().map(|list| list.read.invoked).chain([worker.read.invoked]).collect(),
             because: format!("{}, but is not listed as running", self.describe(worker, run)),
         })
     }
@@ -104,12 +108,12 @@ impl Round<'_> {
         let mut counted = own.filter(|(_, run)| run.template.kind != "master" || apply.replicas == 0);
         let Some((worker, run)) = counted.nth(apply.replicas as usize) else { return Ok(()) };
         let because = format!("{} beyond the app's {} replicas", self.describe(worker, run), apply.replicas);
-        Err(Shortfall { name, calls: vec![apply.call, worker.read.call], because })
+        Err(Shortfall { name, calls: vec![apply.invoked, worker.read.invoked], because })
     }
 
     /// An app lacks replicas only if there is no room that is free, or that preemption must free.
     fn check_lack(&self, app: u32, desired: &Desired, name: &'static str) -> Result<(), Shortfall> {
-        let Apply { call, tenant, replicas, template, .. } = desired.apply;
+        let Apply { invoked, tenant, replicas, template, .. } = desired.apply;
         let (count, needed) = (self.replicas(app).count(), template.resources);
         if count >= replicas as usize {
             return Ok(());
@@ -119,7 +123,7 @@ impl Round<'_> {
             let because = format!(
                 "app {app} has {count} of {replicas} replicas; the next needs {needed}, and {node} {reason}"
             );
-            Err(Shortfall { name, calls: vec![call, worker.read.call], because })
+            Err(Shortfall { name, calls: vec![invoked, worker.read.invoked], because })
         };
         if let Some(worker) = self.inspections.iter().find(|worker| worker.has_room(needed)) {
             return shortfall(name, worker, &format!("has {} free", worker.capacity - worker.used()));
@@ -173,7 +177,7 @@ impl Round<'_> {
         apps: &Apps,
         instances: &Instances,
     ) -> Result<(), Shortfall> {
-        let Apply { call, replicas, template, .. } = *apply;
+        let Apply { invoked, replicas, template, .. } = *apply;
         let Some(version) = template.version.filter(|_| template.kind != "task") else { return Ok(()) };
         let is_outdated = |run: &Run| match (run.template.version, instances.first_read(&run.row)) {
             (Some(own), _) => own != version,
@@ -193,7 +197,7 @@ impl Round<'_> {
             "{} in {own}: the rollout of version {version} has not replaced it",
             self.describe(worker, run)
         );
-        Err(Shortfall { name: "outdated", calls: vec![call, worker.read.call], because })
+        Err(Shortfall { name: "outdated", calls: vec![invoked, worker.read.invoked], because })
     }
 }
 

@@ -73,7 +73,7 @@ impl Usage {
 
     fn check(&self, round: &Round<'_>, apps: &[(u32, Apply)]) -> Result<(), Shortfall> {
         let shortfall = |name, list: Option<&List>, because| {
-            let calls = apps.iter().map(|(_, apply)| apply.call).chain(list.map(|list| list.read.call));
+            let calls = apps.iter().map(|(_, apply)| apply.invoked).chain(list.map(|list| list.read.invoked));
             Err(Shortfall { name, calls: calls.collect(), because })
         };
         let rounds = self.rounds;

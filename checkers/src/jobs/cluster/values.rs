@@ -6,6 +6,7 @@ use std::ops::{Add, Sub};
 
 use rashomon_core::{Op, Value};
 
+use crate::jobs::span::Span;
 use crate::recorder::KeyTable;
 use crate::sort::OrderBy;
 use crate::values::{ValueId, ValueTable};
@@ -108,21 +109,10 @@ pub(super) fn word(object: &Value, field: &str, words: &[&[&'static str]]) -> Re
     word.copied().ok_or_else(|| format!("`{field}` is none of {}", words.concat().join(", ")))
 }
 
-/// The indices of the two events of a read.
-#[derive(Clone, Copy)]
-pub(super) struct Read {
-    pub(super) call: u32,
-    pub(super) end: u32,
-}
-
-impl Read {
-    pub(super) fn precedes(self, other: Read) -> bool {
-        self.end < other.call
-    }
-
+impl Span {
     /// The one that began later.
-    pub(super) fn or_later(self, other: Option<Read>) -> Read {
-        other.filter(|other| other.call > self.call).unwrap_or(self)
+    pub(super) fn or_later(self, other: Option<Span>) -> Span {
+        other.filter(|other| other.invoked > self.invoked).unwrap_or(self)
     }
 }
 
@@ -191,7 +181,7 @@ pub(super) struct Run {
 }
 
 pub(super) struct List {
-    pub(super) read: Read,
+    pub(super) read: Span,
     pub(super) tenant: u32,
     /// The percentage of the cluster that the tenant is promised.
     pub(super) share: Option<u32>,
@@ -201,7 +191,7 @@ pub(super) struct List {
 }
 
 pub(super) struct Inspection {
-    pub(super) read: Read,
+    pub(super) read: Span,
     pub(super) node: u32,
     /// The reply has all runs with this number or a higher one.
     pub(super) from: u32,
@@ -232,7 +222,8 @@ pub(super) enum Reply {
 
 impl Reply {
     pub(super) fn parse(invoke: &Op, answer: &Op, names: &mut Names) -> Result<Reply, String> {
-        let (read, value) = (Read { call: invoke.index as u32, end: answer.index as u32 }, &answer.value);
+        let (read, value) =
+            (Span { invoked: invoke.index as u32, ended: answer.index as u32 }, &answer.value);
         let rows = |field: &str| value[field].as_array().ok_or_else(|| format!("`{field}` is not a list"));
         if invoke.f == "list" {
             let instances =

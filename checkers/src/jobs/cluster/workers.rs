@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use super::values::{Inspection, Names, Read, Resources, Run};
+use super::values::{Inspection, Names, Resources, Row, Run};
 use super::{Report, Subject};
+use crate::jobs::span::Span;
 use crate::sort::OrderBy;
 
 /// What the inspections have shown of a run.
@@ -14,28 +15,28 @@ pub(super) struct Life {
     /// With its final state, once that is known.
     pub(super) run: Run,
     /// The read that showed that state.
-    pub(super) shown: Read,
-    first: Read,
+    pub(super) shown: Span,
+    first: Span,
     /// The last read at which it did not exist yet.
-    pub(super) absent: Option<Read>,
+    pub(super) absent: Option<Span>,
     /// The first read at which it had started, and the last at which it ran.
-    started: Option<Read>,
-    running: Option<Read>,
+    started: Option<Span>,
+    running: Option<Span>,
     /// The first read at which it no longer ran.
-    stopped: Option<Read>,
+    stopped: Option<Span>,
 }
 
 impl Life {
     /// The last read after whose invocation the run was certainly alive at some time.
-    pub(super) fn alive_after(&self) -> Option<Read> {
+    pub(super) fn alive_after(&self) -> Option<Span> {
         self.started.and(self.running.or(self.absent))
     }
 
-    fn update(&mut self, run: &Run, read: Read, report: &mut Report) {
+    fn update(&mut self, run: &Run, read: Span, report: &mut Report) {
         let (before, row) = (self.run.row, &run.row);
         let subject = |names: &Names| format!("run {} of {}", run.number, names.node(self.node));
         if before.id != row.id {
-            return report.add("reused", &before, &[self.first.call, read.call], |names| {
+            return report.add("reused", &before, &[self.first.invoked, read.invoked], |names| {
                 format!(
                     "{} was {}, and then {}",
                     subject(names),
@@ -47,7 +48,7 @@ impl Life {
         let is_second_end = before.is_final() && row.is_final() && before.state != row.state;
         let stopped = self.stopped.filter(|stopped| stopped.precedes(read) && !row.is_final());
         if is_second_end || self.started.is_some() && row.never_starts() {
-            report.add("changed", row, &[self.shown.call, read.call], |names| {
+            report.add("changed", row, &[self.shown.invoked, read.invoked], |names| {
                 format!(
                     "{}, {}, was {} and then {}",
                     subject(names),
@@ -57,7 +58,7 @@ impl Life {
                 )
             });
         } else if let Some(stopped) = stopped.filter(|_| row.is_running() || before.is_final()) {
-            report.add("changed", row, &[stopped.call, read.call], |names| {
+            report.add("changed", row, &[stopped.invoked, read.invoked], |names| {
                 format!("{}, {}, had ended and then was {}", subject(names), names.instance(row), row.state)
             });
         }
@@ -75,7 +76,7 @@ impl Life {
 
 #[derive(Default)]
 struct Worker {
-    capacity: Option<(Resources, Read)>,
+    capacity: Option<(Resources, Span)>,
     lives: BTreeMap<u32, Life>,
     /// The runs that were not known to have stopped before the current inspection.
     alive: Vec<u32>,
@@ -83,9 +84,9 @@ struct Worker {
     known: u32,
     /// An inspection may have left out new runs below this number.
     skipped: u32,
-    last: Option<Read>,
+    last: Option<Span>,
     /// The last read after which all earlier runs were known.
-    complete: Option<Read>,
+    complete: Option<Span>,
 }
 
 impl Worker {
@@ -131,12 +132,12 @@ impl Worker {
         let Inspection { read, node, capacity, .. } = *inspection;
         let (before, first) = *self.capacity.get_or_insert((capacity, read));
         if before != capacity {
-            report.add("changed", Subject::Worker(node), &[first.call, read.call], |names| {
+            report.add("changed", Subject::Worker(node), &[first.invoked, read.invoked], |names| {
                 format!("{} had a capacity of {before}, and then of {capacity}", names.node(node))
             });
         }
         if !inspection.used().fits(capacity) {
-            report.add("overcommit", Subject::Worker(node), &[read.call], |names| {
+            report.add("overcommit", Subject::Worker(node), &[read.invoked], |names| {
                 let (node, used) = (names.node(node), inspection.used());
                 format!("the instances that run on {node} use {used}, but it has only {capacity}")
             });
@@ -147,7 +148,7 @@ impl Worker {
     fn check_numbers(&self, inspection: &Inspection, report: &mut Report) {
         let Inspection { read, node, from, ref runs, .. } = *inspection;
         if let Some(twice) = runs.windows(2).find(|pair| pair[0].number == pair[1].number) {
-            return report.add("reused", Subject::Worker(node), &[read.call], |names| {
+            return report.add("reused", Subject::Worker(node), &[read.invoked], |names| {
                 format!("{} shows run {} twice in one reply", names.node(node), twice[0].number)
             });
         }
@@ -156,7 +157,7 @@ impl Worker {
         let next = from.saturating_add(shown as u32);
         let earlier = self.lives.range(next..).map(|(_, life)| life.first).find(|first| first.precedes(read));
         if let Some(proof) = earlier.or((shown < new.len()).then_some(read)) {
-            report.add("missing", Subject::Worker(node), &[proof.call, read.call], |names| {
+            report.add("missing", Subject::Worker(node), &[proof.invoked, read.invoked], |names| {
                 format!(
                     "{} was asked for all its runs from {from} on, and left out run {next}",
                     names.node(node)
@@ -172,28 +173,27 @@ impl Worker {
             return;
         }
         let others = self.alive.iter().filter(|other| *other < number).map(|other| &self.lives[other].run);
-        let (needed, used) = (template.resources, others.clone().map(|run| run.template.resources).sum());
+        let (needed, used) = (template.resources, others.map(|run| run.template.resources).sum());
         let refusal = |names: &Names| {
             format!("{} refused {}, which needs {needed}", names.node(node), names.instance(row))
         };
         let has_room = (needed + used).fits(capacity);
         if !needed.fits(capacity) {
-            report.add("overcommit", row, &[read.call], |names| {
+            report.add("overcommit", row, &[read.invoked], |names| {
                 format!("{}: the scheduler chose a worker that has only {capacity}", refusal(names))
             });
         } else if row.state == "rejected" {
-            let calls: Vec<u32> = self.last.iter().chain([&read]).map(|read| read.call).collect();
+            let calls: Vec<u32> = self.last.iter().chain([&read]).map(|read| read.invoked).collect();
+            let reason = if has_room {
+                "it reported no room".to_owned()
+            } else {
+                format!("earlier runs held up to {used} of its {capacity}")
+            };
             report.add("overcommit", row, &calls, |names| {
-                let ids: Vec<String> = others.map(|run| names.id(&run.row)).collect();
-                let beside = if has_room { String::new() } else { format!(" beside instances {}", ids.join(", ")) };
-                format!(
-                    "{}: it did not fit into {capacity}{beside}, so the scheduler counted room as free that was \
-                     still in use",
-                    refusal(names)
-                )
+                format!("{}: {reason}, so the scheduler counted room as free that was in use", refusal(names))
             });
         } else if has_room && (self.skipped..=self.known).contains(number) {
-            report.add("misreported", row, &[read.call], |names| {
+            report.add("misreported", row, &[read.invoked], |names| {
                 format!("{}, as a conflict, but at most {used} of its {capacity} were in use", refusal(names))
             });
         }
@@ -203,7 +203,7 @@ impl Worker {
 /// A run that still runs was alive when each later run of the reply started.
 fn check_pairs(inspection: &Inspection, report: &mut Report) {
     let (mut by_id, mut by_ordinal) = (FxHashMap::default(), FxHashMap::default());
-    let (node, calls) = (inspection.node, [inspection.read.call]);
+    let (node, calls) = (inspection.node, [inspection.read.invoked]);
     for run @ Run { row, number, template } in inspection.runs.iter().filter(|run| run.row.has_started()) {
         let ordinal = (template.kind == "stateful").then_some((row.app, row.ordinal));
         if let Some(earlier) = ordinal.and_then(|ordinal| by_ordinal.get(&ordinal)) {
@@ -225,10 +225,10 @@ fn overlap(names: &Names, one: (u32, &Run), two: (u32, &Run)) -> String {
     let [first, second] = [one, two].map(|(node, run)| {
         format!("instance {} (run {} of {})", names.id(&run.row), run.number, names.node(node))
     });
-    let row = one.1.row;
+    let Row { app, ordinal, .. } = one.1.row;
     format!(
-        "replica {} of the stateful app {} must never run twice, but {first} and {second} ran at the same time",
-        row.ordinal, row.app
+        "replica {ordinal} of the stateful app {app} must never run twice, but {first} and {second} ran at \
+         the same time"
     )
 }
 
@@ -256,31 +256,32 @@ impl Workers {
     }
 
     /// An inspection that proves that all runs are known which a worker had started at the time of `read`.
-    pub(super) fn complete_after(&self, node: u32, read: Read) -> Option<Read> {
+    pub(super) fn complete_after(&self, node: u32, read: Span) -> Option<Span> {
         self.0.get(&node)?.complete.filter(|complete| read.precedes(*complete))
     }
 
     /// Two runs overlap if each was alive after the other had started. Then neither can have ended first.
     pub(super) fn find_overlaps(&self, report: &mut Report) {
         let stateful = self.lives().filter(|life| life.run.template.kind == "stateful");
-        let mut spans: Vec<(&Life, Read, Read)> =
+        let mut spans: Vec<(&Life, Span, Span)> =
             stateful.filter_map(|life| Some((life, life.started?, life.alive_after()?))).collect();
         let ordinal = |life: &Life| (life.run.row.app, life.run.row.ordinal);
-        spans.order_by(|(life, started, _)| (ordinal(life), started.end));
+        spans.order_by(|(life, started, _)| (ordinal(life), started.ended));
         for same in spans.chunk_by(|one, two| ordinal(one.0) == ordinal(two.0)) {
             // For each position, the run up to there that was alive last.
-            let mut longest: Vec<(&Life, Read, Read)> = Vec::new();
+            let mut longest: Vec<(&Life, Span, Span)> = Vec::new();
             for span @ &(life, started, alive) in same {
                 let earlier = same[..longest.len()].partition_point(|(_, other, _)| other.precedes(alive));
                 if let Some((other, other_started, other_alive)) = longest[..earlier].last()
                     && started.precedes(*other_alive)
                 {
-                    let calls = [other_started.call, started.call, alive.call, other_alive.call];
+                    let calls = [other_started.invoked, started.invoked, alive.invoked, other_alive.invoked];
                     report.add("overlap", &life.run.row, &calls, |names| {
                         overlap(names, (other.node, &other.run), (life.node, &life.run))
                     });
                 }
-                longest.push(*longest.last().filter(|(.., last)| last.call > alive.call).unwrap_or(span));
+                longest
+                    .push(*longest.last().filter(|(.., last)| last.invoked > alive.invoked).unwrap_or(span));
             }
         }
     }

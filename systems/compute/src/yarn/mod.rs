@@ -59,7 +59,7 @@
 //!   killed (3.6). Here they are unreachable, and may return.
 //! - An AM shares the process and the connection of its node manager, and containers die with that process.
 //! - The registry is in the RM's store, and `list` reads it. A real AM keeps such state in HDFS or ZooKeeper.
-//! - Hadoop reserves a node for any request that does not fit. This RM does so only within a queue's capacity.
+//! - Hadoop reserves a node for any request that does not fit. This RM does so only for a guaranteed one.
 //! - The RM allocates on a timer, and not on each heartbeat. A request does not wait for its preferred node.
 //!
 //! # Try it
