@@ -312,10 +312,14 @@ fn preemption_makes_room_by_share_or_else_by_priority() {
             answering(inspect(1, &services(4)), "capacity", json!({"cpu": 4, "mem": 8})),
         ];
         let large = asking(asking(apply(1, "service", 1), "cpu", cpu), "priority", priority);
-        step("claim", &[apply(0, "service", 4), large], &round, 1)
+        step("claim", &[apply(0, "service", 4), large], &round, 2)
     };
     bad(&claim(2, 0, json!(50), true), "starved", "tenant 0 has borrowed it: tenant 1 is promised 50%");
     bad(&claim(3, 1, Value::Null, true), "inverted", "whose priority is below its 1");
+    // The list of the last round lags too, but that is not why the step has failed.
+    let mut livelock = claim(2, 0, json!(50), true);
+    livelock[5].3["instances"][0]["state"] = json!("pending");
+    bad(&livelock, "starved", "tenant 0 has borrowed it");
     good(&claim(3, 1, json!(50), true));
     good(&claim(2, 0, Value::Null, true));
     good(&claim(2, 0, json!(50), false));

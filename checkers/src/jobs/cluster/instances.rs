@@ -190,10 +190,10 @@ impl Instance {
             (None, Some(complete)) if ["finished", "rejected", "conflict"].contains(&state) => {
                 misreport(state, list, complete, "has no run");
             }
-            (Some(last), complete)
-                if (is_task || complete.is_some()) && !covers(state, &last.run.row, is_task) =>
+            (Some(latest), complete)
+                if (is_task || complete.is_some()) && !covers(state, &latest.run.row, is_task) =>
             {
-                misreport(state, list, last.shown, &format!("was {}", last.run.row.state));
+                misreport(state, list, latest.shown, &format!("was {}", latest.run.row.state));
             }
             _ => {}
         }

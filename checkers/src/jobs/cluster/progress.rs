@@ -4,6 +4,8 @@
 //! round that shows its goal, and fails with an overdue one that does not. Closing operations are numbered,
 //! and nothing after a gap counts.
 
+use std::cmp::Reverse;
+
 use rashomon_core::Kind;
 use rashomon_core::history::Pair;
 
@@ -21,6 +23,22 @@ struct Step {
     name: &'static str,
     is_open: bool,
     usage: Usage,
+    /// For each check of a round, how often it has failed.
+    failures: Vec<usize>,
+}
+
+impl Step {
+    /// Counts the results of a round. Of those that fail, the one that has failed most often is the likely
+    /// cause: in a livelock, others come and go.
+    fn add(&mut self, results: Vec<Result<(), Shortfall>>) -> Result<(), Shortfall> {
+        self.failures.resize(results.len(), 0);
+        let failed = results.into_iter().zip(&mut self.failures).filter_map(|(result, failures)| {
+            let shortfall = result.err()?;
+            *failures += 1;
+            Some((*failures, shortfall))
+        });
+        failed.min_by_key(|(failures, _)| Reverse(*failures)).map_or(Ok(()), |(_, shortfall)| Err(shortfall))
+    }
 }
 
 #[derive(Default)]
@@ -85,7 +103,7 @@ impl Progress {
         let round = Round { lists, inspections, desired: apps.desired(), names: &report.names };
         let shown = match name {
             "share" => step.usage.add(&round),
-            _ => Some(round.check(if name == "fill" { "leak" } else { "stuck" }, apps, instances)),
+            _ => Some(step.add(round.check(if name == "fill" { "leak" } else { "stuck" }, apps, instances))),
         };
         match shown.filter(|_| step.is_open) {
             Some(Ok(())) => {

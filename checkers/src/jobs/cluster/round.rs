@@ -47,21 +47,22 @@ impl Round<'_> {
         own.map(|(_, run)| run.template.resources).sum()
     }
 
-    /// `misplaced` names the anomaly for a replica that is extra, or that fits and is missing.
+    /// The result of each check, in the same order in every round of a step. `misplaced` names the anomaly
+    /// for a replica that is extra, or that fits and is missing.
     pub(super) fn check(
         &self,
         misplaced: &'static str,
         apps: &Apps,
         instances: &Instances,
-    ) -> Result<(), Shortfall> {
-        self.check_lists()?;
-        let certain = || self.desired.iter().filter(|(_, app)| app.is_certain);
-        certain().try_for_each(|(name, app)| self.check_surplus(*name, &app.apply, misplaced))?;
+    ) -> Vec<Result<(), Shortfall>> {
+        let mut results = vec![self.check_lists()];
+        let certain = self.desired.iter().filter(|(_, app)| app.is_certain);
+        results.extend(certain.clone().map(|(name, app)| self.check_surplus(*name, &app.apply, misplaced)));
         // Between two tasks of an app, a round may see none.
-        let steady =
-            || certain().filter(|(_, app)| app.apply.is_closing || app.apply.template.kind != "task");
-        steady().try_for_each(|(name, app)| self.check_lack(*name, app, misplaced))?;
-        steady().try_for_each(|(name, app)| self.check_version(*name, &app.apply, apps, instances))
+        let steady = certain.filter(|(_, app)| app.apply.is_closing || app.apply.template.kind != "task");
+        results.extend(steady.clone().map(|(name, app)| self.check_lack(*name, app, misplaced)));
+        results.extend(steady.map(|(name, app)| self.check_version(*name, &app.apply, apps, instances)));
+        results
     }
 
     /// The lists must show as running exactly what runs. All else must be pending or final.

@@ -45,7 +45,7 @@ pub(super) const FORCED_DELETION: BugInfo = BugInfo {
     name: "forced-deletion",
     summary: "the node controller removes the pods of an unreachable node, and does not wait for its kubelet \
               (kubernetes#35145)",
-    anomaly: "overlap: two pods run for one ordinal",
+    anomaly: "overlap: two pods run for one ordinal; and overcommit, since removed pods still occupy their node",
     found_in: FoundIn::Live,
     plan: Some(include_str!("plans/unreachable-kubelets.json")),
 };
