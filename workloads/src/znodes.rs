@@ -264,6 +264,11 @@ impl Workload for Znodes {
             return Err("a version is an integer".to_owned());
         }
         match typed["mode"].as_str() {
+            // The checker compares whole names.
+            Some("sequential") if path != "/s" => return Err("sequential nodes have the path /s".to_owned()),
+            Some(_) if name.starts_with("s0") => {
+                return Err("that name is reserved for sequential nodes".to_owned());
+            }
             Some("persistent" | "ephemeral") => drop(self.typed.insert(path.to_owned())),
             Some("sequential") | None => {}
             Some(_) => return Err("the mode is persistent, ephemeral or sequential".to_owned()),

@@ -239,9 +239,11 @@ fn failed(checker: &str, panic: &(dyn Any + Send)) -> Verdict {
     Verdict::unknown(checker, format!("the checker failed: {reason}"))
 }
 
-/// The verdict of the system's invariants on the probes that its nodes emitted. `names` are the invariants
-/// that were checked.
-pub fn invariants(names: &[&str], record: &Record) -> Verdict {
+/// The verdict of the system's invariants on the probes that its nodes emitted. `promises` has the name
+/// and the promise of each invariant that was checked.
+pub fn invariants(promises: &[(&str, &str)], record: &Record) -> Verdict {
+    let names: Vec<&str> = promises.iter().map(|(name, _)| *name).collect();
+    let promise = |name| promises.iter().find(|(own, _)| *own == name).map(|(_, promise)| *promise);
     if record.probes == 0 {
         return Verdict::vacuous(INVARIANTS, "no node emitted a probe");
     }
@@ -254,7 +256,10 @@ pub fn invariants(names: &[&str], record: &Record) -> Verdict {
             events: Vec::new(),
             evidence: vec![format!("{at}: {}", violation.because)],
             because: violation.because.clone(),
-            details: Map::from_iter([("time".to_owned(), at.0.into())]),
+            details: Map::from_iter([
+                ("time".to_owned(), at.0.into()),
+                ("promise".to_owned(), promise(violation.invariant).into()),
+            ]),
         })
         .collect();
     let verdict = match anomalies.first() {
@@ -272,7 +277,7 @@ pub fn invariants(names: &[&str], record: &Record) -> Verdict {
             Verdict { class, ..Verdict::invalid(INVARIANTS, summary, anomalies) }
         }
     };
-    verdict.with_stat("probes", record.probes).with_stat("invariants", names.to_vec())
+    verdict.with_stat("probes", record.probes).with_stat("invariants", names)
 }
 
 /// Whether a checker of histories reports that the system made no progress.

@@ -83,6 +83,9 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
                     (cycle.list(&id))
                 },
                 None => {
+                    @if let Some(promise) = anomaly.details.get("promise").and_then(Value::as_str) {
+                        p { b { "This promise is broken: " } (describe::clean(promise, 600)) "." }
+                    }
                     p.because { b { "Because " } (describe::clean(&anomaly.because, 2000)) }
                     (ruled_out(anomaly))
                 }
@@ -146,7 +149,10 @@ fn evidence(anomaly: &Anomaly) -> Markup {
     };
     html! {
         @if let Some(time) = time {
-            p.hint { "Reported at " (describe::clean(time, 40)) "." }
+            p.hint {
+                "Reported at " (describe::clean(time, 40)) ". An invariant checks what nodes report about themselves, "
+                "so it can fail before any client gets a wrong answer."
+            }
         } @else if !anomaly.evidence.is_empty() {
             h4 { "Evidence" }
             pre { (describe::lines(&anomaly.evidence.join("\n"), EVIDENCE)) }

@@ -204,7 +204,7 @@ fn seeded_bugs(info: &RunInfo) -> Markup {
             div.note {
                 h3 { "The nodes have the seeded bug " code { (describe::clean(bug, 60)) } }
                 p { b { "The mistake: " } (with_code(summary)) "." }
-                p { b { "Its effect: " } (with_code(anomaly)) "." }
+                p { b { "It can cause: " } (with_code(anomaly)) "." }
                 // Only an absolute path is linked, so that a file of results cannot name another scheme.
                 @if let (Some(system), Some(page)) = (&info.system, &info.page) && page.starts_with('/') {
                     p { a href={ "file://" (page) } { "How " (describe::clean(system, 60)) " works, and its other seeded bugs" } }
@@ -229,7 +229,7 @@ fn controls(parts: &Parts<'_>) -> Markup {
         @if let Some(verdict) = parts.verdict && !verdict.controls.is_empty() {
             section #allowed {
                 h2 { "Allowed behaviour that looks like a bug" }
-                p.hint { "The design of the system allows this. It is not a reason for the verdict." }
+                p.hint { "By itself, the design of the system allows this. It is not a reason for the verdict." }
                 (list(&verdict.controls.iter().map(SeenControl::summary).collect::<Vec<_>>()))
             }
         }

@@ -175,7 +175,7 @@ impl Page {
             self.blank();
             self.line(format!("  The nodes have the seeded bug {}.", describe::clean(bug, 60)));
             self.bullet("the mistake: ", summary);
-            self.bullet("its effect:  ", anomaly);
+            self.bullet("can cause:   ", anomaly);
         }
     }
 
@@ -183,7 +183,7 @@ impl Page {
     fn controls(&mut self, verdict: &RunVerdict) {
         if !verdict.controls.is_empty() {
             self.blank();
-            self.line("  Also seen, and allowed by the design:".to_owned());
+            self.line("  Also seen, and by itself allowed by the design:".to_owned());
         }
         verdict.controls.iter().for_each(|seen| self.bullet("- ", &seen.summary()));
     }
@@ -254,11 +254,14 @@ impl Page {
         if let Some(history) = history {
             self.events(anomaly, history);
         }
+        if let Some(promise) = anomaly.details.get("promise").and_then(Value::as_str) {
+            self.bullet("promise ", promise);
+        }
         // The evidence of an invariant repeats the reason after the time. Print the reason only once.
         if let [evidence] = &anomaly.evidence[..]
             && let Some(time) = evidence.strip_suffix(&anomaly.because)
         {
-            self.bullet(&format!("{time}because "), &anomaly.because);
+            self.bullet("broken  ", &format!("at {time}{}", anomaly.because));
             return;
         }
         self.excerpt(&anomaly.evidence);

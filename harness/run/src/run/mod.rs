@@ -288,7 +288,7 @@ fn execute(
     } else {
         vec![event_view()]
     });
-    let names: Vec<&str> = invariants.iter().map(|invariant| invariant.name).collect();
+    let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
     let mut clients = source.workload(clients);
     let monitor = world.is_real().then(Monitor::start);
     let interpreter = Interpreter::new(
@@ -348,7 +348,7 @@ fn execute(
     {
         notes::little_tested(&plan, &mut record);
     }
-    verdicts.splice(..0, (!names.is_empty()).then(|| check::invariants(&names, &record)));
+    verdicts.splice(..0, (!promises.is_empty()).then(|| check::invariants(&promises, &record)));
     let guarantees = Guarantees { availability, ..Guarantees::of(&plan) };
     let again = (!is_excerpt).then_some(limits);
     let evidence = &evidence::RunEvidence::new(folder.path(), &plan, rules.as_ref(), &logs, again);

@@ -97,7 +97,7 @@ pub(crate) fn simulate(
     let trace = trace_from.map_or(0, |_| MAX_TRACE_EVENTS);
     let config = Config { trace, trace_from: trace_from.unwrap_or_default(), ..config(source) };
     let mut world = plan.system.simulate(config)?;
-    let names: Vec<&str> = invariants.iter().map(|invariant| invariant.name).collect();
+    let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
     let mut clients = source.workload(clients);
     let mut memory = Memory::for_plan(&plan);
     // A failure of the harness is in the record.
@@ -111,7 +111,7 @@ pub(crate) fn simulate(
     let network = world.finish()?.network;
     let history = History::new(memory.ops).expect("the interpreter pairs its ops");
     let mut verdicts = check::ask_run(checkers, &plan, &record, &history, limits);
-    verdicts.splice(..0, (!names.is_empty()).then(|| check::invariants(&names, &record)));
+    verdicts.splice(..0, (!promises.is_empty()).then(|| check::invariants(&promises, &record)));
     let verdict = decide(verdicts, record, Guarantees::of(&plan), None);
     Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network })
 }

@@ -7,6 +7,7 @@ use rashomon_core::{Fault, FaultKind, NodeId, unknown};
 
 use super::{Language, faults};
 use crate::plan::{self, Plan};
+use crate::registry;
 
 /// The most repetitions of a request.
 const MAX_TIMES: u32 = 10_000;
@@ -118,7 +119,7 @@ impl Language {
             // A fault that is not possible here gets its reason from the plan.
             [name, ..] => match self.fault(name).or(name.parse().ok()) {
                 Some(kind) => Command::Fault(faults::parse(kind, &words[1..], plan)?),
-                None => return Err(self.unknown(name)),
+                None => return Err(self.unknown(name, plan)),
             },
         })
     }
@@ -135,7 +136,13 @@ impl Language {
         all.map(str::to_owned).collect()
     }
 
-    pub(super) fn unknown(&self, name: &str) -> String {
+    pub(super) fn unknown(&self, name: &str, plan: &Plan) -> String {
+        let has_it = |own: &&String| registry::workload(own).is_some_and(|info| info.ops.contains(&name));
+        if let Some(other) = plan.system.workloads.iter().find(has_it) {
+            return format!(
+                "`{name}` needs a shell with `--workload {other}`; `help` lists the requests of this one"
+            );
+        }
         let text = unknown("command", name, self.commands().iter().map(String::as_str));
         text.split_once("; there are")
             .map_or(text.clone(), |(unknown, _)| format!("{unknown}; `help` lists them"))

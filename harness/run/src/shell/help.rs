@@ -43,7 +43,7 @@ impl Language {
             command.map(|(_, usage, summary)| format!("{usage}: {summary}")),
         ];
         let parts: Vec<String> = parts.into_iter().flatten().collect();
-        if parts.is_empty() { Err(self.unknown(name)) } else { Ok(parts.join("\n\n")) }
+        if parts.is_empty() { Err(self.unknown(name, plan)) } else { Ok(parts.join("\n\n")) }
     }
 
     fn overview(&self, plan: &Plan, width: usize) -> String {

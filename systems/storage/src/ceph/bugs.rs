@@ -17,7 +17,7 @@ pub(super) const DIVERGENT_ENTRIES_KEPT: BugInfo = BugInfo {
     name: "divergent-entries-kept",
     summary: "recovery compares the lengths of logs and not their epochs, so a former primary keeps entries that were \
               never committed",
-    anomaly: "lost write",
+    anomaly: "replicas of an object differ, and an acknowledged write is lost",
     found_in: FoundIn::Live,
     plan: Some(include_str!("plans/divergent-primary.json")),
 };
@@ -25,8 +25,8 @@ pub(super) const DIVERGENT_ENTRIES_KEPT: BugInfo = BugInfo {
 pub(super) const INCOMPLETE_COPY_COUNTED: BugInfo = BugInfo {
     name: "incomplete-copy-counted",
     summary: "peering requires the `last_epoch_started` of an incomplete replica, which no complete one may have \
-              (tracker 11687)",
-    anomaly: "a group stays incomplete",
+              (Ceph issue 11687)",
+    anomaly: "a group never serves again, although its data is complete",
     found_in: FoundIn::Live,
     plan: Some(include_str!("plans/interrupted-activation.json")),
 };
@@ -34,16 +34,16 @@ pub(super) const INCOMPLETE_COPY_COUNTED: BugInfo = BugInfo {
 pub(super) const LEASE_BOUND_CLEARED: BugInfo = BugInfo {
     name: "lease-bound-cleared",
     summary: "a new primary waits for the old leases, but clears their bound and shares that; the primary of the next \
-              interval does not wait (tracker 53326)",
-    anomaly: "stale read at an isolated primary",
+              interval does not wait (Ceph issue 53326)",
+    anomaly: "a primary that is cut off and replaced still answers reads, with old values",
     found_in: FoundIn::Live,
     plan: Some(include_str!("plans/long-leases.json")),
 };
 
 pub(super) const OLD_LOG_ACCEPTED: BugInfo = BugInfo {
     name: "old-log-accepted",
-    summary: "peering accepts a log that is older than the group's `last_epoch_started` (tracker 9482)",
-    anomaly: "lost write",
+    summary: "peering accepts a log that is older than the group's `last_epoch_started` (Ceph issue 9482)",
+    anomaly: "a group goes on from an old log, and loses acknowledged writes",
     found_in: FoundIn::Live,
     plan: Some(include_str!("plans/interrupted-backfill.json")),
 };
@@ -51,15 +51,15 @@ pub(super) const OLD_LOG_ACCEPTED: BugInfo = BugInfo {
 pub(super) const READ_WITHOUT_LEASE: BugInfo = BugInfo {
     name: "read-without-lease",
     summary: "a primary serves reads without a lease, as Ceph did before Octopus (ceph#28636)",
-    anomaly: "stale read at an isolated primary",
+    anomaly: "a primary that is cut off and replaced still answers reads, with old values",
     found_in: FoundIn::Live,
     plan: Some(include_str!("plans/isolated-primary.json")),
 };
 
 pub(super) const REQUEST_IDS_TRIMMED: BugInfo = BugInfo {
     name: "request-ids-trimmed",
-    summary: "request ids are trimmed with the log (tracker 23827, ceph#16172)",
-    anomaly: "an add runs twice",
+    summary: "request ids are trimmed with the log (Ceph issue 23827, ceph#16172)",
+    anomaly: "a request that a gateway repeats takes effect twice",
     found_in: FoundIn::Live,
     plan: Some(include_str!("plans/short-log.json")),
 };

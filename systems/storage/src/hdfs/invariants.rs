@@ -182,8 +182,8 @@ fn recovery_keeps_flushed() -> Invariant<Probe> {
             match (flushed.get(block), recovered.get(block)) {
                 (Some((before, flushed)), Some((stamp, length))) if before < stamp && length < flushed => {
                     Err(format!(
-                        "{flushed} values of block {block} were flushed with stamp {before}, and {length} are left after the \
-                         recovery with stamp {stamp}"
+                        "{flushed} values of block {block} were flushed with stamp {before}, but the recovery with \
+                         stamp {stamp} cut the block to {length}"
                     ))
                 }
                 _ => Ok(()),
@@ -227,7 +227,9 @@ fn replicas_restored() -> Invariant<Probe> {
             for (block, latest) in stamps {
                 let replicas = datanodes.iter().filter_map(|stamps| stamps.get(block));
                 if let Some((stamp, _)) = replicas.clone().find(|(stamp, _)| stamp < latest) {
-                    return Err(format!("block {block} has stamp {latest}, and a replica still has {stamp}"));
+                    return Err(format!(
+                        "block {block} has stamp {latest}, and a stale replica still has stamp {stamp}"
+                    ));
                 }
                 let count = replicas.filter(|replica| **replica == (*latest, true)).count();
                 if count < needed {
