@@ -215,8 +215,8 @@ impl Syntax {
                 continue;
             };
             let names = typed.iter().map(|(_, argument)| argument.name.as_str());
-            let named = typed.iter().find(|(_, argument)| argument.name == name);
-            let (position, argument) = named.ok_or_else(|| unknown("argument", name, names))?;
+            let found = typed.iter().find(|(_, argument)| argument.name == name);
+            let (position, argument) = found.ok_or_else(|| unknown("argument", name, names))?;
             values[*position] = Some(argument.parse(text)?);
         }
         let (mut unnamed, mut unique) = (&unnamed[..], used.clone());

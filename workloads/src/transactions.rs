@@ -247,7 +247,9 @@ impl Workload for Transactions {
             }
         }
         self.typed = typed;
-        micro_ops(&invocation.value).iter().for_each(|micro_op| self.keys.adopt(&micro_op[1].to_string()));
+        for micro_op in micro_ops(&invocation.value) {
+            self.keys.adopt(&micro_op[1].to_string());
+        }
         Ok(())
     }
 }

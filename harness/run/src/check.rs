@@ -429,10 +429,18 @@ mod tests {
     fn a_violation_is_invalid_and_silence_is_vacuous() {
         let violation =
             Violation { invariant: "election-safety", because: "n1 and n2 both lead term 3".to_owned() };
-        let invalid = invariants(&["election-safety"], &record(9, vec![(Time(1), violation)]));
+        let invalid =
+            invariants(&[("election-safety", "one leader")], &record(9, vec![(Time(1), violation)]));
+        assert_eq!(invalid.anomalies[0].details["promise"], "one leader");
         assert_eq!(invalid.valid, Validity::Invalid);
         assert_eq!(invalid.anomalies[0].name, "election-safety");
-        assert_eq!(invariants(&["election-safety"], &record(9, vec![])).valid, Validity::Valid);
-        assert_eq!(invariants(&["election-safety"], &record(0, vec![])).valid, Validity::Unknown);
+        assert_eq!(
+            invariants(&[("election-safety", "one leader")], &record(9, vec![])).valid,
+            Validity::Valid
+        );
+        assert_eq!(
+            invariants(&[("election-safety", "one leader")], &record(0, vec![])).valid,
+            Validity::Unknown
+        );
     }
 }

@@ -149,6 +149,7 @@ Examples:
   rashomon test --replay runs/latest --times 5
   rashomon test --plan runs/latest/shrunk.json --times 10
   rashomon test kv.toml --until-sure 99% --failed 3/40")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct TestArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,

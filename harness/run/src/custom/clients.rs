@@ -242,7 +242,7 @@ impl Workload for Clients {
                     return Err(format!("{} must be one of {}", name.to_uppercase(), json!(values)));
                 }
                 Domain::Unique => {
-                    self.last_unique = self.last_unique.max(given[name].as_u64().unwrap_or_default())
+                    self.last_unique = self.last_unique.max(given[name].as_u64().unwrap_or_default());
                 }
                 Domain::Choice(_) | Domain::Range(_) => {}
             }

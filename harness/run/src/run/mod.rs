@@ -17,7 +17,8 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{
-    AnyProbe, Cause, FaultKind, History, Invariant, Problem, Roles, Setup, Time, Value, Verdict, WorldError,
+    AnyProbe, Cause, FaultKind, History, Invariant, NodeId, Problem, Roles, Setup, Time, Value, Verdict,
+    WorldError,
 };
 use rashomon_live::program::{KnownEntry, secrets};
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, index};
@@ -43,6 +44,7 @@ pub use simulated::{in_memory, scheduled, scheduled_in, simulated};
 
 /// Settings of a run that do not affect what happens in it.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub struct Settings {
     /// The folder in which the run's folder is created.
     pub out: PathBuf,
@@ -201,6 +203,15 @@ pub(crate) struct Subject {
 }
 
 impl Subject {
+    /// The command that repeats the run in this folder.
+    fn command(&self, settings: &Settings, folder: &RunFolder) -> String {
+        if self.shell.is_none() {
+            return settings.command.clone();
+        }
+        let script = folder.path().join(SCRIPT_FILE).display().to_string();
+        format!("{} < {}", settings.command, shlex::try_quote(&script).unwrap_or_default())
+    }
+
     /// A workload that a system file defines.
     fn custom(rules: CustomTest) -> Subject {
         Subject {
@@ -266,11 +277,7 @@ fn execute(
     start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
 ) -> Result<FinishedRun, RunError> {
     let begun = Instant::now();
-    let (mut plan, mut command) = (source.interpreter_plan(), settings.command.clone());
-    if subject.shell.is_some() {
-        let script = folder.path().join(SCRIPT_FILE).display().to_string();
-        command = format!("{command} < {}", shlex::try_quote(&script).unwrap_or_default());
-    }
+    let (mut plan, command) = (source.interpreter_plan(), subject.command(settings, &folder));
     let mut stored_plan = write_plan(source.plan(), &command, &folder)?;
     crate::portable::store(&plan, &folder)?;
     let (history, schedule) = (folder.history_writer()?, folder.schedule_writer()?);
@@ -282,12 +289,7 @@ fn execute(
     let roles =
         Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
     let Subject { invariants, clients, mut checkers, availability, rules, repeats, mut shell } = subject;
-    sink.state = StateRecorder::new(if let SystemKind::Reference(system) = &plan.system.kind {
-        let setup = Setup::new(&system.info, world.nodes().to_vec(), plan.bugs.clone(), plan.options.clone());
-        setup.map(|setup| (system.state_views)(&setup)).unwrap_or_default()
-    } else {
-        vec![event_view()]
-    });
+    sink.state = state_recorder(&plan, world.nodes());
     let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
     let mut clients = source.workload(clients);
     let monitor = world.is_real().then(Monitor::start);
@@ -374,6 +376,14 @@ fn execute(
     observer.event(&Event::Phase(Phase::Reporting));
     write_results(&folder, &verdict, is_excerpt.then_some(&history), &settings.out)?;
     Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned })
+}
+
+fn state_recorder(plan: &Plan, nodes: &[NodeId]) -> StateRecorder {
+    let SystemKind::Reference(system) = &plan.system.kind else {
+        return StateRecorder::new(vec![event_view()]);
+    };
+    let setup = Setup::new(&system.info, nodes.to_vec(), plan.bugs.clone(), plan.options.clone());
+    StateRecorder::new(setup.map(|setup| (system.state_views)(&setup)).unwrap_or_default())
 }
 
 /// Stores a plan with the command that repeats it.

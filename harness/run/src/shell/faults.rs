@@ -65,8 +65,9 @@ fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Val
     let mut groups: Vec<Vec<NodeId>> = groups.collect::<Result<_, _>>()?;
     let value = match kind {
         FaultKind::Partition => {
-            let named = groups.concat();
-            groups.push(NodeId::first(plan.nodes).into_iter().filter(|node| !named.contains(node)).collect());
+            let listed = groups.concat();
+            groups
+                .push(NodeId::first(plan.nodes).into_iter().filter(|node| !listed.contains(node)).collect());
             groups.retain(|group| !group.is_empty());
             json!({"groups": groups})
         }

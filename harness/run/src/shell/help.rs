@@ -102,12 +102,12 @@ fn request(syntax: &Syntax, plan: &Plan, width: usize) -> String {
 }
 
 fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
-    let (mut usage, mut default) = (format!("{kind} [TARGET]"), String::new());
+    let (mut usage, mut default) = (vec![format!("{kind} [TARGET]")], String::new());
     for (name, value) in faults::defaults(kind) {
         match name.as_str() {
             "fault" | "name" => {}
             "target" | "shape" | "change" => default = option(&value),
-            _ => usage += &format!(" [{}={}]", name.replace('_', "-"), option(&value)),
+            _ => usage.push(format!("[{}={}]", name.replace('_', "-"), option(&value))),
         }
     }
     let roles: Vec<&str> = plan.system.roles.iter().map(|role| role.name.as_str()).collect();
@@ -121,7 +121,7 @@ fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
         _ => format!("nodes as in `n1 n2`, a role ({roles}), or one of {names}"),
     };
     let text = format!("TARGET: {targets}. The default is {default}.");
-    format!("{usage}\n{}\n\n{}", paragraph(kind.spec().summary, width), paragraph(&text, width))
+    format!("{}\n{}\n\n{}", usage.join(" "), paragraph(kind.spec().summary, width), paragraph(&text, width))
 }
 
 /// The value of a field of a fault, as it is typed.

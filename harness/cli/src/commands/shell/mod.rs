@@ -48,11 +48,14 @@ struct Messages {
 impl Observer for Messages {
     fn event(&mut self, event: &Event<'_>) {
         let text = match event {
-            Event::Phase(Phase::Main | Phase::Draining) => return,
+            Event::Phase(Phase::Main | Phase::Draining)
+            | Event::Op(_)
+            | Event::Injected(..)
+            | Event::Healed(_)
+            | Event::Tick(_) => return,
             Event::Phase(phase) => return errln!("{}", phase.title()),
             Event::Violation(text) => format!("violation: {text}"),
             Event::Problem(text) => format!("problem: {text}"),
-            Event::Op(_) | Event::Injected(..) | Event::Healed(_) | Event::Tick(_) => return,
         };
         match &self.printer {
             Some(printer) => printer.print(&text),

@@ -9,7 +9,7 @@ use crate::interpreter::{Faults, Halt, Interpreter};
 use crate::nemesis::FaultCommand;
 
 impl Interpreter<'_> {
-    pub(super) fn inject_typed(&mut self, fault: Fault, shell: &mut Shell) -> Result<(), Stop> {
+    pub(super) fn inject_typed(&mut self, fault: &Fault, shell: &mut Shell) -> Result<(), Stop> {
         if matches!(fault.target(), Some(Target::Leader | Target::Follower)) {
             self.await_leader(shell)?;
         }

@@ -114,7 +114,7 @@ impl Interpreter<'_> {
                     continue;
                 }
                 Err(Stop::TimedOut(reason)) if is_interactive => {
-                    shell.console.print(&format!("error: {reason}"))
+                    shell.console.print(&format!("error: {reason}"));
                 }
                 Err(Stop::TimedOut(reason)) => self.problem(Cause::Vacuous, &format!("{place}{reason}")),
                 Err(Stop::Halt(Halt::Ended(Ended::Interrupted))) if is_interactive => {
@@ -207,7 +207,7 @@ impl Interpreter<'_> {
         match command {
             Command::Nothing | Command::Quit => {}
             Command::Request(request) => self.send(&request, shell)?,
-            Command::Fault(fault) => self.inject_typed(fault, shell)?,
+            Command::Fault(fault) => self.inject_typed(&fault, shell)?,
             Command::Heal(number) => self.heal_typed(number.map(FaultId), shell)?,
             Command::Status => shell.console.print(&self.status(shell.console.width())),
             Command::Sleep(time) => drop(self.await_shell(shell, time, |_| false)?),

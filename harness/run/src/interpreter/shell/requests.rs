@@ -25,7 +25,9 @@ impl Interpreter<'_> {
             let results = self.send_once(request, shell)?;
             let is_shown = results.iter().any(|(result, _)| shows(result, text));
             if is_shown || self.world.now() >= end {
-                results.iter().for_each(|(_, shown)| shell.console.print(shown));
+                for (_, shown) in &results {
+                    shell.console.print(shown);
+                }
                 let timed_out = || Stop::TimedOut(format!("no result showed `{text}` within {UNTIL:?}"));
                 return if is_shown { Ok(()) } else { Err(timed_out()) };
             }
