@@ -238,6 +238,10 @@ impl Findings {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_name.is_empty()
+    }
+
     /// Reads the operations of the findings again. The error says why that is impossible.
     pub(crate) fn read_operations(self, archive: &dyn Archive) -> Result<Anomalies, String> {
         let findings = self.by_name.values().flat_map(|(_, findings)| findings);

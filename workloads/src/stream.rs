@@ -1,6 +1,6 @@
 //! A stream: clients emit records, and read the counts and windows that a job makes of them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand::RngExt;
@@ -35,6 +35,8 @@ pub struct Stream {
     active: (usize, usize, Time),
     /// The ids that were sent and not yet read: in the counts, and in a window or as late.
     awaited: [BTreeSet<u64>; 2],
+    /// The indeterminate records that no read has shown, each with the ids that were still awaited for it.
+    indeterminate: BTreeMap<u64, [Option<u64>; 2]>,
     /// The cursor of each pass over the output. The first follows it during the run, and the second reads it
     /// again.
     cursors: [u64; 2],
@@ -161,7 +163,12 @@ impl Stream {
         let counted = items(&page["counts"]).map(|count| (0, &count[1]));
         let placed = items(&page["windows"]).flat_map(|window| items(&window[2])).chain(items(&page["late"]));
         for (output, id) in counted.chain(placed.map(|id| (1, id))) {
-            self.awaited[output].remove(&id.as_u64().unwrap_or_default());
+            let id = id.as_u64().unwrap_or_default();
+            // A record that is in one output exists, so it is due in the other too.
+            for (ids, id) in self.awaited.iter_mut().zip(self.indeterminate.remove(&id).unwrap_or_default()) {
+                ids.extend(id);
+            }
+            self.awaited[output].remove(&id);
         }
         self.cursors[pass] = page["cursor"].as_u64().unwrap_or_default();
         let is_empty = ["counts", "windows", "late"].iter().all(|output| page[output].get(0).is_none());
@@ -219,8 +226,12 @@ impl Generator<Invocation> for Stream {
             }
             ("emit", Kind::Ok) => self.closing.iter_mut().for_each(|closing| closing.acknowledged += 1),
             ("emit", Kind::Fail | Kind::Info) => {
-                for ids in &mut self.awaited {
-                    ids.remove(&op.value["id"].as_u64().unwrap_or_default());
+                let id = op.value["id"].as_u64().unwrap_or_default();
+                let is_unread = self.awaited[0].contains(&id)
+                    && (self.awaited[1].contains(&id) || op.value["time"] == END_OF_TIME);
+                if is_unread {
+                    let awaited = self.awaited.each_mut().map(|ids| ids.take(&id));
+                    self.indeterminate.extend((op.kind == Kind::Info).then_some((id, awaited)));
                 }
             }
             (control, Kind::Ok) => self.has_controlled[usize::from(control == CONTROLS[1])] = true,

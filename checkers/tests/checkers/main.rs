@@ -42,6 +42,7 @@ mod queues;
 mod registry;
 mod sentences;
 mod set_oracle;
+mod small;
 mod stream;
 mod streaming;
 mod transactions;

@@ -5,6 +5,8 @@ use rashomon_core::{Class, Validity};
 use serde_json::json;
 
 use crate::cases::cases;
+use crate::corruption::Edit::{Accept, Decrement, Increment, Invent, Refuse, Swap};
+use crate::corruption::{assert_catches_corruption, harmless, recording};
 use crate::verdicts::{assert_invalid, assert_respects_budget, assert_unknown, assert_valid, check};
 use Entry::{Count, Late, Window};
 
@@ -28,8 +30,16 @@ impl Entry {
 const LAST: u64 = 9;
 const RIGHT: [Entry; 3] = [Count(1, 1), Count(LAST, 2), Window(1, 100)];
 
+/// A record in a partition of its own.
 fn emit(id: u64, time: u64, outcome: &str) -> String {
-    format!("{id} invoke emit {}\n{id} {outcome} emit\n", json!({"id": id, "key": id % 2, "time": time}))
+    emit_to(id, id, time, outcome)
+}
+
+fn emit_to(partition: u64, id: u64, time: u64, outcome: &str) -> String {
+    format!(
+        "{id} invoke emit {}\n{id} {outcome} emit\n",
+        json!({"partition": partition, "id": id, "key": id % 2, "time": time})
+    )
 }
 
 /// Reads of pass 1 are closing ones.
@@ -61,14 +71,14 @@ fn each_record_is_counted_once_and_placed_once() {
     assert_valid("stream", &(input() + &reread(&RIGHT)));
     assert_valid("stream", &(input() + &reread(&[Late(1), Count(1, 2), Count(LAST, 1)])));
     let cases: [(&[Entry], _, &[u64]); 8] = [
-        (&[first, last, window, Count(1, 3)], "duplicate", &[0, 1, 4, 5]),
-        (&[first, last, window, Late(1)], "duplicate", &[0, 1, 4, 5]),
-        (&[first, Count(LAST, 1), window], "wrong-count", &[4, 5]),
+        (&[first, last, window, Count(1, 3)], "duplicate", &[4, 5]),
+        (&[first, last, window, Late(1)], "duplicate", &[4, 5]),
+        (&[first, Count(LAST, 1), window], "wrong-count", &[0, 1, 4, 5]),
         (&[first, last, Window(1, 200)], "wrong-window", &[0, 1, 4, 5]),
         (&[first, last, window, Late(5)], "phantom", &[4, 5]),
         (&[first, last], "lost", &[0, 1, 6, 7]),
         (&[first, window], "lost", &[2, 3, 6, 7]),
-        (&[first, Count(LAST, 3), window], "lost", &[4, 5, 6, 7]),
+        (&[Count(LAST, 1), window], "lost", &[0, 1, 6, 7]),
     ];
     for (entries, name, events) in cases {
         let verdict = assert_invalid("stream", &(input() + &reread(entries)), &[(name, events)]);
@@ -98,6 +108,35 @@ fn output_may_have_gaps_but_is_never_retracted() {
 }
 
 #[test]
+fn a_cursor_always_has_the_same_entries_before_it() {
+    let [first, last, window] = RIGHT;
+    let skipping = read(0, 0, &[first]) + &read(0, 1, &[window]).replace(r#""cursor":2"#, r#""cursor":3"#);
+    let both: [(_, &[u64]); 2] = [("retracted", &[6, 7, 8, 9]), ("retracted", &[8, 9, 10, 11])];
+    assert_invalid("stream", &(input() + &skipping + &reread(&RIGHT)), &both);
+    let stray = |entry| input() + &read(0, 7, &[entry]) + &reread(&RIGHT);
+    assert_valid("stream", &stray(last));
+    assert_eq!(check("stream", &stray(Late(5))).valid, Validity::Invalid);
+}
+
+#[test]
+fn a_record_is_late_only_if_another_can_have_overtaken_it() {
+    let counts = [Count(1, 1), Count(3, 2), Count(LAST, 3), Count(2, 1)];
+    let text = |partition, late: [Entry; 2]| {
+        let first = emit_to(0, 1, 10, "ok") + &emit_to(partition, 3, 20, "ok");
+        [first, emit_to(1, 2, 100, "ok"), emit_to(0, LAST, 100, "ok"), reread(&[&counts[..], &late].concat())]
+            .concat()
+    };
+    assert_valid("stream", &text(0, [Late(1), Late(3)]));
+    assert_valid("stream", &text(1, [Late(1), Window(3, 100)]));
+    // Each partition would have to overtake the other.
+    assert_invalid(
+        "stream",
+        &text(1, [Late(1), Late(3)]),
+        &[("early-window", &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9])],
+    );
+}
+
+#[test]
 fn a_window_closes_only_after_its_end_was_sent() {
     for entry in [Window(1, 100), Late(1)] {
         let text = emit(1, 99, "ok") + &read(0, 0, &[entry]) + &emit(LAST, 100, "ok");
@@ -111,37 +150,87 @@ fn outcomes_decide_what_is_due() {
     assert_valid("stream", &with("info", &[]));
     assert_valid("stream", &with("info", &[Count(2, 1), Late(2)]));
     assert_invalid("stream", &with("fail", &[Count(2, 1)]), &[("phantom", &[0, 1, 6, 7])]);
+    assert_valid("stream", &(emit(1, 5, "fail") + &input() + &emit(1, 7, "fail") + &reread(&RIGHT)));
+    assert_invalid("stream", &with("info", &[Late(2)]), &[("lost", &[6, 7, 8, 9])]);
     assert_invalid("stream", &(emit(LAST, 100, "fail") + &reread(&[])), &[("stuck", &[0, 1])]);
 }
 
 #[test]
 fn what_cannot_be_checked_is_unknown() {
     assert_unknown("stream", &(input() + &read(0, 0, &[])), "not read to its end");
-    assert_unknown("stream", &(emit(1, u64::MAX, "ok") + &reread(&[Late(1)])), "not read to its end");
+    assert_unknown("stream", &(emit(1, u64::MAX, "ok") + &reread(&[Count(1, 1)])), "not read to its end");
     assert_unknown("stream", &(input() + &input()), "unique `id`");
     assert_unknown("stream", "0 invoke results 1\n0 ok results 2", "op 0");
     assert_respects_budget("stream", &input());
 }
 
+#[test]
+fn corrupted_histories_are_not_valid() {
+    let harmless = [
+        harmless("results", &[Refuse], "a read may fail"),
+        harmless("results", &[Accept], "the output may end at this cursor").when(|change| {
+            change.new
+                == json!({"cursor": change.invoke.value["cursor"], "counts": [], "windows": [], "late": []})
+        }),
+        harmless("savepoint", &[Refuse, Accept], "it does not change the output"),
+        harmless("rescale", &[Refuse, Accept], "it does not change the output"),
+        harmless("results/cursor", &[Increment, Decrement, Invent], "the value of a cursor means nothing"),
+        harmless("results/counts/*", &[Swap], "the output has no order"),
+        harmless("results/windows/*", &[Swap], "the output has no order"),
+        harmless("results/windows/*/2/*", &[Swap], "a window has no order"),
+        harmless("results/late/*", &[Swap], "the output has no order"),
+    ];
+    assert_catches_corruption("stream", &[recording("flink")], &harmless);
+}
+
+/// A record of the oracle. They are sent one after the other, in the order of their ids.
+#[derive(Clone, Copy, Debug)]
+struct Record {
+    id: u64,
+    partition: u64,
+    time: u64,
+    outcome: &'static str,
+}
+
+/// Whether some order of the records is accepted, among those in which none comes before one that precedes it.
+fn any_order(
+    order: &mut Vec<Record>,
+    rest: &[Record],
+    precedes: &dyn Fn(Record, Record) -> bool,
+    accepts: &dyn Fn(&[Record]) -> bool,
+) -> bool {
+    rest.is_empty() && accepts(order)
+        || rest.iter().filter(|next| !rest.iter().any(|other| precedes(*other, **next))).any(|next| {
+            let rest: Vec<Record> = rest.iter().copied().filter(|other| other.id != next.id).collect();
+            order.push(*next);
+            let is_found = any_order(order, &rest, precedes, accepts);
+            order.pop();
+            is_found
+        })
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases(1000)))]
 
-    /// A right output gets a few changes. A client reads its beginning before the last record is sent, and
+    /// A plausible output gets a few changes. A client reads its beginning before the last record is sent, and
     /// then all of it.
     #[test]
-    fn it_agrees_with_a_comparison_of_all_entries(
-        records in prop::collection::vec((0..300_u64, 0..6_usize, any::<bool>()), 1..5),
-        changes in prop::collection::vec((0..4, 0..12_usize, 1..6_u64, 0..4_u64), 0..3),
+    fn it_agrees_with_a_search_through_all_orders_of_processing(
+        records in prop::collection::vec((0..2_u64, 0..300_u64, 0..6_usize, 0..3, 0..3_u64), 1..5),
+        changes in prop::collection::vec((0..4, 0..30_usize, 1..6_u64, 0..4_u64), 0..2),
         early in 0..3_usize,
     ) {
         let end = |time: u64| time / 100 * 100 + 100;
-        let (mut sent, mut output, mut counts) = (Vec::new(), Vec::new(), [0, 0]);
-        for (id, (time, outcome, is_late)) in (1..).zip(records) {
-            sent.push((id, time, *["fail", "info", "info"].get(outcome).unwrap_or(&"ok")));
-            if outcome >= 2 {
-                counts[id as usize % 2] += 1;
-                output.extend([Count(id, counts[id as usize % 2]), if is_late { Late(id) } else { Window(id, end(time)) }]);
-            }
+        let (mut sent, mut processed) = (Vec::new(), Vec::new());
+        for (id, (partition, time, outcome, place, delay)) in (1..).zip(records) {
+            sent.push(Record { id, partition, time, outcome: ["fail", "info", "info"].get(outcome).unwrap_or(&"ok") });
+            processed.extend((outcome >= 2).then_some((id + 2 * delay, id, if place == 0 { Late(id) } else { Window(id, end(time)) })));
+        }
+        processed.sort_by_key(|(at, ..)| *at);
+        let (mut output, mut counts) = (Vec::new(), [0, 0]);
+        for (_, id, place) in processed {
+            counts[id as usize % 2] += 1;
+            output.extend([Count(id, counts[id as usize % 2]), place]);
         }
         let before: Vec<Entry> = output.iter().take(early).copied().collect();
         output.push(Count(LAST, counts[1] + 1));
@@ -149,28 +238,41 @@ proptest! {
             if position < output.len() {
                 output.remove(position);
             }
-            output.extend(match kind {
-                0 => Some(Count(id, number)),
-                1 => Some(Window(id, 100 * number)),
-                2 => Some(Late(id)),
-                _ => None,
-            });
+            output.extend([Count(id, number), Window(id, 100 * number), Late(id)].get(kind as usize));
         }
-        let emits: String = sent.iter().map(|(id, time, outcome)| emit(*id, *time, outcome)).collect();
-        let text = [emits, read(0, 0, &before), emit(LAST, 1000, "ok"), reread(&output)].concat();
-        let highest = sent.iter().map(|record| record.1).max().unwrap();
-        sent.push((LAST, 1000, "ok"));
+        let emits: String = sent.iter().map(|record| emit_to(record.partition, record.id, record.time, record.outcome)).collect();
+        let text = [emits, read(0, 0, &before), emit_to(0, LAST, 1000, "ok"), reread(&output)].concat();
+        sent.retain(|record| record.outcome != "fail");
+        let highest = sent.iter().map(|record| record.time).max();
+        sent.push(Record { id: LAST, partition: 0, time: 1000, outcome: "ok" });
 
-        let window = |id| sent.iter().find(|record| record.0 == id && record.2 != "fail").map(|record| end(record.1));
+        let find = |id| sent.iter().find(|record| record.id == id);
         let times = |subject| output.iter().filter(|entry| entry.subject() == subject).count();
-        let numbered = |id: u64, wanted| output.iter().filter(|entry| matches!(entry, Count(other, count) if other % 2 == id % 2 && *count == wanted)).count();
-        let is_sound = output.iter().all(|entry| times(entry.subject()) == 1 && window(entry.subject().0).is_some() && match *entry {
-            Count(id, count) => count > 0 && (1..=count).all(|count| numbered(id, count) == 1),
-            Window(id, end) => window(id) == Some(end),
-            Late(_) => true,
+        let was_read = |id| before.iter().any(|entry| entry.subject().0 == id);
+        let is_sound = output.iter().all(|entry| times(entry.subject()) == 1 && find(entry.subject().0).is_some_and(|record| {
+            !matches!(entry, Window(_, shown) if *shown != end(record.time))
+        }));
+        let is_complete = sent.iter().all(|Record { id, outcome, .. }| {
+            let (is_due, is_placed) = (*outcome == "ok" || was_read(*id), times((*id, false)) > 0);
+            (times((*id, true)) > 0 || !is_due && !is_placed) && (is_placed || !is_due || *id == LAST)
         });
-        let is_complete = sent.iter().all(|(id, _, outcome)| *outcome != "ok" || times((*id, true)) > 0 && (*id == LAST || times((*id, false)) > 0));
-        let is_stable = before.iter().all(|entry| output.contains(entry) && (entry.subject().1 || window(entry.subject().0) <= Some(highest)));
-        prop_assert_eq!(check("stream", &text).valid != Validity::Invalid, is_sound && is_complete && is_stable, "{}", text);
+        let is_stable = before.iter().all(|entry| {
+            output.contains(entry) && (entry.subject().1 || find(entry.subject().0).map(|record| end(record.time)) <= highest)
+        });
+        let precedes = |one: Record, other: Record| {
+            one.id < other.id && (one.outcome == "ok" && one.partition == other.partition || other.id == LAST && was_read(one.id))
+        };
+        let is_ordered = (0..2).all(|key| {
+            let is_counted = |order: &[Record]| {
+                let counted = order.iter().filter(|record| record.id % 2 == key && times((record.id, true)) > 0);
+                counted.zip(1..).all(|(record, count)| output.contains(&Count(record.id, count)))
+            };
+            let is_overtaken = |order: &[Record]| order.iter().enumerate().all(|(position, record)| {
+                record.id % 2 != key || !output.contains(&Late(record.id)) || order[..position].iter().any(|other| other.time >= end(record.time))
+            });
+            any_order(&mut Vec::new(), &sent, &precedes, &is_counted) && any_order(&mut Vec::new(), &sent, &precedes, &is_overtaken)
+        });
+        let is_legal = is_sound && is_complete && is_stable && is_ordered;
+        prop_assert_eq!(check("stream", &text).valid != Validity::Invalid, is_legal, "{}", text);
     }
 }

@@ -13,6 +13,7 @@ import org.apache.flink.configuration.Configuration;
 import org.apache.flink.connector.file.sink.FileSink;
 import org.apache.flink.connector.file.src.*;
 import org.apache.flink.connector.file.src.assigners.FileSplitAssigner;
+import org.apache.flink.connector.file.src.enumerate.NonSplittingRecursiveEnumerator;
 import org.apache.flink.connector.file.src.reader.TextLineInputFormat;
 import org.apache.flink.core.fs.Path;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
@@ -31,6 +32,7 @@ public class Job {
                 Configuration.fromMap(Map.of("execution.checkpointing.dir", "file://" + folder + "/checkpoints")));
         var source = FileSource.forRecordStreamFormat(new TextLineInputFormat(), new Path(folder, "input"))
                 .monitorContinuously(Duration.ofMillis(300))
+                .setFileEnumerator(WithoutGaps::new)
                 .setSplitAssigner(InOrder::new)
                 .build();
         var watermarks = WatermarkStrategy.forGenerator(context -> new Watermarks())
@@ -95,6 +97,19 @@ public class Job {
         }
 
         public void onPeriodicEmit(WatermarkOutput output) {}
+    }
+
+    /** A listing may miss a file that is added meanwhile, and have a later one. That one waits for the next listing. */
+    static class WithoutGaps extends NonSplittingRecursiveEnumerator {
+        public Collection<FileSourceSplit> enumerateSplits(Path[] folders, int wanted) throws IOException {
+            var listed = new HashMap<Integer, FileSourceSplit>();
+            super.enumerateSplits(folders, wanted).forEach(file -> listed.put(Integer.valueOf(file.path().getName()), file));
+            var files = new ArrayList<FileSourceSplit>();
+            while (listed.containsKey(files.size())) {
+                files.add(listed.get(files.size()));
+            }
+            return files;
+        }
     }
 
     /** Assigns the files in the order of their names. In any other order, most records would be late. */

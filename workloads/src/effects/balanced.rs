@@ -12,8 +12,9 @@ use super::{Cluster, closing, invocation, position};
 
 /// The time between two changes of a weight. Most weights then stay while their backend fails and recovers.
 const RECONFIGURE: Duration = Duration::from_secs(1);
-/// The calls by which the shares of a balancer are measured, once before and once after it drains a backend.
-const MEASURED: usize = 120;
+/// The calls for each backend by which the shares of a balancer are measured, once before and once after it
+/// drains a backend. That is about 16 rotations, however many backends there are.
+const MEASURED: usize = 40;
 /// A weight is set to the value that it has after so many of these calls.
 const RELOAD_EVERY: usize = 4;
 /// The most closing operations at a time. They must not overload the system.
@@ -37,6 +38,9 @@ pub(super) struct Balanced {
     next_change: Option<Time>,
     /// The rest of the closing phase. `None` waits for all open operations.
     script: VecDeque<Option<Invocation>>,
+    /// How long the script may take, and when that time ends. A few slow clients measure fewer calls.
+    budget: Duration,
+    deadline: Option<Time>,
 }
 
 impl Cluster {
@@ -86,8 +90,10 @@ impl Balanced {
 
     /// Plans the closing phase. Known weights are not set again, which could repair what a fault has left
     /// behind.
-    pub(super) fn close(&mut self, cluster: &mut Cluster) {
+    pub(super) fn close(&mut self, cluster: &mut Cluster, timeout: Duration) {
+        self.budget = 15 * timeout;
         let backends = cluster.backends.len();
+        let measured = MEASURED * backends.max(3);
         for (balancer, first) in cluster.balancers.clone().into_iter().zip((0..).step_by(backends)) {
             let known = |pair: usize| match self.weights.get(pair) {
                 Some(Weight::Known(weight @ 1..)) => Some(*weight),
@@ -97,12 +103,12 @@ impl Balanced {
             self.script.extend((first..first + backends).filter(|pair| known(*pair).is_none()).map(set));
             self.script.push_back(None);
             let reload = set(first);
-            for number in 1..=2 * MEASURED {
+            for number in 1..=2 * measured {
                 let call = cluster.call(false, &json!([["any", 1]]));
                 self.script.push_back(Some(closing(Invocation { node: Some(balancer), ..call })));
-                if number == MEASURED && backends > 1 {
+                if number == measured && backends > 1 {
                     self.script.push_back(Some(closing(cluster.configure(first + 1, 0))));
-                } else if number < MEASURED && number % RELOAD_EVERY == 0 {
+                } else if number < measured && number % RELOAD_EVERY == 0 {
                     self.script.push_back(reload.clone());
                 }
             }
@@ -114,7 +120,7 @@ impl Balanced {
         while open == 0 && self.script.front() == Some(&None) {
             self.script.pop_front();
         }
-        if self.script.is_empty() {
+        if self.script.is_empty() || context.now >= *self.deadline.get_or_insert(context.now + self.budget) {
             return Next::Done;
         }
         match self.script.pop_front_if(|next| next.is_some() && open < AT_ONCE).flatten() {

@@ -232,7 +232,7 @@ impl Workload for Effects {
 
     fn close(&mut self, timeout: Duration) -> bool {
         match &mut self.calls {
-            Calls::Balanced(calls) => calls.close(&mut self.cluster),
+            Calls::Balanced(calls) => calls.close(&mut self.cluster, timeout),
             Calls::Sagas(calls) => calls.close(timeout),
         }
         self.is_closing = true;

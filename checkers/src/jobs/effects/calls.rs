@@ -1,31 +1,43 @@
 //! The calls of a history, and the entries that belong to each.
 
-use std::ops::Range;
+use std::collections::BTreeMap;
 
 use rashomon_core::Kind;
 use rashomon_core::history::Pair;
-use rustc_hash::FxHashMap;
 
-use super::ledgers::Place;
-use super::{Recorded, Span, is_closing, number, report};
+use super::ledgers::{Entry, Place};
+use super::{Recorded, number};
 use crate::Budget;
 use crate::describe::returned;
-use crate::recorder::{Findings, Recorder};
+use crate::jobs::claims::Claims;
+use crate::jobs::{Span, is_closing, report};
+use crate::recorder::{Findings, KeyTable};
 use crate::undecided::Undecided;
 
 /// The service of a call that any backend may apply.
 const ANY: &str = "any";
 
+/// A call that was not refused. All requests for one saga are one call.
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) id: u64,
-    pub(super) span: Span,
-    pub(super) outcome: Kind,
+    /// Its first request.
+    pub(super) sent: Span,
+    pub(super) acknowledged: Option<Span>,
     /// Whether its steps name their backends.
     pub(super) is_saga: bool,
     pub(super) is_closing: bool,
     is_idempotent: bool,
-    steps: Range<u32>,
+    /// The balancer that has answered, or else the first one that was tried.
+    pub(super) balancer: Option<u32>,
+    pub(super) steps: Vec<Step>,
+}
+
+impl Call {
+    /// The request that an anomaly shows.
+    pub(super) fn request(&self) -> Span {
+        self.acknowledged.unwrap_or(self.sent)
+    }
 }
 
 #[derive(Debug)]
@@ -37,99 +49,199 @@ pub(super) struct Step {
     pub(super) undone: Option<Place>,
 }
 
+impl Step {
+    fn new((backend, amount): (u32, i64)) -> Step {
+        Step { backend, amount, done: None, undone: None }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Calls {
+    /// It has the sagas after `finish`.
     pub(super) list: Vec<Call>,
-    by_id: FxHashMap<u64, u32>,
-    steps: Vec<Step>,
+    /// The positions in the list. A saga has none if several requests with other steps may have begun it.
+    by_id: BTreeMap<u64, Option<u32>>,
+    /// The backends and amounts that were requested for each id.
+    sagas: BTreeMap<u64, Claims<Vec<(u32, i64)>>>,
+    refused: BTreeMap<u64, Span>,
+    /// The closing calls that did not succeed, each with its id and its error.
+    dropped: Vec<(u64, Span, String)>,
+    bytes: usize,
 }
 
 impl Calls {
-    pub(super) fn steps(&self, call: &Call) -> &[Step] {
-        &self.steps[call.steps.start as usize..call.steps.end as usize]
+    /// Adds a call, and reports a reply that belongs to another.
+    pub(super) fn add(
+        &mut self,
+        balancer: u32,
+        pair: &Pair<'_>,
+        nodes: &mut KeyTable,
+        findings: &mut Findings,
+    ) -> Result<(), String> {
+        const EXPECTED: &str = "`steps` is not a list of 1 to 64 [service, amount]";
+        let (asked, sent, is_closing) = (&pair.invoke.value, Span::of(pair), is_closing(pair.invoke));
+        let (id, reply) = (number(asked, "id")?, returned(pair));
+        if let Some(completion) = pair.completion.filter(|_| is_closing && reply.is_none()) {
+            self.dropped.push((id, sent, completion.error.clone().unwrap_or("no reply".to_owned())));
+        }
+        self.bytes += 2 * size_of::<Call>();
+        if pair.outcome() == Kind::Fail {
+            self.refused.insert(id, sent);
+            return Ok(());
+        }
+        let steps =
+            asked["steps"].as_array().filter(|steps| (1..=64).contains(&steps.len())).ok_or(EXPECTED)?;
+        let is_saga = steps[0][0] != ANY;
+        let other = reply.map(|reply| number(reply, "id")).transpose()?.filter(|other| *other != id);
+        if let Some(other) = other {
+            report(findings, "crossed", &[sent], || format!("call {id} got the reply to call {other}"));
+        }
+        let reply = reply.filter(|_| other.is_none());
+        let backend = reply
+            .filter(|_| !is_saga)
+            .map(|reply| reply["backend"].as_str().ok_or("`backend` is not a string"));
+        let backend = backend.transpose()?;
+        let steps = steps
+            .iter()
+            .map(|step| Some((nodes.number(backend.unwrap_or(step[0].as_str()?)), step[1].as_i64()?)));
+        let steps: Vec<(u32, i64)> = steps.collect::<Option<_>>().ok_or(EXPECTED)?;
+        self.bytes += steps.len() * size_of::<Step>();
+        if self.by_id.contains_key(&id) || !is_saga && self.sagas.contains_key(&id) {
+            return Err(format!("two calls have the id {id}"));
+        } else if is_saga {
+            self.sagas
+                .entry(id)
+                .or_default()
+                .add(steps, &Pair { completion: pair.completion.filter(|_| other.is_none()), ..*pair });
+        } else {
+            self.push(Call {
+                id,
+                sent,
+                acknowledged: reply.map(|_| sent),
+                is_saga,
+                is_closing,
+                is_idempotent: asked["idempotent"] == true,
+                balancer: Some(balancer),
+                steps: steps.into_iter().map(Step::new).collect(),
+            });
+        }
+        Ok(())
+    }
+
+    fn push(&mut self, call: Call) {
+        self.by_id.insert(call.id, Some(self.list.len() as u32));
+        self.list.push(call);
+    }
+
+    /// Decides which request has begun each saga. Returns the number of sagas for which that is not known.
+    pub(super) fn finish(&mut self, findings: &mut Findings) -> usize {
+        for (id, requests) in std::mem::take(&mut self.sagas) {
+            if let Some(both) = requests.conflict() {
+                report(findings, "reused", &both, || {
+                    format!("saga {id} was accepted again, with other steps")
+                });
+            }
+            match requests.candidates().collect::<Vec<_>>()[..] {
+                [request] if requests.conflict().is_none() => self.push(Call {
+                    id,
+                    sent: request.sent,
+                    acknowledged: request.acknowledged,
+                    is_saga: true,
+                    is_closing: request.is_closing,
+                    is_idempotent: false,
+                    balancer: None,
+                    steps: request.content.iter().copied().map(Step::new).collect(),
+                }),
+                _ => drop(self.by_id.insert(id, None)),
+            }
+        }
+        for (id, span, error) in &self.dropped {
+            // A call that reuses the id of another must be refused.
+            if self.get(*id).is_none_or(|call| call.sent.invoked >= span.invoked) {
+                report(findings, "dropped", &[*span], || {
+                    format!("call {id} did not succeed, although there was no fault ({error})")
+                });
+            }
+        }
+        self.by_id.len() - self.list.len()
+    }
+
+    pub(super) fn get(&self, id: u64) -> Option<&Call> {
+        Some(&self.list[(*self.by_id.get(&id)?)? as usize])
+    }
+
+    /// Why no call with this id can explain a reply, and the operations that show it.
+    pub(super) fn lacks(&self, id: u64, reply: Span) -> Option<(&'static str, Vec<Span>)> {
+        if self.by_id.contains_key(&id) && self.get(id).is_none_or(|call| !reply.precedes(call.sent)) {
+            return None;
+        }
+        Some(self.refused.get(&id).map_or(("no client had sent it", vec![reply]), |refused| {
+            ("it was refused", vec![*refused, reply])
+        }))
+    }
+
+    /// An entry in words: `call 7`, or `the undo of step 1 of saga 7`.
+    pub(super) fn describe(&self, Entry { id, step, is_undo, .. }: Entry) -> String {
+        let undo = if is_undo { "the undo of " } else { "" };
+        match self.get(id) {
+            Some(call) if call.is_saga => format!("{undo}step {step} of saga {id}"),
+            _ if step == 0 => format!("{undo}call {id}"),
+            _ => format!("{undo}step {step} of call {id}"),
+        }
+    }
+
+    /// The number of ids.
+    pub(super) fn sent(&self) -> usize {
+        self.by_id.len() + self.refused.keys().filter(|id| !self.by_id.contains_key(id)).count()
     }
 
     pub(super) fn bytes(&self) -> usize {
-        size_of_val(&self.list[..])
-            + size_of_val(&self.steps[..])
-            + self.by_id.capacity() * size_of::<(u64, u32)>()
+        self.bytes
     }
 }
 
 impl Recorded {
-    /// Adds a call, and reports what is wrong with its reply.
-    pub(super) fn add_call(&mut self, pair: &Pair<'_>) -> Result<(), String> {
-        const EXPECTED: &str = "`steps` is not a list of 1 to 64 [service, amount]";
-        let (asked, span, calls) = (&pair.invoke.value, Span::of(pair), &mut self.calls);
-        let (id, is_closing, mut outcome) = (number(asked, "id")?, is_closing(pair.invoke), pair.outcome());
-        if calls.by_id.insert(id, calls.list.len() as u32).is_some() {
-            return Err(format!("two calls have the id {id}"));
-        }
-        let steps =
-            asked["steps"].as_array().filter(|steps| (1..=64).contains(&steps.len())).ok_or(EXPECTED)?;
-        let (is_saga, mut answered_by) = (steps[0][0] != ANY, None);
-        if let Some(reply) = returned(pair) {
-            let other = number(reply, "id")?;
-            if other != id {
-                report(&mut self.findings, "crossed", &[span], || {
-                    format!("call {id} got the reply to call {other}")
-                });
-                outcome = Kind::Info;
-            } else if !is_saga {
-                answered_by = Some(reply["backend"].as_str().ok_or("`backend` is not a string")?);
-            }
-        } else if let Some(completion) = pair.completion.filter(|_| is_closing) {
-            report(&mut self.findings, "dropped", &[span], || {
-                let error = completion.error.as_deref().unwrap_or("no reply");
-                format!("call {id} did not succeed, although there was no fault ({error})")
-            });
-        }
-        let first = calls.steps.len() as u32;
-        for step in steps {
-            let (service, amount) = step[0].as_str().zip(step[1].as_i64()).ok_or(EXPECTED)?;
-            let backend = self.backends.number(answered_by.unwrap_or(service));
-            calls.steps.push(Step { backend, amount, done: None, undone: None });
-        }
-        let (steps, is_idempotent) = (first..calls.steps.len() as u32, asked["idempotent"] == true);
-        calls.list.push(Call { id, span, outcome, is_saga, is_closing, is_idempotent, steps });
-        Ok(())
-    }
-
     /// Assigns each entry to its step. Reports those that have none, and those that are there twice.
-    pub(super) fn match_entries(&mut self, budget: &Budget<'_>) -> Result<(), Undecided> {
-        budget.check(0, self.bytes())?;
-        let Recorded { calls: Calls { list, by_id, steps }, ledgers, backends, findings, .. } = self;
-        for (place, entry) in ledgers.entries() {
-            budget.check(place.position.into(), 0)?;
-            let (read, backend) = (ledgers.at(place).1, backends.name(place.backend));
-            let mut phantom = |ops: &[Span], reason: &str| {
-                report(findings, "phantom", ops, || format!("{backend} applied {entry}, but {reason}"));
-            };
-            let call = by_id.get(&entry.id).map(|position| &list[*position as usize]);
-            let Some(call) = call.filter(|call| call.span.invoked < read.ended) else {
-                phantom(&[read], "no client had sent that call");
-                continue;
-            };
-            if call.outcome == Kind::Fail {
-                phantom(&[call.span, read], "the call was refused");
+    pub(super) fn match_entries(
+        &mut self,
+        findings: &mut Findings,
+        budget: &Budget<'_>,
+    ) -> Result<(), Undecided> {
+        let Recorded { calls, ledgers, nodes, .. } = self;
+        for ((place, entry), count) in ledgers.entries().zip(0..) {
+            budget.check(count, 0)?;
+            let (read, backend) = (ledgers.at(place).1, nodes.name(place.backend));
+            if let Some((reason, ops)) = calls.lacks(entry.id, read) {
+                report(findings, "phantom", &ops, || {
+                    format!("{backend} applied {}, but {reason}", calls.describe(entry))
+                });
                 continue;
             }
-            let step = call.steps.clone().nth(entry.step as usize).map(|step| &mut steps[step as usize]);
+            let Some(position) = calls.by_id[&entry.id] else { continue };
+            let call = &calls.list[position as usize];
             let fits =
-                |step: &Step| if call.is_saga { step.backend == place.backend } else { !entry.is_undo };
-            let Some(step) = step.filter(|step| step.amount == entry.amount && fits(step)) else {
-                phantom(&[call.span, read], "the call asks for something else");
+                |step: &&Step| if call.is_saga { step.backend == place.backend } else { !entry.is_undo };
+            let Some(step) =
+                call.steps.get(entry.step as usize).filter(fits).filter(|step| step.amount == entry.amount)
+            else {
+                report(findings, "phantom", &[call.request(), read], || {
+                    let (what, amount) = (calls.describe(entry), entry.amount);
+                    format!(
+                        "{backend} applied {what} with the amount {amount}, but the client did not ask for that"
+                    )
+                });
                 continue;
             };
-            let first = if entry.is_undo { &mut step.undone } else { &mut step.done };
+            let first = if entry.is_undo { step.undone } else { step.done };
             if let Some(first) = first.filter(|_| !call.is_idempotent) {
-                report(findings, "duplicate", &[call.span, ledgers.at(first).1, read], || {
-                    let other = backends.name(first.backend);
-                    format!("{entry} is not idempotent, and was applied by {other} and again by {backend}")
+                report(findings, "duplicate", &[call.request(), ledgers.at(first).1, read], || {
+                    let (what, other) = (calls.describe(entry), nodes.name(first.backend));
+                    format!("{what} is not idempotent, and was applied by {other} and again by {backend}")
                 });
             }
             if first.is_none_or(|first| first.backend != step.backend) {
-                *first = Some(place);
+                let step = &mut calls.list[position as usize].steps[entry.step as usize];
+                *(if entry.is_undo { &mut step.undone } else { &mut step.done }) = Some(place);
             }
         }
         Ok(())
@@ -138,12 +250,22 @@ impl Recorded {
     /// Checks that the backend that has answered a call has applied it. Returns false if no read shows
     /// whether it has.
     pub(super) fn check_call(&self, call: &Call, findings: &mut Findings) -> bool {
+        let (Some(answer), id) = (call.acknowledged, call.id) else { return true };
         let mut is_verified = true;
-        for step in self.calls.steps(call).iter().filter(|_| call.outcome == Kind::Ok) {
-            if let Some(read) = self.ledgers.lacks(step.backend, step.done, call.span) {
-                report(findings, "lost", &[call.span, read], || {
-                    let (id, backend) = (call.id, self.backends.name(step.backend));
+        for step in &call.steps {
+            let backend = self.nodes.name(step.backend);
+            if let Some(read) = self.ledgers.lacks(step.backend, step.done, answer) {
+                report(findings, "lost", &[answer, read], || {
                     format!("{backend} answered call {id}, and a later read of its ledger lacks it")
+                });
+            } else if let Some(place) =
+                step.done.filter(|place| place.backend != step.backend && !call.is_idempotent)
+            {
+                report(findings, "duplicate", &[answer, self.ledgers.at(place).1], || {
+                    let other = self.nodes.name(place.backend);
+                    format!(
+                        "call {id} is not idempotent, and was answered by {backend} but applied by {other}"
+                    )
                 });
             }
             is_verified &= step.done.is_some_and(|place| place.backend == step.backend);

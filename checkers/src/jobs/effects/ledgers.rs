@@ -1,12 +1,13 @@
 //! The ledger of each backend, put together from its reads.
 
-use std::fmt;
+use std::collections::BTreeMap;
 
 use rashomon_core::Value;
 use rashomon_core::history::Pair;
 
-use super::{Span, number, report};
+use super::{Recorded, number};
 use crate::describe::returned;
+use crate::jobs::{Span, report};
 use crate::recorder::Findings;
 
 /// A read with fewer entries has reached the end of the ledger.
@@ -29,116 +30,134 @@ impl Entry {
     }
 }
 
-impl fmt::Display for Entry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let undo = if self.is_undo { "the undo of " } else { "" };
-        write!(f, "{undo}step {} of call {}", self.step, self.id)
-    }
-}
-
 /// Where an entry is.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
     pub(super) backend: u32,
-    pub(super) position: u32,
+    pub(super) position: u64,
 }
 
 #[derive(Debug, Default)]
 struct Ledger {
-    /// The known prefix. Each entry has the first read that ended and showed it.
-    entries: Vec<(Entry, Span)>,
-    /// For each length, the last read to begin that found the end there. After `finish`: there or before.
-    ends: Vec<Option<Span>>,
+    /// By position. Each entry has the first read that ended and showed it.
+    entries: BTreeMap<u64, (Entry, Span)>,
+    /// For some lengths, the last read to begin that found the end there. After `finish`: there or before.
+    ends: BTreeMap<u64, Span>,
+    /// The first position that no read has shown, after `finish`.
+    known: u64,
+}
+
+impl Ledger {
+    /// The last read to begin that found no entry at this position.
+    fn last_without(&self, position: u64) -> Option<Span> {
+        self.ends.range(..=position).next_back().map(|(_, read)| *read)
+    }
 }
 
 /// The ledgers by the numbers of their backends.
 #[derive(Debug, Default)]
-pub(super) struct Ledgers(Vec<Ledger>);
+pub(super) struct Ledgers {
+    by_backend: BTreeMap<u32, Ledger>,
+    /// The reads that showed another entry than an earlier one, each with the first such place.
+    conflicts: Vec<(Place, Span)>,
+}
 
-fn later(one: Option<Span>, other: Option<Span>) -> Option<Span> {
-    one.into_iter().chain(other).max_by_key(|read| read.invoked)
+fn keep_later(kept: &mut Span, other: Span) {
+    if other.invoked > kept.invoked {
+        *kept = other;
+    }
 }
 
 impl Ledgers {
-    /// Adds a read, and reports entries that have changed or disappeared. A read beyond the known prefix is
-    /// ignored.
-    pub(super) fn add(
-        &mut self,
-        backend: u32,
-        pair: &Pair<'_>,
-        findings: &mut Findings,
-    ) -> Result<(), String> {
+    pub(super) fn add(&mut self, backend: u32, pair: &Pair<'_>) -> Result<(), String> {
         const EXPECTED: &str = r#"`entries` is not a list of [id, step, "do" or "undo", amount]"#;
-        let (from, read) = (number(&pair.invoke.value, "from")? as usize, Span::of(pair));
+        let (from, read) = (number(&pair.invoke.value, "from")?, Span::of(pair));
         let Some(page) = returned(pair) else { return Ok(()) };
         let page = page["entries"].as_array().ok_or(EXPECTED)?;
-        self.0.resize_with(self.0.len().max(backend as usize + 1), Ledger::default);
-        let Ledger { entries, ends } = &mut self.0[backend as usize];
-        if from > entries.len() {
-            return Ok(());
-        }
-        let mut lost = |(entry, shown): (Entry, Span), position| {
-            report(findings, "lost", &[shown, read], || {
-                format!(
-                    "{entry} was at position {position} of a ledger, and another read does not show it there"
-                )
-            });
-            Ok(())
-        };
-        for (value, position) in page.iter().zip(from..) {
+        let end = from.checked_add(page.len() as u64).ok_or("`from` is too large")?;
+        let Ledger { entries, ends, .. } = self.by_backend.entry(backend).or_default();
+        for (value, position) in page.iter().zip(from..end) {
             let entry = Entry::parse(value).ok_or(EXPECTED)?;
-            match entries.get(position) {
-                None => entries.push((entry, read)),
-                Some(known) if known.0 != entry => return lost(*known, position),
-                Some(_) => {}
+            if entries.entry(position).or_insert((entry, read)).0 != entry {
+                self.conflicts.push((Place { backend, position }, read));
+                return Ok(());
             }
         }
         if page.len() < PAGE {
-            let end = from + page.len();
-            if let Some(known) = entries.get(end).filter(|(_, shown)| shown.ended < read.invoked) {
-                return lost(*known, end);
-            }
-            ends.resize(entries.len() + 1, None);
-            ends[end] = later(ends[end], Some(read));
+            keep_later(ends.entry(end).or_insert(read), read);
         }
         Ok(())
     }
 
     /// Prepares for [`lacks`](Ledgers::lacks), after the last read.
     pub(super) fn finish(&mut self) {
-        for Ledger { ends, .. } in &mut self.0 {
-            for length in 1..ends.len() {
-                ends[length] = later(ends[length], ends[length - 1]);
+        for Ledger { entries, ends, known } in self.by_backend.values_mut() {
+            *known = entries.keys().zip(0..).take_while(|(position, next)| *position == next).count() as u64;
+            let mut last = None;
+            for read in ends.values_mut() {
+                keep_later(read, last.unwrap_or(*read));
+                last = Some(*read);
             }
         }
     }
 
+    /// In the order of their places.
     pub(super) fn entries(&self) -> impl Iterator<Item = (Place, Entry)> {
-        self.0.iter().zip(0..).flat_map(|(ledger, backend)| {
-            ledger
-                .entries
-                .iter()
-                .zip(0..)
-                .map(move |((entry, _), position)| (Place { backend, position }, *entry))
+        self.by_backend.iter().flat_map(|(&backend, ledger)| {
+            ledger.entries.iter().map(move |(&position, (entry, _))| (Place { backend, position }, *entry))
         })
     }
 
     /// An entry, and the first read that showed it.
     pub(super) fn at(&self, place: Place) -> (Entry, Span) {
-        self.0[place.backend as usize].entries[place.position as usize]
+        self.by_backend[&place.backend].entries[&place.position]
     }
 
-    /// A read that began after an operation, and proves that `backend` lacked an entry. `place` is where any
-    /// read found it.
+    /// Whether reads have shown all entries before this one.
+    pub(super) fn is_read_up_to(&self, place: Place) -> bool {
+        place.position < self.by_backend[&place.backend].known
+    }
+
+    /// The last read to begin that proves that `backend` lacked an entry. `place` is where any read found it.
+    pub(super) fn last_without(&self, backend: u32, place: Option<Place>) -> Option<Span> {
+        let ledger = self.by_backend.get(&backend)?;
+        let position =
+            place.filter(|place| place.backend == backend).map_or(u64::MAX, |place| place.position);
+        // It may also be among the entries that no read has shown.
+        ledger.last_without(position.min(ledger.known))
+    }
+
+    /// Such a read that began after an operation.
     pub(super) fn lacks(&self, backend: u32, place: Option<Place>, after: Span) -> Option<Span> {
-        let ends = &self.0.get(backend as usize)?.ends;
-        let before = place
-            .filter(|place| place.backend == backend)
-            .and_then(|place| ends.get(place.position as usize));
-        before.or(ends.last())?.filter(|read| read.invoked > after.ended)
+        self.last_without(backend, place).filter(|read| after.precedes(*read))
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.0.iter().map(|ledger| size_of_val(&ledger.entries[..]) + size_of_val(&ledger.ends[..])).sum()
+        // The check of their order needs as much again.
+        let rows = self.by_backend.values().map(|ledger| 1 + ledger.entries.len() + ledger.ends.len());
+        160 * rows.sum::<usize>() + size_of_val(&self.conflicts[..])
+    }
+}
+
+impl Recorded {
+    /// Reports the reads in which an entry has changed or disappeared.
+    pub(super) fn check_ledgers(&self, findings: &mut Findings) {
+        let mut missing = self.ledgers.conflicts.clone();
+        for (place, _) in self.ledgers.entries() {
+            let read = self.ledgers.by_backend[&place.backend].last_without(place.position);
+            let read = read.filter(|read| self.ledgers.at(place).1.precedes(*read));
+            missing.extend(read.map(|read| (place, read)));
+        }
+        missing.dedup_by_key(|(_, read)| *read);
+        for (place, read) in missing {
+            let (entry, shown) = self.ledgers.at(place);
+            report(findings, "lost", &[shown, read], || {
+                let (what, backend) = (self.calls.describe(entry), self.nodes.name(place.backend));
+                format!(
+                    "{what} was at position {} of the ledger of {backend}, and another read does not show it there",
+                    place.position
+                )
+            });
+        }
     }
 }

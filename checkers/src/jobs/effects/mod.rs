@@ -1,93 +1,87 @@
 //! Whether calls had the effects that their replies promise, as the ledgers of the backends show them.
+//!
+//! # Specification
+//!
+//! **Where a reply comes from.** The reply to a call has the id of that call (`crossed`), and names a backend
+//! that has applied it (`lost`). Each entry of a ledger is a step of a call, with its amount, and in a saga at
+//! its service. Each state other than `unknown` is that of a saga. That call was sent before the reply ended,
+//! and was not refused (`phantom`). A step is applied at most once, unless its call is idempotent and no saga
+//! (`duplicate`). A call that reuses the id of a saga for other steps is refused, and has no effect (`reused`).
+//!
+//! **Changes of state.** A ledger only grows at its end (`lost`), in the order of time (`misordered`). A saga
+//! is `unknown`, then `running`, and then `committed` or `compensated` for ever (`lost`, `changed`). Its
+//! entries are T1..Tn if it commits, and otherwise T1..Tj Cj..C1. They are applied in this order, before the
+//! final state is visible (`misordered`, `partial`). A weight changes only through a `configure` that was not
+//! refused. A backend with weight 0 gets no new call, with or without faults (`drained`).
+//!
+//! **At the end.** Every saga has ended (`stuck`). Closing calls meet no fault: they succeed, and commit if
+//! they take nothing (`dropped`). Each balancer shares them by its weights (`skew`). The verdict is unknown
+//! unless the history shows what became of each call that is known to have begun.
+//!
+//! An entry counts as missing only if a read proves that: it began late enough, and reached the end of the
+//! ledger.
 
 mod calls;
 mod ledgers;
+
+mod order;
 mod sagas;
+
 mod shares;
+mod weights;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Class, History, Map, Op, Value, Verdict};
+use rashomon_core::{Class, History, Value, Verdict};
 
-use crate::anomalies::{completed, wrong};
+use crate::anomalies::wrong;
 use crate::archive::Archive;
 use crate::describe::node;
-use crate::recorder::{self, Finding, Findings, KeyTable, Recorder, RecorderStream};
+use crate::recorder::{self, Findings, KeyTable, Recorder, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 use calls::Calls;
 use ledgers::Ledgers;
 use sagas::Outcomes;
-use shares::Shares;
+use weights::Weights;
 
 /// Checks calls through a load balancer, and sagas. `docs/reference/checkers.md` has the operations and
 /// anomalies.
-///
-/// An entry counts as missing only if a read proves that: it began late enough, and reached the end of the
-/// ledger. The verdict is *unknown* if no read or outcome shows what became of an acknowledged call.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Effects;
 
 const NAME: &str = "effects";
 /// The anomalies that must never happen, the worst first.
-const SAFETY: [&str; 6] = ["crossed", "duplicate", "phantom", "lost", "partial", "misordered"];
+const SAFETY: [&str; 9] =
+    ["crossed", "reused", "duplicate", "phantom", "lost", "partial", "changed", "misordered", "drained"];
 /// The anomalies that count only without faults.
 const PROGRESS: [&str; 3] = ["stuck", "dropped", "skew"];
-
-/// The indices of the two events of an operation.
-#[derive(Clone, Copy, Debug)]
-struct Span {
-    invoked: u32,
-    /// The greatest number if it never ended.
-    ended: u32,
-}
-
-impl Span {
-    fn of(pair: &Pair<'_>) -> Span {
-        Span { invoked: pair.invoke.index as u32, ended: completed(pair) as u32 }
-    }
-}
-
-fn report(findings: &mut Findings, name: &'static str, ops: &[Span], because: impl FnOnce() -> String) {
-    let calls = ops.iter().map(|op| op.invoked);
-    findings.add(name, || Finding {
-        because: because(),
-        calls: calls.collect(),
-        key: None,
-        details: Map::new(),
-    });
-}
 
 fn number(value: &Value, field: &str) -> Result<u64, String> {
     value[field].as_u64().ok_or_else(|| format!("`{field}` is not a non-negative integer"))
 }
 
-/// Whether the workload has marked an operation as one that no fault disturbs.
-fn is_closing(invoke: &Op) -> bool {
-    invoke.value["closing"] == true
-}
-
 /// What is kept of a history until it is checked.
 #[derive(Debug, Default)]
 struct Recorded {
-    /// Numbers the backends.
-    backends: KeyTable,
+    /// Numbers the balancers and backends.
+    nodes: KeyTable,
     calls: Calls,
     ledgers: Ledgers,
     outcomes: Outcomes,
-    shares: Shares,
+    weights: Weights,
     findings: Findings,
 }
 
 impl Recorded {
     fn add(&mut self, pair: &Pair<'_>) -> Result<(), String> {
+        let asked = self.nodes.number(node(pair).unwrap_or("the balancer"));
+        self.weights.observe(pair.invoke);
         match pair.invoke.f.as_str() {
-            "call" => self.add_call(pair).map(|()| self.shares.end_call(pair)),
-            "ledger" => {
-                let backend = self.backends.number(node(pair).ok_or("a read of a ledger names no node")?);
-                self.ledgers.add(backend, pair, &mut self.findings)
-            }
-            "outcome" => self.outcomes.add(pair, &mut self.findings),
-            "configure" => self.shares.end_configure(pair),
+            "call" => self.calls.add(asked, pair, &mut self.nodes, &mut self.findings),
+            "ledger" if node(pair).is_none() => Err("a read of a ledger names no node".to_owned()),
+            "ledger" => self.ledgers.add(asked, pair),
+            "outcome" => self.outcomes.add(pair),
+            "configure" => self.weights.add(asked, pair, &mut self.nodes),
             other => Err(format!("unknown operation `{other}`")),
         }
     }
@@ -98,33 +92,39 @@ impl Recorder for Recorded {
         NAME
     }
 
-    fn invoke(&mut self, invoke: &Op) -> usize {
-        self.shares.begin(invoke);
-        0
-    }
-
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
         self.add(pair).map_err(|reason| wrong(pair, reason))
     }
 
     fn bytes(&self) -> usize {
-        self.calls.bytes() + self.ledgers.bytes() + self.outcomes.bytes() + self.shares.bytes()
+        self.calls.bytes() + self.ledgers.bytes() + self.outcomes.bytes() + self.weights.bytes()
     }
 
     fn check(mut self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
+        budget.check(0, self.bytes())?;
+        let mut findings = std::mem::take(&mut self.findings);
+        let mut unverified = self.calls.finish(&mut findings);
         self.ledgers.finish();
-        self.match_entries(budget)?;
-        let (mut findings, mut unverified) = (std::mem::take(&mut self.findings), 0);
+        self.weights.finish();
+        self.check_ledgers(&mut findings);
+        self.match_entries(&mut findings, budget)?;
+        self.check_outcomes(&mut findings);
         for (call, position) in self.calls.list.iter().zip(0..) {
             budget.check(position, 0)?;
             let check = if call.is_saga { Recorded::check_saga } else { Recorded::check_call };
             unverified += usize::from(!check(&self, call, &mut findings));
         }
-        let (calls, entries) = (self.calls.list.len(), self.ledgers.entries().count());
-        let (ended, weighed) = (self.outcomes.ended(), self.shares.check(&mut findings));
-        let facts = match ended {
-            0 => format!("{calls} calls, {entries} entries, {weighed} calls compared with the weights"),
-            _ => format!("{calls} calls, {entries} entries, {ended} sagas ended"),
+        // After any other anomaly, this one would mostly repeat it.
+        if findings.is_empty() {
+            self.check_times(&mut findings, budget)?;
+        }
+        self.check_drains(&mut findings, budget)?;
+        let (calls, entries) = (self.calls.sent(), self.ledgers.entries().count());
+        let (ended, weighed) = (self.outcomes.ended(), self.check_shares(&mut findings, budget)?);
+        let facts = if self.calls.list.iter().any(|call| call.is_saga) {
+            format!("{calls} sagas, {ended} ended, {entries} entries in the ledgers")
+        } else {
+            format!("{calls} calls, {entries} entries, {weighed} calls compared with the weights")
         };
         let unread = format!("the effects of {unverified} calls were not read");
         let tested = match (entries, unverified) {

@@ -1,88 +1,50 @@
 //! Whether each balancer shares the closing calls by the weights of its backends.
 //!
-//! A *window* is a time in which the known weights of a balancer do not change. Backends of unknown weight
-//! are left out, and the others are compared with each other.
+//! A *window* is a time in which no weight of a balancer can change. Backends of unknown weight are left out,
+//! and the others are compared with each other.
 
 use std::collections::BTreeMap;
 
-use rashomon_core::history::Pair;
-use rashomon_core::{Kind, Op};
-
-use super::{Span, is_closing, number, report};
-use crate::describe::returned;
+use super::Recorded;
+use super::calls::Call;
+use super::weights::{Balancer, Period, Sharing};
+use crate::Budget;
+use crate::jobs::{Span, report};
 use crate::recorder::Findings;
+use crate::undecided::Undecided;
 
 /// The probability that a correct random policy is reported, in a whole history.
 const FALSE_POSITIVE: f64 = 1e-9;
-/// The most backends of one balancer. Each window takes time for each.
-const MAX_BACKENDS: usize = 1_000;
-
-/// What a balancer promises about the shares.
-#[derive(Clone, Copy, Debug, Default)]
-enum Sharing {
-    /// They are exact, except for one rotation.
-    Rotation,
-    /// Each call is an independent draw.
-    #[default]
-    Random,
-    /// Only that a drained backend gets no calls.
-    Other,
-}
-
-#[derive(Debug, Default)]
-struct Backend {
-    /// Its weight and the operation that set it, if that is certain.
-    weight: Option<(u64, Span)>,
-    /// The weight in the last `configure`, and how many such requests are open.
-    asked: u64,
-    open: u32,
-    /// Whether an earlier request may still change the weight. None from before the closing phase can do that
-    /// in it.
-    is_in_doubt: bool,
-    /// Its calls in this window, and the last of them.
-    calls: u64,
-    last: Option<Span>,
-}
-
-#[derive(Debug, Default)]
-struct Balancer {
-    sharing: Sharing,
-    backends: BTreeMap<String, Backend>,
-    /// The event at which the window began.
-    since: u64,
-    open: u64,
-    /// Calls that may have been assigned in this window, and are not counted.
-    uncounted: u64,
-}
 
 /// What one backend got in one window.
 #[derive(Debug)]
 struct Share {
-    balancer: String,
-    backend: String,
+    balancer: u32,
+    backend: u32,
     sharing: Sharing,
     /// Its own part, and that of all backends.
-    calls: (u64, u64),
+    calls: (usize, usize),
     weight: (f64, f64),
-    uncounted: u64,
+    /// Other calls that may have had their turns among these: at this backend, and at another.
+    uncounted: (usize, usize),
     ops: Vec<Span>,
 }
 
 impl Share {
     /// `tests` is the number of shares in the history.
     fn is_skewed(&self, tests: usize) -> bool {
-        let (calls, all) = (self.calls.0 as f64, self.calls.1 as f64);
-        if self.weight.0 == 0.0 {
-            return calls > 0.0;
-        }
-        let due = self.weight.0 / self.weight.1;
-        let excess = ((calls - due * all).abs() - self.uncounted as f64).max(0.0);
+        let (all, due) = (self.calls.1 as f64, self.weight.0 / self.weight.1);
+        let surplus = self.calls.0 as f64 - due * all;
+        let explained =
+            if surplus > 0.0 { self.uncounted.1 as f64 * due } else { self.uncounted.0 as f64 * (1.0 - due) };
+        let excess = (surplus.abs() - explained).max(0.0);
         match self.sharing {
-            Sharing::Rotation => excess > self.weight.1,
+            // Only a part of one rotation is incomplete, and that has at most `weight` calls for this backend.
+            Sharing::Rotation => excess > self.weight.0 + 1e-6,
             Sharing::Random => {
                 // Chernoff's bound for the tails of the binomial distribution, by the Kullback-Leibler
                 // divergence.
-                let seen = due + (excess / all).copysign(calls - due * all);
+                let seen = due + (excess / all).copysign(surplus);
                 let term = |seen: f64, due: f64| if seen > 0.0 { seen * (seen / due).ln() } else { 0.0 };
                 all * (term(seen, due) + term(1.0 - seen, 1.0 - due))
                     > (2.0 * tests as f64 / FALSE_POSITIVE).ln()
@@ -92,127 +54,98 @@ impl Share {
     }
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Shares {
-    balancers: BTreeMap<String, Balancer>,
-    shares: Vec<Share>,
+/// The backend that has answered a call.
+fn backend_of(call: &Call) -> Option<u32> {
+    call.acknowledged.map(|_| call.steps[0].backend)
 }
 
-impl Balancer {
-    /// Ends the window at an event, and begins the next.
-    fn end_window(&mut self, name: &str, at: u64, shares: &mut Vec<Share>) {
-        let calls = self.backends.values().map(|backend| backend.calls).sum();
-        let weights = self.backends.values().filter_map(|backend| Some(backend.weight?.0 as f64)).sum();
-        for (backend, state) in self.backends.iter_mut().filter(|_| calls > 0) {
-            let Some((weight, configured)) = state.weight else { continue };
-            shares.push(Share {
-                balancer: name.to_owned(),
-                backend: backend.clone(),
-                sharing: self.sharing,
-                calls: (std::mem::take(&mut state.calls), calls),
-                weight: (weight as f64, weights),
-                uncounted: self.uncounted,
-                ops: [configured].into_iter().chain(state.last.take()).collect(),
-            });
+/// The closing calls that were answered within each window, by the beginning of that window.
+fn windows<'c>(balancer: &Balancer, calls: &[&'c Call]) -> BTreeMap<u32, Vec<&'c Call>> {
+    let ends = balancer.changes.iter().scan(0, |last, change| {
+        *last = change.end.max(*last);
+        Some(*last)
+    });
+    let (ends, mut windows): (Vec<u32>, BTreeMap<_, Vec<_>>) = (ends.collect(), BTreeMap::new());
+    for call in calls.iter().filter(|call| call.is_closing && call.acknowledged.is_some()) {
+        let begun = balancer.changes.partition_point(|change| change.start < call.sent.ended);
+        if let Some(since) = ends[..begun].last().filter(|since| **since <= call.sent.invoked) {
+            windows.entry(*since).or_default().push(*call);
         }
-        (self.since, self.uncounted) = (at, self.open);
     }
+    windows
 }
 
-fn balancer_of(invoke: &Op) -> &str {
-    invoke.node.as_deref().unwrap_or("the balancer")
-}
-
-fn configuration(invoke: &Op) -> Result<(&str, u64), String> {
-    Ok((
-        invoke.value["backend"].as_str().ok_or("`backend` is not a string")?,
-        number(&invoke.value, "weight")?,
-    ))
-}
-
-impl Shares {
-    pub(super) fn begin(&mut self, invoke: &Op) {
-        let name = balancer_of(invoke);
-        if invoke.f == "call" && is_closing(invoke) {
-            let balancer = self.balancers.entry(name.to_owned()).or_default();
-            balancer.open += 1;
-            balancer.uncounted += 1;
-        } else if invoke.f == "configure"
-            && let Ok((backend, weight)) = configuration(invoke)
+/// The shares in one window. `calls` are all those of the balancer.
+fn measure(number: u32, balancer: &Balancer, window: &[&Call], calls: &[&Call]) -> Vec<Share> {
+    let spans = || window.iter().map(|call| call.sent);
+    let time = Span {
+        invoked: spans().map(|span| span.invoked).min().unwrap_or(0),
+        ended: spans().map(|span| span.ended).max().unwrap_or(0),
+    };
+    // A call at a drained backend is an anomaly of its own.
+    let mut weights = balancer.weights(time);
+    weights.retain(|_, period| period.weight > 0);
+    let total = weights.values().map(|period| period.weight as f64).sum();
+    // A closing call without a reply may get its turn at any later time.
+    let has_ended =
+        |call: &Call| call.sent.precedes(time) && (call.acknowledged.is_some() || !call.is_closing);
+    let overlapping: Vec<&Call> =
+        calls.iter().copied().filter(|call| !has_ended(call) && !time.precedes(call.sent)).collect();
+    let tally = |calls: &[&Call]| {
+        let mut counts: BTreeMap<Option<u32>, (usize, Span)> = BTreeMap::new();
+        for call in
+            calls.iter().filter(|call| backend_of(call).is_none_or(|backend| weights.contains_key(&backend)))
         {
-            let balancer = self.balancers.entry(name.to_owned()).or_default();
-            let known = balancer.backends.get(backend).and_then(|backend| backend.weight);
-            if known.is_some_and(|(known, _)| known != weight) {
-                balancer.end_window(name, invoke.index, &mut self.shares);
-            }
-            let backend = balancer.backends.entry(backend.to_owned()).or_default();
-            backend.weight.take_if(|(known, _)| *known != weight);
-            backend.is_in_doubt = match backend.open {
-                0 => backend.is_in_doubt && !is_closing(invoke),
-                _ => backend.is_in_doubt || backend.asked != weight,
-            };
-            (backend.asked, backend.open) = (weight, backend.open + 1);
+            let (count, last) = counts.entry(backend_of(call)).or_insert((0, call.sent));
+            (*count, *last) = (*count + 1, call.sent);
         }
-    }
+        (counts.values().map(|(count, _)| count).sum::<usize>(), counts)
+    };
+    let ((all, counted), (all_possible, possible)) = (tally(window), tally(&overlapping));
+    let share = |(&backend, &Period { weight, set_by, .. }): (&u32, &Period)| {
+        let [own, own_possible, unanswered] =
+            [counted.get(&Some(backend)), possible.get(&Some(backend)), possible.get(&None)]
+                .map(|found| found.map_or(0, |(count, _)| *count));
+        Share {
+            balancer: number,
+            backend,
+            sharing: balancer.sharing(time.ended),
+            calls: (own, all),
+            weight: (weight as f64, total),
+            uncounted: (own_possible - own + unanswered, (all_possible - all) - (own_possible - own)),
+            ops: [set_by].into_iter().chain(counted.get(&Some(backend)).map(|(_, last)| *last)).collect(),
+        }
+    };
+    weights.iter().filter(|_| all > 0).map(share).collect()
+}
 
-    pub(super) fn end_configure(&mut self, pair: &Pair<'_>) -> Result<(), String> {
-        let (name, (backend, weight), span) =
-            (balancer_of(pair.invoke), configuration(pair.invoke)?, Span::of(pair));
-        let balancer = self.balancers.entry(name.to_owned()).or_default();
-        if balancer.backends.len() > MAX_BACKENDS {
-            return Err(format!("a balancer has more than {MAX_BACKENDS} backends"));
-        }
-        let state = balancer.backends.entry(backend.to_owned()).or_default();
-        let is_indeterminate = pair.outcome() == Kind::Info;
-        state.is_in_doubt |= is_indeterminate;
-        state.open -= u32::from(!(is_indeterminate && is_closing(pair.invoke)));
-        let Some(reply) = returned(pair) else { return Ok(()) };
-        if state.weight.is_none() && !state.is_in_doubt {
-            balancer.end_window(name, span.ended.into(), &mut self.shares);
-            balancer.backends.entry(backend.to_owned()).or_default().weight = Some((weight, span));
-        }
-        balancer.sharing = match reply["sharing"].as_str() {
-            Some("rotation") => Sharing::Rotation,
-            Some("random") | None => Sharing::Random,
-            Some("other") => Sharing::Other,
-            Some(_) => return Err("`sharing` is not rotation, random or other".to_owned()),
-        };
-        Ok(())
-    }
-
-    /// Counts a closing call for its backend. One that did not succeed stays open, since it may be assigned
-    /// at any time.
-    pub(super) fn end_call(&mut self, pair: &Pair<'_>) {
-        let Some(reply) = returned(pair).filter(|_| is_closing(pair.invoke)) else { return };
-        let Some(balancer) = self.balancers.get_mut(balancer_of(pair.invoke)) else { return };
-        balancer.open -= 1;
-        if pair.invoke.index > balancer.since {
-            balancer.uncounted -= 1;
-            let backend = reply["backend"].as_str().and_then(|name| balancer.backends.get_mut(name));
-            if let Some(backend) = backend.filter(|backend| backend.weight.is_some()) {
-                (backend.calls, backend.last) = (backend.calls + 1, Some(Span::of(pair)));
-            }
-        }
-    }
-
+impl Recorded {
     /// Reports skewed shares. Returns how many calls were compared with weights.
-    pub(super) fn check(&mut self, findings: &mut Findings) -> usize {
-        for (name, balancer) in &mut self.balancers {
-            balancer.end_window(name, u64::MAX, &mut self.shares);
+    pub(super) fn check_shares(
+        &self,
+        findings: &mut Findings,
+        budget: &Budget<'_>,
+    ) -> Result<usize, Undecided> {
+        let mut shares = Vec::new();
+        for (number, balancer) in &self.weights.balancers {
+            budget.check(0, 0)?;
+            let calls: Vec<&Call> =
+                self.calls.list.iter().filter(|call| call.balancer == Some(*number)).collect();
+            for window in windows(balancer, &calls).values() {
+                budget.check(0, 2 * size_of_val(&shares[..]))?;
+                shares.extend(measure(*number, balancer, window, &calls));
+            }
         }
-        for share in self.shares.iter().filter(|share| share.is_skewed(self.shares.len())) {
-            let Share { balancer, backend, calls: (calls, all), weight: (weight, total), ops, .. } = share;
+        for share in shares.iter().filter(|share| share.is_skewed(shares.len())) {
+            let Share { calls: (calls, all), weight: (weight, total), ref ops, .. } = *share;
             report(findings, "skew", ops, || {
+                let (balancer, backend) = (self.nodes.name(share.balancer), self.nodes.name(share.backend));
+                let due = all as f64 * weight / total;
                 format!(
-                    "{balancer} sent {calls} of {all} calls to {backend}, whose weight is {weight} of {total}"
+                    "{balancer} sent {calls} of {all} calls to {backend}, whose weight of {weight} in {total} is worth {due:.0}"
                 )
             });
         }
-        self.shares.iter().map(|share| share.calls.0 as usize).sum()
-    }
-
-    pub(super) fn bytes(&self) -> usize {
-        let backends: usize = self.balancers.values().map(|balancer| 1 + balancer.backends.len()).sum();
-        2 * (size_of_val(&self.shares[..]) + backends * size_of::<Backend>())
+        Ok(shares.iter().map(|share| share.calls.0).sum())
     }
 }

@@ -1,20 +1,47 @@
 //! Whether the output of a stream processor reflects each record exactly once.
+//!
+//! # Specification
+//!
+//! The input is a log with partitions. A record *precedes* another if it was acknowledged before the other
+//! was sent to the same partition, or if it was in the output before the other was sent at all. The job
+//! processes the records in some order that respects this. Records of different partitions may overtake
+//! each other, however far, since a partition may seem idle.
+//!
+//! **Where a reply comes from.** Each id in the output is that of a record with this key, which was sent
+//! before the reply ended and was not refused (`phantom`). It is there at most once in the counts, and at most
+//! once in a window or as late (`duplicate`). Its count is its position among the records of its key, in the
+//! order of processing (`wrong-count`). Its window follows from its time (`wrong-window`).
+//!
+//! **Changes of state.** The output only grows (`retracted`), but not in the order of processing, since sinks
+//! commit separately. The watermark is at most the highest time that was processed. A window closes only
+//! when the watermark has reached its end, and a record is late only if that has happened before the record
+//! was processed (`early-window`). A window may close again for further records, as it does after a recovery.
+//!
+//! **At the end.** The input accepts the closing records (`stuck`). Each record that is known to exist has a
+//! count, the counts of a key have no gap, and each record before the closing ones is in its window or late
+//! (`lost`). The verdict is unknown unless a read of the whole output shows that.
+//!
+//! A record may be refused after a reply that shows it. So `reads` only compares the replies with each other,
+//! and the comparison with the input waits for the end of the history.
 
 mod reads;
+mod records;
+
+mod closing;
+mod counts;
+mod windows;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Class, History, Kind, Op, Verdict};
-use rustc_hash::FxHashMap;
+use rashomon_core::{Class, History, Kind, Verdict};
 
-use crate::anomalies::{completed, wrong};
+use crate::anomalies::wrong;
 use crate::archive::Archive;
 use crate::recorder::{self, Findings, Recorder, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
-use reads::{Pass, Sighting};
+use reads::Reads;
+use records::{Record, Records};
 
-/// The length of a window in event time.
-const WINDOW: u64 = 100;
 /// The worst first. Only a deadline shows the last two: a record that is missing may still be on its way.
 const ANOMALIES: [&str; 8] =
     ["duplicate", "retracted", "early-window", "wrong-count", "wrong-window", "phantom", "lost", "stuck"];
@@ -30,115 +57,74 @@ impl Checker for Stream {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
-        recorder::check(Box::<Records>::default(), history, budget)
+        recorder::check(Box::<Recorded>::default(), history, budget)
     }
 
     fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
-        Some(Box::new(RecorderStream::new(Box::<Records>::default())))
+        Some(Box::new(RecorderStream::new(Box::<Recorded>::default())))
     }
 }
 
-struct Record {
-    id: u64,
-    key: u64,
-    time: u64,
-    emit: u64,
-    outcome: Kind,
-    ended_at: u64,
-    /// The positions of its first sightings: in the counts, and in a window or as late.
-    first: [Option<u32>; 2],
-}
-
 #[derive(Default)]
-struct Records {
-    sent: Vec<Record>,
-    positions: FxHashMap<u64, usize>,
-    /// The highest event time that was sent so far.
-    highest_time: u64,
-    /// In the order in which their reads completed.
-    sightings: Vec<Sighting>,
-    /// The first read that showed each count of each key.
-    counts: FxHashMap<(u64, u64), u32>,
-    passes: FxHashMap<u64, Pass>,
-    pass_bytes: usize,
-    has_final_read: bool,
+struct Recorded {
+    records: Records,
+    reads: Reads,
     findings: Findings,
 }
 
-impl Recorder for Records {
+impl Recorder for Recorded {
     fn name(&self) -> &'static str {
         Stream.name()
     }
 
-    fn invoke(&mut self, invoke: &Op) -> usize {
-        let position = self.sent.len();
-        match ["id", "key", "time"].map(|field| invoke.value[field].as_u64()) {
-            [Some(id), Some(key), Some(time)] if invoke.f == "emit" && !self.positions.contains_key(&id) => {
-                self.positions.insert(id, position);
-                self.highest_time = self.highest_time.max(time);
-                self.sent.push(Record {
-                    id,
-                    key,
-                    time,
-                    emit: invoke.index,
-                    outcome: Kind::Info,
-                    ended_at: u64::MAX,
-                    first: [None; 2],
-                });
-                position
-            }
-            _ => usize::MAX,
-        }
-    }
-
-    fn record(&mut self, number: usize, pair: &Pair<'_>) -> Result<(), String> {
+    fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
         match pair.invoke.f.as_str() {
             "emit" => {
-                let record = self
-                    .sent
-                    .get_mut(number)
-                    .ok_or_else(|| wrong(pair, "a record needs a unique `id`, a `key` and a `time`"))?;
-                (record.outcome, record.ended_at) = (pair.outcome(), completed(pair));
-                Ok(())
+                // A request that makes no sense may be refused.
+                let added = self.records.add(pair).or((pair.outcome() == Kind::Fail).then_some(()));
+                added.ok_or_else(|| wrong(pair, "a record needs a unique `id`, a `key` and a `time`"))
             }
-            "results" => self.read(pair).map_err(|error| wrong(pair, error)),
+            "results" => self.reads.add(pair, &mut self.findings).map_err(|error| wrong(pair, error)),
             "savepoint" | "rescale" => Ok(()),
             other => Err(wrong(pair, format!("a stream has no operation `{other}`"))),
         }
     }
 
     fn bytes(&self) -> usize {
-        let tables = (self.positions.capacity() + self.counts.capacity()) * 24;
-        size_of_val(&self.sent[..]) + size_of_val(&self.sightings[..]) + tables + self.pass_bytes
+        self.records.bytes() + self.reads.bytes()
     }
 
-    fn check(mut self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
+    fn check(self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         budget.check(0, self.bytes())?;
-        for record in self.sent.iter().filter(|record| record.outcome == Kind::Fail) {
-            if let Some(first) = record.first[0].or(record.first[1]) {
-                let calls = [record.emit, self.sightings[first as usize].read.into()];
-                self.findings.report("phantom", &calls, || {
-                    format!("record {} was refused, and is in the output", record.id)
-                });
-            }
+        let Recorded { mut records, reads, mut findings } = *self;
+        records.match_output(&reads.sightings, &mut findings);
+        records.propagate_reads();
+        let by_key = records.by_key();
+        for (of_key, step) in by_key.values().zip(0..) {
+            budget.check(step, 0)?;
+            counts::check(of_key, &mut findings);
         }
-        let acknowledged = self.sent.iter().filter(|record| record.outcome == Kind::Ok).count();
-        let (counted, late) =
-            (self.counts.len(), self.sightings.iter().filter(|sighting| sighting.is_late()).count());
+        windows::check(&records, &by_key, &mut findings, budget)?;
+        let mut is_complete = false;
+        for end in &reads.closing {
+            budget.check(0, 0)?;
+            is_complete |= closing::check(end, &records, &by_key, &mut findings);
+        }
+        let count = |has: fn(&Record) -> bool| records.list.iter().filter(|record| has(record)).count();
+        let (acknowledged, counted) =
+            (count(|record| record.is_acknowledged), count(|record| record.count.is_some()));
+        let late = count(Record::is_late);
         let facts = format!("{acknowledged} records acknowledged, {counted} counted, {late} late");
-        let tested = match (self.has_final_read, self.sightings.len() > counted) {
-            (false, _) => Err("the output was not read to its end after the last records"),
-            (true, false) => Err("no window has closed"),
-            (true, true) => Ok(", each once"),
+        let tested = if !is_complete || count(|record| record.is_acknowledged && record.count.is_none()) > 0 {
+            Err("the output was not read to its end after the last records")
+        } else if count(|record| record.place.is_some()) == 0 {
+            Err("no window has closed")
+        } else {
+            Ok(", each once")
         };
         let counts = [("acknowledged", acknowledged), ("counted", counted), ("late", late)];
-        let mut verdict = self.findings.read_operations(archive)?.conclude(
-            Stream.name(),
-            &ANOMALIES,
-            &facts,
-            tested,
-            &counts,
-        );
+        let mut verdict =
+            findings.read_operations(archive)?.conclude(Stream.name(), &ANOMALIES, &facts, tested, &counts);
         if verdict.anomalies.first().is_some_and(|worst| matches!(worst.name.as_str(), "lost" | "stuck")) {
             verdict.class = Class::Liveness;
         }

@@ -1,226 +1,251 @@
-//! Reads of the output. A *pass* begins at cursor 0, and each of its reads continues where the one before has
-//! ended.
+//! Reads of the output. A cursor stands for the entries before it: none for 0, and for another those of the
+//! reads that have led there. Its value means nothing else.
 
-use rashomon_core::Kind;
+use std::fmt;
+use std::hash::{DefaultHasher, Hasher};
+
 use rashomon_core::history::Pair;
+use rustc_hash::FxHashMap;
 use serde::Deserialize;
 
-use super::{Record, Records, WINDOW};
-use crate::anomalies::completed;
 use crate::describe::returned;
-
-/// The two outputs in which each record appears once.
-const OUTPUTS: [&str; 2] = ["the counts", "the windows and late records"];
+use crate::jobs::{Span, report};
+use crate::recorder::Findings;
 
 #[derive(Deserialize)]
 struct Question {
-    #[serde(default)]
-    pass: u64,
     cursor: u64,
-    /// The ids of the last records, which close the windows of all others. The client has waited for their
-    /// effect.
     closing: Option<Vec<u64>>,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
+#[derive(Deserialize)]
 struct Page {
     cursor: u64,
+    #[serde(default)]
     counts: Vec<(u64, u64, u64)>,
+    #[serde(default)]
     windows: Vec<(u64, u64, Vec<u64>)>,
+    #[serde(default)]
     late: Vec<u64>,
+}
+
+impl Page {
+    fn is_empty(&self) -> bool {
+        self.counts.is_empty() && self.windows.is_empty() && self.late.is_empty()
+    }
+
+    fn entries(&self) -> impl Iterator<Item = (u64, Entry)> {
+        let counts = self.counts.iter().map(|&(key, id, count)| (id, Entry::Count { key, count }));
+        let windows = self
+            .windows
+            .iter()
+            .flat_map(|(key, end, ids)| ids.iter().map(|id| (*id, Entry::Window { key: *key, end: *end })));
+        counts.chain(windows).chain(self.late.iter().map(|id| (*id, Entry::Late)))
+    }
 }
 
 /// How the output shows a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Entry {
-    Count(u64),
-    Window(u64),
+pub(super) enum Entry {
+    Count { key: u64, count: u64 },
+    Window { key: u64, end: u64 },
     Late,
 }
 
 impl Entry {
-    fn output(self) -> usize {
-        usize::from(!matches!(self, Entry::Count(_)))
+    pub(super) fn is_count(self) -> bool {
+        matches!(self, Entry::Count { .. })
     }
+}
 
-    fn describe(self) -> String {
+impl fmt::Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Entry::Count(count) => format!("number {count} of its key"),
-            Entry::Window(end) => format!("in the window that ends at {end}"),
-            Entry::Late => "late".to_owned(),
+            Entry::Count { key, count } => write!(f, "counted as number {count} of key {key}"),
+            Entry::Window { key, end } => write!(f, "in the window of key {key} that ends at {end}"),
+            Entry::Late => f.write_str("late"),
         }
     }
 }
 
-/// The first time that a read showed a record in one of the outputs.
+/// The first read that showed a record in the counts, or in a window or as late.
+#[derive(Clone, Copy)]
 pub(super) struct Sighting {
-    record: u32,
-    entry: Entry,
-    pub(super) read: u32,
-    known_at: u64,
+    pub(super) id: u64,
+    pub(super) entry: Entry,
+    pub(super) read: Span,
 }
 
-impl Sighting {
-    pub(super) fn is_late(&self) -> bool {
-        self.entry == Entry::Late
-    }
+/// A read that has reached the end of the output, after the client has waited for the effect of the records
+/// with these ids. They close the windows of all others.
+pub(super) struct Closing {
+    pub(super) read: Span,
+    pub(super) ids: Vec<u64>,
 }
 
+/// The first read that returned a cursor.
+struct Step {
+    from: u64,
+    read: Span,
+    sightings: Vec<u32>,
+    /// That of all sightings before its cursor.
+    digest: u64,
+}
+
+/// The entries before a cursor.
 #[derive(Default)]
-pub(super) struct Pass {
+struct Prefix {
     cursor: u64,
-    /// For each sighting, the read of this pass that showed it.
-    shown: Vec<Option<u32>>,
+    /// The positions of their sightings, each with the read on the way to the cursor that showed it.
+    shown: FxHashMap<u32, Span>,
+    /// A hash of these positions that does not depend on their order.
+    digest: u64,
     /// So many sightings were looked for at an end of the output.
     compared: usize,
 }
 
-impl Records {
-    pub(super) fn read(&mut self, read: &Pair<'_>) -> Result<(), serde_json::Error> {
-        let Some(result) = returned(read) else { return Ok(()) };
-        let (question, page) = (Question::deserialize(&read.invoke.value)?, Page::deserialize(result)?);
-        // A read that does not continue its pass may overlap with another one.
-        if question.cursor != self.passes.entry(question.pass).or_default().cursor {
+impl Prefix {
+    /// Returns the read that has shown this sighting before.
+    fn add(&mut self, position: u32, read: Span) -> Option<Span> {
+        let before = self.shown.insert(position, read);
+        if before.is_none() {
+            let mut hasher = DefaultHasher::new();
+            hasher.write_u32(position);
+            self.digest = self.digest.wrapping_add(hasher.finish());
+        }
+        before
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Reads {
+    /// In the order in which their reads ended.
+    pub(super) sightings: Vec<Sighting>,
+    /// The positions of the sightings, by id and by whether they are counts.
+    positions: FxHashMap<(u64, bool), u32>,
+    /// By the cursor that they returned.
+    steps: FxHashMap<u64, Step>,
+    /// Where the last read has ended. The next one usually continues there.
+    last: Prefix,
+    /// The first one for each set of closing records.
+    pub(super) closing: Vec<Closing>,
+    step_bytes: usize,
+}
+
+impl Reads {
+    pub(super) fn add(&mut self, pair: &Pair<'_>, findings: &mut Findings) -> Result<(), serde_json::Error> {
+        let Some(result) = returned(pair) else { return Ok(()) };
+        let (question, page, read) =
+            (Question::deserialize(&pair.invoke.value)?, Page::deserialize(result)?, Span::of(pair));
+        for (key, end, _) in page.windows.iter().filter(|(.., ids)| ids.is_empty()) {
+            report(findings, "phantom", &[read], || {
+                format!("the window of key {key} that ends at {end} has no record")
+            });
+        }
+        let from = question.cursor;
+        let mut prefix =
+            if self.last.cursor == from { std::mem::take(&mut self.last) } else { self.before(from) };
+        let sightings: Vec<u32> = page
+            .entries()
+            .map(|(id, entry)| self.see(&mut prefix, Sighting { id, entry, read }, findings))
+            .collect();
+        if self.digest(from).is_none() {
+            // No reply has returned this cursor, so nothing is known to be before it.
             return Ok(());
         }
-        let mut pass = Pass { cursor: page.cursor, ..self.passes.remove(&question.pass).unwrap_or_default() };
-        self.pass_bytes -= size_of_val(&pass.shown[..]);
-        let counts = page.counts.iter().map(|(key, id, count)| (*id, Some(*key), Entry::Count(*count)));
-        let windows = page
-            .windows
-            .iter()
-            .flat_map(|(key, end, ids)| ids.iter().map(|id| (*id, Some(*key), Entry::Window(*end))));
-        for (id, key, entry) in
-            counts.chain(windows).chain(page.late.iter().map(|id| (*id, None, Entry::Late)))
-        {
-            self.see(&mut pass, id, key, entry, read);
+        if page.is_empty() {
+            self.find_retracted(&mut prefix, read, findings);
+            let is_new = |ids: &Vec<u64>| self.closing.last().is_none_or(|last| last.ids != *ids);
+            self.closing.extend(question.closing.filter(is_new).map(|ids| Closing { read, ids }));
         }
-        if page.counts.is_empty() && page.windows.is_empty() && page.late.is_empty() {
-            self.find_retracted(&mut pass, read.invoke.index);
-            if let Some(last) = question.closing.filter(|_| !self.has_final_read) {
-                self.find_lost(&last, read.invoke.index);
+        prefix.cursor = page.cursor;
+        match self.digest(page.cursor) {
+            Some(digest) if digest == prefix.digest => {}
+            Some(_) => prefix = self.compare(&prefix, read, findings),
+            None => {
+                self.step_bytes += size_of_val(&sightings[..]) + 2 * size_of::<Step>();
+                self.steps.insert(page.cursor, Step { from, read, sightings, digest: prefix.digest });
             }
         }
-        self.pass_bytes += size_of_val(&pass.shown[..]);
-        self.passes.insert(question.pass, pass);
+        self.last = prefix;
         Ok(())
     }
 
-    fn see(&mut self, pass: &mut Pass, id: u64, key: Option<u64>, entry: Entry, read: &Pair<'_>) {
-        let call = read.invoke.index;
-        let position =
-            self.positions.get(&id).filter(|position| key.is_none_or(|key| key == self.sent[**position].key));
-        let Some(&position) = position else {
-            return self.findings.report("phantom", &[call], || {
-                format!("record {id} is in the output, but was not sent, or had another key")
-            });
-        };
-        let first =
-            *self.sent[position].first[entry.output()].get_or_insert(self.sightings.len() as u32) as usize;
-        if first == self.sightings.len() {
-            self.sightings.push(Sighting {
-                record: position as u32,
-                entry,
-                read: call as u32,
-                known_at: completed(read),
-            });
-            self.verify(position, entry, call);
-        }
-        pass.shown.resize(pass.shown.len().max(first + 1), None);
-        let (emit, sighting) = (self.sent[position].emit, &self.sightings[first]);
-        if let Some(before) = pass.shown[first].replace(call as u32) {
-            self.findings.report("duplicate", &[emit, before.into(), call], || {
-                format!("record {id} is twice in {}", OUTPUTS[entry.output()])
-            });
-        } else if sighting.entry != entry {
-            let because = || {
-                format!(
-                    "record {id} was {}, and in another pass {}",
-                    sighting.entry.describe(),
-                    entry.describe()
-                )
-            };
-            self.findings.report("retracted", &[sighting.read.into(), call], because);
-        }
+    fn digest(&self, cursor: u64) -> Option<u64> {
+        self.steps.get(&cursor).map(|step| step.digest).or((cursor == 0).then_some(0))
     }
 
-    /// Checks a new entry against the input.
-    fn verify(&mut self, position: usize, entry: Entry, call: u64) {
-        let Record { id, key, time, emit, .. } = self.sent[position];
-        let (end, highest) = ((time - time % WINDOW).saturating_add(WINDOW), self.highest_time);
-        let (name, other, reason) = match entry {
-            Entry::Count(count) => match self.counts.insert((key, count), call as u32) {
-                Some(other) => ("wrong-count", other.into(), "so is another record".to_owned()),
-                None if count == 0 => ("wrong-count", emit, "counts begin with 1".to_owned()),
-                None => return,
-            },
-            Entry::Window(shown) if shown != end => ("wrong-window", emit, format!("its time is {time}")),
-            _ if highest < end => {
-                ("early-window", emit, format!("no record with a time of {end} or more had been sent"))
+    fn before(&self, mut cursor: u64) -> Prefix {
+        let mut prefix = Prefix { cursor, ..Prefix::default() };
+        while let Some(Step { from, read, sightings, .. }) = self.steps.get(&cursor) {
+            for position in sightings {
+                prefix.add(*position, *read);
             }
-            _ => return,
-        };
-        self.findings
-            .report(name, &[other, call], || format!("record {id} is {}, but {reason}", entry.describe()));
+            cursor = *from;
+        }
+        prefix
+    }
+
+    /// Reports that a read has reached a cursor with other entries than the first one did. Returns those of the
+    /// first.
+    fn compare(&self, prefix: &Prefix, read: Span, findings: &mut Findings) -> Prefix {
+        let (first, cursor) = (self.before(prefix.cursor), prefix.cursor);
+        let differs =
+            |position: &u32| first.shown.contains_key(position) != prefix.shown.contains_key(position);
+        if let Some(position) = (0..self.sightings.len() as u32).find(differs) {
+            let Sighting { id, entry, read: shown } = self.sightings[position as usize];
+            let ops: Vec<Span> =
+                self.steps.get(&cursor).map(|step| step.read).into_iter().chain([shown, read]).collect();
+            report(findings, "retracted", &ops, || {
+                format!(
+                    "record {id} is {entry} in only one of two passes over the output up to cursor {cursor}"
+                )
+            });
+        }
+        first
+    }
+
+    /// Compares an entry with the earlier ones for its record. Returns the position of the first.
+    fn see(&mut self, prefix: &mut Prefix, sighting: Sighting, findings: &mut Findings) -> u32 {
+        let Sighting { id, entry, read } = sighting;
+        let position = *self.positions.entry((id, entry.is_count())).or_insert_with(|| {
+            self.sightings.push(sighting);
+            self.sightings.len() as u32 - 1
+        });
+        let first = self.sightings[position as usize];
+        if let Some(before) = prefix.add(position, read) {
+            report(findings, "duplicate", &[before, read], || {
+                if first.entry == entry {
+                    format!("the output says twice that record {id} is {entry}")
+                } else {
+                    format!("record {id} is in the output twice: it is {}, and also {entry}", first.entry)
+                }
+            });
+        } else if first.entry != entry {
+            report(findings, "retracted", &[first.read, read], || {
+                format!("record {id} was {}, and when the output is read again it is {entry}", first.entry)
+            });
+        }
+        position
     }
 
     /// A pass that has reached the end must have shown all that was visible before.
-    fn find_retracted(&mut self, pass: &mut Pass, call: u64) {
-        let known = self.sightings.partition_point(|sighting| sighting.known_at < call);
+    fn find_retracted(&self, prefix: &mut Prefix, end: Span, findings: &mut Findings) {
+        let known = self.sightings.partition_point(|sighting| sighting.read.precedes(end));
         if let Some(missing) =
-            (pass.compared..known).find(|position| pass.shown.get(*position).is_none_or(Option::is_none))
+            (prefix.compared..known).find(|position| !prefix.shown.contains_key(&(*position as u32)))
         {
-            let Sighting { record, entry, read, .. } = self.sightings[missing];
-            let id = self.sent[record as usize].id;
-            let because = || {
-                format!(
-                    "record {id} was {}, and a later pass over the whole output lacks that",
-                    entry.describe()
-                )
-            };
-            self.findings.report("retracted", &[read.into(), call], because);
+            let Sighting { id, entry, read } = self.sightings[missing];
+            report(findings, "retracted", &[read, end], || {
+                format!("record {id} was {entry}, and a later pass over the whole output lacks that")
+            });
         }
-        pass.compared = pass.compared.max(known);
+        prefix.compared = prefix.compared.max(known);
     }
 
-    /// Checks that the output is complete. Without the `last` records in the history, nothing is due.
-    fn find_lost(&mut self, last: &[u64], call: u64) {
-        let find = |id| Some(&self.sent[*self.positions.get(id)?]).filter(|record| record.ended_at < call);
-        let Some(last) = last.iter().map(find).collect::<Option<Vec<&Record>>>() else { return };
-        let Some(closed_at) = last.iter().map(|record| record.time).min() else { return };
-        self.has_final_read = true;
-        if let Some(refused) = last.iter().find(|record| record.outcome != Kind::Ok) {
-            let because = || "the input accepted no record in time after all faults were healed".to_owned();
-            return self.findings.report("stuck", &[refused.emit], because);
-        }
-        for record in self.sent.iter().filter(|record| record.outcome == Kind::Ok && record.ended_at < call) {
-            let Record { id, time, emit, first, .. } = *record;
-            let due = if time / WINDOW < closed_at / WINDOW { 2 } else { 1 };
-            if let Some(output) = first[..due].iter().position(Option::is_none) {
-                let because = || {
-                    format!(
-                        "record {id} was acknowledged, and is missing from {} at the end",
-                        OUTPUTS[output]
-                    )
-                };
-                self.findings.report("lost", &[emit, call], because);
-            }
-        }
-        for Sighting { record, entry, read, .. } in
-            self.sightings.iter().filter(|sighting| sighting.known_at < call)
-        {
-            let Record { id, key, .. } = self.sent[*record as usize];
-            if let Entry::Count(count @ 2..) = *entry
-                && !self.counts.contains_key(&(key, count - 1))
-            {
-                let because = || {
-                    format!(
-                        "record {id} is number {count} of key {key}, and the number before is missing at the end"
-                    )
-                };
-                self.findings.report("lost", &[(*read).into(), call], because);
-            }
-        }
+    pub(super) fn bytes(&self) -> usize {
+        size_of_val(&self.sightings[..])
+            + 24 * (self.positions.capacity() + self.last.shown.capacity())
+            + self.step_bytes
     }
 }

@@ -1,0 +1,119 @@
+//! Whether the entries of all ledgers can have been applied one after the other.
+//!
+//! An entry follows the one before it in its ledger, and the one before it in its saga. It also follows its
+//! call, and each read that lacks it. It precedes the reply that confirms it. The check merges the ledgers,
+//! and applies each entry as early as that allows.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::Recorded;
+use super::ledgers::{Entry, Place};
+use crate::Budget;
+use crate::jobs::{Span, report};
+use crate::recorder::Findings;
+use crate::undecided::Undecided;
+
+/// An operation that began before an entry was applied, and that entry. All that follow it are later still.
+type Earliest = (Span, Place);
+
+impl Recorded {
+    /// The entry before this one in T1..Tj Cj..C1, among those that were read.
+    fn predecessor(&self, entry: Entry) -> Option<Place> {
+        let (steps, step) =
+            (&self.calls.get(entry.id).filter(|call| call.is_saga)?.steps, entry.step as usize);
+        let (done, undone) =
+            if entry.is_undo { (&steps[..], &steps[step + 1..]) } else { (&steps[..step], &[][..]) };
+        undone.iter().find_map(|step| step.undone).or(done.iter().rev().find_map(|step| step.done))
+    }
+
+    /// The first operation that ended after the entry was applied.
+    fn confirmation(&self, place: Place) -> Span {
+        let (entry, shown) = self.ledgers.at(place);
+        let answer = self.calls.get(entry.id).and_then(|call| {
+            if call.is_saga {
+                return self.outcomes.end(call.id);
+            }
+            let step = &call.steps[entry.step as usize];
+            call.acknowledged.filter(|_| step.backend == place.backend && step.done == Some(place))
+        });
+        answer.filter(|answer| answer.ended < shown.ended).unwrap_or(shown)
+    }
+
+    /// Reports the first entry that cannot be applied. Each entry must belong to a step.
+    pub(super) fn check_times(&self, findings: &mut Findings, budget: &Budget<'_>) -> Result<(), Undecided> {
+        let mut ledgers: BTreeMap<u32, (VecDeque<_>, Option<Earliest>)> = BTreeMap::new();
+        for (place, entry) in self.ledgers.entries() {
+            ledgers.entry(place.backend).or_default().0.push_back((place, entry));
+        }
+        let describe = |place: Place| {
+            format!("{} at {}", self.calls.describe(self.ledgers.at(place).0), self.nodes.name(place.backend))
+        };
+        let (mut applied, mut step) = (BTreeMap::<Place, Earliest>::new(), 0);
+        loop {
+            let before = applied.len();
+            for (waiting, last) in ledgers.values_mut() {
+                while let Some(&(place, entry)) = waiting.front() {
+                    step += 1;
+                    budget.check(step, 0)?;
+                    let predecessor = self.predecessor(entry).map(|place| applied.get(&place).copied());
+                    if predecessor == Some(None) {
+                        break;
+                    }
+                    let own = [
+                        self.calls.get(entry.id).map(|call| call.sent),
+                        self.ledgers.last_without(place.backend, Some(place)),
+                    ];
+                    let bounds = own
+                        .into_iter()
+                        .flatten()
+                        .map(|op| (op, place))
+                        .chain(*last)
+                        .chain(predecessor.flatten());
+                    // Without a call or a read, any time is possible.
+                    let earliest @ (begun, other) = bounds
+                        .max_by_key(|(op, _)| op.invoked)
+                        .unwrap_or((Span { invoked: 0, ended: 0 }, place));
+                    let confirmed = self.confirmation(place);
+                    if confirmed.precedes(begun) {
+                        report(
+                            findings,
+                            "misordered",
+                            &[confirmed, begun, self.ledgers.at(other).1, self.ledgers.at(place).1],
+                            || {
+                                format!(
+                                    "{} was confirmed before {} can have begun, but the ledgers have the opposite order",
+                                    describe(place),
+                                    describe(other)
+                                )
+                            },
+                        );
+                        return Ok(());
+                    }
+                    applied.insert(place, earliest);
+                    *last = Some(earliest);
+                    waiting.pop_front();
+                }
+            }
+            if applied.len() == before {
+                break;
+            }
+        }
+        let blocked: Vec<Place> =
+            ledgers.values().filter_map(|(waiting, _)| Some(waiting.front()?.0)).collect();
+        if !blocked.is_empty() {
+            report(
+                findings,
+                "misordered",
+                &blocked.iter().map(|place| self.ledgers.at(*place).1).collect::<Vec<_>>(),
+                || {
+                    let entries: Vec<String> = blocked.iter().copied().map(describe).collect();
+                    format!(
+                        "the ledgers form a cycle: each of {} needs an earlier step that comes after one of them",
+                        entries.join(" and ")
+                    )
+                },
+            );
+        }
+        Ok(())
+    }
+}
