@@ -36,7 +36,8 @@ impl Report {
             totals = totals.without_times();
         }
         let verdict =
-            RunVerdict::new(vec![self.verdict.clone()], Vec::new(), Vec::new(), totals, Ended::Recorded);
+            RunVerdict::new(vec![self.verdict.clone()], Vec::new(), Vec::new(), totals, Ended::Recorded)
+                .with_noun(crate::registry::noun);
         render_parts(&Parts { verdict: Some(&verdict), ..Parts::new(&self.verdict.checker, &self.history) })
     }
 }

@@ -202,17 +202,25 @@ pub(crate) fn impossible(anomaly: &Anomaly, core: &[Pair<'_>]) -> Vec<u64> {
 }
 
 /// The summary of a checker in one line, without the explanation that follows with the anomaly.
-pub(crate) fn short_summary(verdict: &Verdict) -> String {
+pub(crate) fn short_summary(verdict: &Verdict, noun: &str) -> String {
     match verdict.anomalies.first() {
-        Some(anomaly) if verdict.summary.contains(&anomaly.because) => finding(verdict),
+        Some(anomaly) if verdict.summary.contains(&anomaly.because) => finding(verdict, noun),
         _ => clean(&verdict.summary, 600),
     }
 }
 
+/// The word for a key, unless the workload has its own.
+pub(crate) const KEY: &str = "key";
+
+/// What an anomaly or operation concerns, after its name: ` on job 19`.
+pub(crate) fn on_key(noun: &str, key: Option<&String>) -> String {
+    key.map(|key| format!(" on {noun} {}", clean(key, 40))).unwrap_or_default()
+}
+
 /// The anomalies that a checker found: `stale-read on key 3`, `stale-read on key 3 and 2 more`.
-pub(crate) fn finding(verdict: &Verdict) -> String {
+pub(crate) fn finding(verdict: &Verdict, noun: &str) -> String {
     let Some(first) = verdict.anomalies.first() else { return clean(&verdict.summary, 600) };
-    let key = first.key.as_ref().map(|key| format!(" on key {}", clean(key, 40))).unwrap_or_default();
+    let key = on_key(noun, first.key.as_ref());
     let more = match crate::anomalies::total(verdict) {
         1 => String::new(),
         n => format!(" and {} more", count(n - 1)),

@@ -49,9 +49,9 @@ pub fn cause(anomaly: &Anomaly) -> Option<String> {
 }
 
 /// Summarizes an invalid verdict. The standard name of a safety anomaly already says what went wrong.
-pub(crate) fn of_checker(verdict: &Verdict) -> String {
+pub(crate) fn of_checker(verdict: &Verdict, noun: &str) -> String {
     match (verdict.anomalies.first().filter(|_| verdict.class != Class::Safety), anomalies::total(verdict)) {
-        (None, _) => format!("{}, found by {}", describe::finding(verdict), verdict.checker),
+        (None, _) => format!("{}, found by {}", describe::finding(verdict, noun), verdict.checker),
         (Some(first), 1) => headline(first),
         (Some(first), total) => format!("{} (and {} more)", headline(first), describe::count(total - 1)),
     }

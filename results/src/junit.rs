@@ -58,7 +58,7 @@ struct Problem {
 pub fn render(id: &str, verdict: &RunVerdict) -> String {
     let outcome = |row: &Verdict| {
         let own = verdict.findings.iter().filter(|finding| finding.checkers.contains(&row.checker));
-        if verdict.status_of(row) == Status::Known { known(own) } else { checked(row) }
+        if verdict.status_of(row) == Status::Known { known(own) } else { checked(row, &verdict.noun()) }
     };
     let mut cases: Vec<TestCase> =
         verdict.checkers.iter().map(|row| case(&row.checker, outcome(row))).collect();
@@ -231,7 +231,7 @@ fn problem(kind: &str, message: &str, text: &str) -> Problem {
     Problem { kind: kind.to_owned(), message: message.to_owned(), text: text.to_owned() }
 }
 
-fn checked(verdict: &Verdict) -> Outcome {
+fn checked(verdict: &Verdict, noun: &str) -> Outcome {
     match verdict.valid {
         Validity::Valid => Outcome::Success,
         Validity::Unknown => {
@@ -240,7 +240,7 @@ fn checked(verdict: &Verdict) -> Outcome {
         Validity::Invalid => {
             let mut text = String::new();
             for anomaly in &verdict.anomalies {
-                let key = anomaly.key.as_ref().map(|key| format!(" on key {key}")).unwrap_or_default();
+                let key = anomaly.key.as_ref().map(|key| format!(" on {noun} {key}")).unwrap_or_default();
                 let _ = writeln!(text, "{}{key}: {}", anomaly.name, anomaly.because);
                 if !anomaly.events.is_empty() {
                     let events: Vec<String> = anomaly.events.iter().map(u64::to_string).collect();

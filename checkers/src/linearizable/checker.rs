@@ -120,7 +120,7 @@ impl KeyChecker<'_> {
             return match core {
                 Ok(Some(core)) => {
                     let anomaly = anomaly(self.archive, history, &core)?;
-                    let key = prefix(history.key.as_deref());
+                    let key = prefix(self.name, history.key.as_deref());
                     let summary = format!("{key}{}: {}", anomaly.name, anomaly.because);
                     let verdict = Verdict::invalid(self.name, summary, vec![anomaly]);
                     Ok(match core.farthest.filter(|_| !history.object.reduces_cores()) {
@@ -197,7 +197,7 @@ impl KeyChecker<'_> {
             };
             verdict.unknown.push(format!(
                 "{}{} of {size} operations placed{}; candidates for the next place: {}{more}",
-                prefix(history.key.as_deref()),
+                prefix(self.name, history.key.as_deref()),
                 farthest.placed,
                 past.collect::<String>(),
                 shown.iter().map(name).collect::<Vec<_>>().join(", ")
@@ -234,8 +234,9 @@ pub(crate) fn says_nothing(keys: &[KeyHistory]) -> Option<Undecided> {
     })
 }
 
-fn prefix(key: Option<&str>) -> String {
-    key.map_or_else(String::new, |key| format!("key {key}: "))
+fn prefix(checker: &str, key: Option<&str>) -> String {
+    let noun = crate::registry::find(checker).and_then(|entry| entry.noun).unwrap_or("key");
+    key.map_or_else(String::new, |key| format!("{noun} {key}: "))
 }
 
 fn anomaly(archive: &dyn Archive, history: &mut KeyHistory, core: &Core) -> Result<Anomaly, HistoryError> {

@@ -111,18 +111,21 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
         ..model("linearizable-counter", &[], |setup| {
             setup.linearizable(Counter::default().with_initial(setup.initial.as_i64().unwrap_or_default()))
         })
+        .of("counter")
     },
-    model("linearizable-queue", &["queue"], |setup| setup.linearizable(Queue::default())),
-    model("linearizable-stack", &["stack"], |setup| setup.linearizable(Stack::default())),
+    model("linearizable-queue", &["queue"], |setup| setup.linearizable(Queue::default())).of("queue"),
+    model("linearizable-stack", &["stack"], |setup| setup.linearizable(Stack::default())).of("stack"),
     model("linearizable-priority-queue", &["priority-queue"], |setup| {
         setup.linearizable(PriorityQueue::default())
-    }),
-    model("linearizable-set", &[], |setup| setup.linearizable(GrowOnlySet::default())),
-    model("linearizable-element-set", &["element-set"], |setup| setup.linearizable(ElementSet::default())),
-    model("linearizable-list", &[], |setup| setup.linearizable(GrowOnlyList::default())),
-    model("linearizable-mutex", &["mutex"], |setup| mutex(Mutex::plain(), setup)),
-    model("linearizable-fenced-mutex", &["lock"], |setup| mutex(Mutex::fenced(), setup)),
-    model("linearizable-bank", &[], |setup| setup.linearizable(Bank::new(BANK))),
+    })
+    .of("queue"),
+    model("linearizable-set", &[], |setup| setup.linearizable(GrowOnlySet::default())).of("set"),
+    model("linearizable-element-set", &["element-set"], |setup| setup.linearizable(ElementSet::default()))
+        .of("set"),
+    model("linearizable-list", &[], |setup| setup.linearizable(GrowOnlyList::default())).of("list"),
+    model("linearizable-mutex", &["mutex"], |setup| mutex(Mutex::plain(), setup)).of("lock"),
+    model("linearizable-fenced-mutex", &["lock"], |setup| mutex(Mutex::fenced(), setup)).of("lock"),
+    model("linearizable-bank", &[], |setup| setup.linearizable(Bank::new(BANK))).of("bank"),
     CheckerEntry {
         is_conclusive: true,
         ..CheckerEntry::new("process-crash-register", |_| Box::new(ProcessCrash::Single))
@@ -135,20 +138,20 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         aliases: &["set-full"],
         is_by_key: true,
-        ..CheckerEntry::new("set", |_| Box::new(Set::default()))
+        ..CheckerEntry::new("set", |_| Box::new(Set::default())).of("set")
     },
-    CheckerEntry::new("g-set", |_| Box::new(EventualSet::grow_only())),
+    CheckerEntry::new("g-set", |_| Box::new(EventualSet::grow_only())).of("set"),
     CheckerEntry::new("broadcast", |_| Box::new(EventualSet::broadcast())),
     CheckerEntry {
         is_by_key: true,
-        ..CheckerEntry::new("or-set", |_| Box::new(EventualSet::observed_remove()))
+        ..CheckerEntry::new("or-set", |_| Box::new(EventualSet::observed_remove())).of("set")
     },
-    CheckerEntry::new("unordered-queue", |_| Box::new(UnorderedQueue)),
-    CheckerEntry::new("total-queue", |_| Box::new(TotalQueue::default())),
-    CheckerEntry::new("ack-queue", |_| Box::new(TotalQueue::with_acks())),
-    CheckerEntry::new("counter", |_| Box::new(counters::Counter)),
-    CheckerEntry::new("g-counter", |_| Box::new(EventualCounter::grow_only())),
-    CheckerEntry::new("pn-counter", |_| Box::new(EventualCounter::positive_negative())),
+    CheckerEntry::new("unordered-queue", |_| Box::new(UnorderedQueue)).of("queue"),
+    CheckerEntry::new("total-queue", |_| Box::new(TotalQueue::default())).of("queue"),
+    CheckerEntry::new("ack-queue", |_| Box::new(TotalQueue::with_acks())).of("queue"),
+    CheckerEntry::new("counter", |_| Box::new(counters::Counter)).of("counter"),
+    CheckerEntry::new("g-counter", |_| Box::new(EventualCounter::grow_only())).of("counter"),
+    CheckerEntry::new("pn-counter", |_| Box::new(EventualCounter::positive_negative())).of("counter"),
     CheckerEntry { is_conclusive: true, ..CheckerEntry::new("unique-ids", |_| Box::new(UniqueIds)) },
     CheckerEntry::new("echo", |_| Box::new(Echo)),
     // Agreement.
@@ -160,7 +163,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("lookup-agreement", |_| Box::new(LookupAgreement)),
     CheckerEntry {
         is_by_key: true,
-        ..CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections))
+        ..CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections)).of("lock")
     },
     // Transactions.
     CheckerEntry {
@@ -182,11 +185,11 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
         can_begin_with: |value| Balances::parse(value).is_ok(),
         is_by_key: true,
         is_conclusive: true,
-        ..CheckerEntry::new("bank", bank)
+        ..CheckerEntry::new("bank", bank).of("bank")
     },
     CheckerEntry {
         is_by_key: true,
-        ..CheckerEntry::new("atomic-commitment", |_| Box::new(AtomicCommitment))
+        ..CheckerEntry::new("atomic-commitment", |_| Box::new(AtomicCommitment)).of("bank")
     },
     CheckerEntry::new("long-fork", |_| Box::new(LongFork)),
     CheckerEntry::new("causal-reverse", |_| Box::new(CausalReverse)),
@@ -209,8 +212,8 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("kafka", |_| Box::new(Kafka)),
     CheckerEntry::new("consumer-group", |_| Box::new(ConsumerGroup)),
     CheckerEntry::new("watch", |_| Box::new(Watch)),
-    CheckerEntry::new("files", |_| Box::new(Files)),
-    CheckerEntry::new("append-only", |_| Box::new(AppendOnly)),
+    CheckerEntry::new("files", |_| Box::new(Files)).of("file"),
+    CheckerEntry::new("append-only", |_| Box::new(AppendOnly)).of("file"),
     CheckerEntry::new("znodes", |_| Box::new(Znodes)),
     // Jobs.
     CheckerEntry { timeout_anomalies: &["stuck"], ..CheckerEntry::new("effects", |_| Box::new(Effects)) },
@@ -218,7 +221,10 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
         timeout_anomalies: &["stuck", "leak"],
         ..CheckerEntry::new("cluster", |_| Box::new(Cluster))
     },
-    CheckerEntry { timeout_anomalies: &["stuck"], ..CheckerEntry::new("batch", |_| Box::new(Batch)) },
+    CheckerEntry {
+        timeout_anomalies: &["stuck"],
+        ..CheckerEntry::new("batch", |_| Box::new(Batch)).of("job")
+    },
     CheckerEntry { timeout_anomalies: &["stuck"], ..CheckerEntry::new("stream", |_| Box::new(Stream)) },
     // Statistics.
     CheckerEntry::new("stats", |_| Box::new(Stats)),

@@ -5,7 +5,7 @@ mod entries;
 use std::fmt;
 use std::sync::OnceLock;
 
-use rashomon_core::Value;
+use rashomon_core::{Value, Verdict};
 
 use crate::formats::Format;
 use crate::isolation::Level;
@@ -38,6 +38,8 @@ pub struct CheckerEntry {
     pub name: &'static str,
     /// Other names that [`find`] accepts: of data types, of other tools, and of earlier versions.
     pub aliases: &'static [&'static str],
+    /// What the key of an operation names, such as `job`, unless it is a key of a store. Reports use this noun.
+    pub noun: Option<&'static str>,
     /// Whether its objects can begin with this value.
     can_begin_with: fn(&Value) -> bool,
     /// Whether it can check by its search alone, without monitors.
@@ -123,6 +125,7 @@ impl CheckerEntry {
         CheckerEntry {
             name,
             aliases: &[],
+            noun: None,
             can_begin_with: |_| false,
             has_search: false,
             has_levels: false,
@@ -132,6 +135,11 @@ impl CheckerEntry {
             timeout_anomalies: &[],
             build,
         }
+    }
+
+    /// The same checker, for keys that name such things.
+    const fn of(self, noun: &'static str) -> CheckerEntry {
+        CheckerEntry { noun: Some(noun), ..self }
     }
 
     /// Its section in `docs/reference/checkers.md`.
@@ -231,4 +239,9 @@ pub fn find(name: &str) -> Option<&'static CheckerEntry> {
 /// The checker of that name or alias, for histories that our own workloads record.
 pub fn by_name(name: &str) -> Option<Box<dyn Checker>> {
     find(name).map(|entry| entry.checker(None))
+}
+
+/// What the keys of a history name, according to the checkers that have given these verdicts on it.
+pub fn noun(verdicts: &[Verdict]) -> Option<&'static str> {
+    verdicts.iter().find_map(|verdict| find(&verdict.checker)?.noun)
 }

@@ -63,13 +63,13 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
         article {
             h3 {
                 span.culprit { (describe::clean(&anomaly.name, 80)) }
-                @if let Some(key) = &anomaly.key { " on key " code { (describe::clean(key, 80)) } }
+                @if let Some(key) = &anomaly.key { " on " (parts.noun()) " " code { (describe::clean(key, 80)) } }
                 " " span.by { "found by " (describe::clean(checker, 60)) }
             }
             @if group.count > 1 {
                 details {
                     summary { "This is the first of " (describe::count(group.count)) " anomalies of this kind." }
-                    (others(group))
+                    (others(group, &parts.noun()))
                 }
             }
             @match &cycle {
@@ -108,14 +108,14 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
     }
 }
 
-fn others(group: &Group<'_>) -> Markup {
+fn others(group: &Group<'_>, noun: &str) -> Markup {
     let listed = &group.others[..group.others.len().min(LINES)];
     let more = group.count - 1 - listed.len() as u64;
     html! {
         ul {
             @for anomaly in listed {
                 li {
-                    @if let Some(key) = &anomaly.key { "key " code { (describe::clean(key, 80)) } ": " }
+                    @if let Some(key) = &anomaly.key { (noun) " " code { (describe::clean(key, 80)) } ": " }
                     (describe::clean(&anomaly.because, 2000))
                 }
             }

@@ -57,7 +57,7 @@ impl BugReport<'_> {
             ("Configuration", self.configuration()),
             ("Steps to reproduce", self.steps(PlanView::new(parts.plan?), &spans)),
             ("Expected", self.expected.to_owned()),
-            ("Observed", block("text", &terminal::anomaly(anomaly, history))),
+            ("Observed", block("text", &terminal::anomaly(anomaly, &verdict.noun(), history))),
             ("File operations before the crash", block("text", &crashes::text(&parts, anomaly))),
             ("Log lines", log_lines(run, &parts, anomaly, &spans)),
             (

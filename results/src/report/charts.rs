@@ -29,7 +29,8 @@ pub(crate) fn timeline(parts: &Parts<'_>, operations: &Operations, shown: &Shown
                         button type="button" data-view="all" title="The whole run (0)" { "Whole run" }
                         button type="button" data-view="core" title="The anomaly (c)" hidden { "Anomaly" }
                     }
-                    label { "Key " select data-keys { option value="" { "all keys" } } }
+                    @let noun = parts.noun();
+                    label { "Show " select data-keys=(noun) { option value="" { "all " (noun) "s" } } }
                     (legend())
                 }
                 div.board {

@@ -94,7 +94,7 @@ pub fn render_parts(parts: &Parts<'_>) -> String {
                 header.top {
                     div.title { span.brand { "Rashomon" } " " span.run { (describe::clean(parts.title, 120)) } }
                     (contents(parts))
-                    (search())
+                    (search(&parts.noun()))
                 }
                 main {
                     (verdict(parts, &operations))
@@ -138,11 +138,11 @@ fn contents(parts: &Parts<'_>) -> Markup {
 }
 
 /// The search field, which a script shows.
-fn search() -> Markup {
+fn search(noun: &str) -> Markup {
     html! {
         form.search role="search" hidden {
             input type="search" placeholder="Search operations and events" aria-label="Search operations and events"
-                title="Words, `key 4`, `process 3`, `op 16`, or a value. Press / to search, Enter for the next match.";
+                title={ "Words, `" (noun) " 4`, `process 3`, `op 16`, or a value. Press / to search, Enter for the next match." };
             span.count aria-live="polite" {}
             button type="button" data-step="-1" title="Previous match (Shift and Enter)" aria-label="Previous match" disabled { "▲" }
             button type="button" data-step="1" title="Next match (Enter)" aria-label="Next match" disabled { "▼" }
@@ -314,7 +314,7 @@ fn checkers(verdict: &RunVerdict) -> Markup {
                     (mark(verdict.status_of(checker)))
                     span.name { (describe::clean(&checker.checker, 60)) }
                     span.summary-line {
-                        (describe::short_summary(checker))
+                        (describe::short_summary(checker, &verdict.noun()))
                         @for cause in checker.unknown.iter().filter(|cause| !checker.summary.contains(*cause)).take(4) {
                             br; (describe::clean(cause, 300))
                         }

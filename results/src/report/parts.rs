@@ -53,6 +53,11 @@ impl<'a> Parts<'a> {
         self.verdict.iter().flat_map(|verdict| &verdict.checkers).flat_map(groups).collect()
     }
 
+    /// The word for a key.
+    pub(crate) fn noun(&self) -> String {
+        self.verdict.map_or(describe::KEY.to_owned(), RunVerdict::noun)
+    }
+
     pub(crate) fn has_times(&self) -> bool {
         self.verdict.is_none_or(|verdict| verdict.totals.has_times())
     }

@@ -5,7 +5,7 @@ function timeline(section) {
   const mini = section.querySelector("canvas.mini");
   const tip = section.querySelector(".tip");
   const selected = section.querySelector(".selected");
-  const keys = section.querySelector("[data-keys]");
+  const keys = section.querySelector("[data-keys]"), noun = keys.dataset.keys + " ";
   const ops = run.detail, strings = ops.strings, total = ops.index.length;
   // The anomaly that is outlined: the first one, unless another is chosen.
   let chosen = run.cores[0], core = new Set(chosen ? chosen.ops : []), impossible = new Set(chosen ? chosen.impossible : []);
@@ -312,7 +312,7 @@ function timeline(section) {
     const title = strings[ops.action[op]] + " → " + strings[ops.result[op]];
     const rest = ["op " + ops.index[op] + (ops.completion[op] >= 0 ? "–" + ops.completion[op] : ""), "process " + ops.process[op]];
     if (node) rest.push("node " + node);
-    if (key) rest.push("key " + key);
+    if (key) rest.push(noun + key);
     rest.push(took < 0 ? "from " + instant(from, 1) + ", no reply"
       : instant(from, 1) + " to " + instant(from + took, 1) + " (" + span(took) + ")");
     if (impossible.has(ops.index[op])) rest.push("impossible");
@@ -419,7 +419,7 @@ function timeline(section) {
     button.addEventListener("click", () => { choose(one); section.scrollIntoView(); main.focus({ preventScroll: true }); });
   });
   // The searchable text of an operation, worded like its tooltip.
-  const textOf = (op) => [`op ${ops.index[op]} process ${ops.process[op]}`, ...keysOf(op).map((key) => "key " + key),
+  const textOf = (op) => [`op ${ops.index[op]} process ${ops.process[op]}`, ...keysOf(op).map((key) => noun + key),
     "node " + strings[ops.node[op]], strings[ops.action[op]], "→", strings[ops.result[op]], impossible.has(ops.index[op]) ? "impossible" : ""].join(" ");
   function find(pattern) {
     found = pattern ? new Set(ops.index.map((_, op) => op).filter((op) => pattern.test(textOf(op)))) : null;
@@ -440,7 +440,7 @@ function timeline(section) {
   names.sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
   for (const key of names.slice(0, 1000)) {
     const at = run.cores.some((one) => one.keys.includes(key)) ? " (the anomaly)" : "";
-    keys.append(html("option", { value: key }, key + at));
+    keys.append(html("option", { value: key }, noun + key + at));
   }
   keys.parentElement.hidden = names.length < 2;
   keys.addEventListener("change", () => { filter = keys.value; draw(); });

@@ -46,9 +46,9 @@ pub struct Shown<'a> {
 }
 
 /// One anomaly as plain text.
-pub(crate) fn anomaly(anomaly: &Anomaly, history: &History) -> String {
+pub(crate) fn anomaly(anomaly: &Anomaly, noun: &str, history: &History) -> String {
     let mut page = Page { lines: Vec::new(), paint: Paint { on: false }, width: WIDEST, has_times: true };
-    page.anomaly(anomaly, Some(history));
+    page.anomaly(anomaly, noun, Some(history));
     page.lines.join("\n")
 }
 
@@ -67,7 +67,7 @@ pub fn render(shown: &Shown<'_>) -> String {
     for checker in &verdict.checkers {
         for anomaly in checker.anomalies.iter().take(ANOMALIES) {
             page.blank();
-            page.anomaly(anomaly, shown.history);
+            page.anomaly(anomaly, &verdict.noun(), shown.history);
         }
         if let Some(rest) = crate::anomalies::rest(checker, ANOMALIES) {
             page.bullet("", &rest);
@@ -214,7 +214,8 @@ impl Page {
         for checker in &verdict.checkers {
             let name = describe::clean(&checker.checker, 40);
             let indent = 2 + 9 + widest.min(40) + 2;
-            let mut lines = self.wrapped(&describe::short_summary(checker), indent).into_iter();
+            let mut lines =
+                self.wrapped(&describe::short_summary(checker, &verdict.noun()), indent).into_iter();
             let status = verdict.status_of(checker);
             let word = self.paint.validity(status, &format!("{status:<7}"));
             let first = lines.next().unwrap_or_default();
@@ -228,13 +229,10 @@ impl Page {
         }
     }
 
-    fn anomaly(&mut self, anomaly: &Anomaly, history: Option<&History>) {
-        let key = anomaly.key.as_ref().map(|key| format!(" on key {}", describe::clean(key, 40)));
+    fn anomaly(&mut self, anomaly: &Anomaly, noun: &str, history: Option<&History>) {
+        let key = describe::on_key(noun, anomaly.key.as_ref());
         let name = describe::clean(&anomaly.name, 60);
-        self.line(format!(
-            "  {}",
-            self.paint.validity(Validity::Invalid, &(name + &key.unwrap_or_default()))
-        ));
+        self.line(format!("  {}", self.paint.validity(Validity::Invalid, &(name + &key))));
         if let Some(history) = history {
             self.events(anomaly, history);
         }

@@ -36,6 +36,9 @@ pub struct RunVerdict {
     pub class: Option<Class>,
     /// A one-line summary.
     pub summary: String,
+    /// What the key of an operation names, such as `job`, unless it is a key of a store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub noun: Option<String>,
     /// The verdict of each checker.
     pub checkers: Vec<Verdict>,
     /// The effect of each requested kind of fault.
@@ -267,7 +270,7 @@ impl RunVerdict {
         problems.extend(shortcomings(&checkers, &coverage, &totals, ended));
         let checked = checkers.iter().map(|verdict| verdict.valid).max().unwrap_or_default();
         let valid = if problems.is_empty() { checked } else { checked.max(Validity::Unknown) };
-        let summary = summary(valid, &checkers, &problems);
+        let summary = summary(valid, &checkers, &problems, describe::KEY);
         let invalid = checkers.iter().filter(|verdict| verdict.valid == Validity::Invalid);
         RunVerdict {
             version: 1,
@@ -280,6 +283,7 @@ impl RunVerdict {
             notes: Vec::new(),
             errors: Vec::new(),
             summary,
+            noun: None,
             checkers,
             coverage,
             problems,
@@ -294,6 +298,18 @@ impl RunVerdict {
             ended,
             info: RunInfo::default(),
         }
+    }
+
+    /// The same verdict in the words of its workload. `find` gets the verdicts of the checkers.
+    pub fn with_noun<'n>(mut self, find: impl FnOnce(&[Verdict]) -> Option<&'n str>) -> RunVerdict {
+        self.noun = find(&self.checkers).map(str::to_owned);
+        self.summary = summary(self.valid, &self.checkers, &self.problems, &self.noun());
+        self
+    }
+
+    /// The word for a key.
+    pub(crate) fn noun(&self) -> String {
+        describe::clean(self.noun.as_deref().unwrap_or(describe::KEY), 40)
     }
 
     /// The status of one checker.
@@ -355,7 +371,7 @@ fn shortcomings(checkers: &[Verdict], coverage: &[Coverage], totals: &Totals, en
     problems
 }
 
-fn summary(valid: Validity, checkers: &[Verdict], problems: &[Problem]) -> String {
+fn summary(valid: Validity, checkers: &[Verdict], problems: &[Problem], noun: &str) -> String {
     let of = |wanted: Validity| {
         checkers.iter().filter(move |verdict| verdict.valid == wanted).map(|verdict| verdict.summary.as_str())
     };
@@ -366,7 +382,10 @@ fn summary(valid: Validity, checkers: &[Verdict], problems: &[Problem]) -> Strin
         }
         Validity::Invalid => {
             let invalid = checkers.iter().filter(|verdict| verdict.valid == Validity::Invalid);
-            return invalid.map(crate::headline::of_checker).collect::<Vec<_>>().join("; ");
+            return invalid
+                .map(|verdict| crate::headline::of_checker(verdict, noun))
+                .collect::<Vec<_>>()
+                .join("; ");
         }
         Validity::Unknown => {
             problems.iter().map(|problem| problem.text.as_str()).chain(of(Validity::Unknown)).collect()

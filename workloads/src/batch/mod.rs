@@ -98,7 +98,8 @@ impl Batch {
         match job.phase {
             Phase::New => match self.text.get(self.uploaded) {
                 Some(text) => {
-                    Invocation::new("upload", "text", json!({"file": 0, "part": self.uploaded, "text": text}))
+                    let value = json!({"file": 0, "part": self.uploaded, "text": text});
+                    Invocation { f: "upload".into(), key: None, value, node: None }
                 }
                 None => Invocation::new("submit", job.id.to_string(), job.description.clone()),
             },

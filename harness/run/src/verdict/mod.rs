@@ -18,7 +18,7 @@ mod known;
 #[cfg(test)]
 mod tests;
 
-use rashomon_checkers::registry::find;
+use rashomon_checkers::registry::{find, noun};
 use rashomon_core::{Anomaly, Cause, Excuse, FaultKind, Problem, Validity, Verdict};
 use rashomon_results::{Note, NoteKind, RunVerdict, Status, UsedExcuse, counted};
 
@@ -124,7 +124,7 @@ pub(crate) fn decide(
         write_operations: record.write_operations,
         notes: record.notes,
         errors: record.errors.commonest(),
-        ..RunVerdict::new(checkers, coverage, record.problems, record.totals, record.ended)
+        ..RunVerdict::new(checkers, coverage, record.problems, record.totals, record.ended).with_noun(noun)
     }
 }
 

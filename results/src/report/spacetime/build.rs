@@ -85,7 +85,7 @@ impl Diagram {
             left_out: Vec::new(),
         };
         diagram.add_earlier_downtimes(&all);
-        diagram.add_operations(&pairs, &core, &impossible);
+        diagram.add_operations(&pairs, &core, &impossible, &parts.noun());
         diagram.add_events(&drawn, anomaly.events.is_empty());
         for refusals in refusals.iter().filter(|refusals| refusals.from >= start && refusals.from <= end) {
             diagram.add_refusals(refusals);
@@ -131,7 +131,7 @@ impl Diagram {
         }
     }
 
-    fn add_operations(&mut self, pairs: &[Pair<'_>], core: &BTreeSet<u64>, impossible: &[u64]) {
+    fn add_operations(&mut self, pairs: &[Pair<'_>], core: &BTreeSet<u64>, impossible: &[u64], noun: &str) {
         for (invoke, completion) in pairs {
             let Process::Client(process) = invoke.process else { continue };
             let Some(lane) = self.lane(Lane::Client(process)) else { continue };
@@ -142,8 +142,7 @@ impl Diagram {
                 Some(Kind::Info) => ("info", "info".to_owned()),
                 None => ("info", "…".to_owned()),
             };
-            let key = invoke.key.as_ref().map(|key| describe::clean(key, 40));
-            let on_key = key.as_ref().map(|key| format!(" on key {key}")).unwrap_or_default();
+            let on_key = describe::on_key(noun, invoke.key.as_ref());
             self.bars.push(Bar {
                 index: invoke.index,
                 lane,
@@ -152,7 +151,7 @@ impl Diagram {
                 class,
                 is_impossible: impossible.contains(&invoke.index),
                 is_core: core.contains(&invoke.index),
-                key,
+                on_key: on_key.clone(),
                 action: describe::action(invoke),
                 result,
                 tip: format!(

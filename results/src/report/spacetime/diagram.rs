@@ -104,7 +104,8 @@ pub(super) struct Bar {
     pub(super) is_impossible: bool,
     /// Whether the operation is part of the anomaly.
     pub(super) is_core: bool,
-    pub(super) key: Option<String>,
+    /// Such as ` on job 19`; empty without a key.
+    pub(super) on_key: String,
     pub(super) action: String,
     pub(super) result: String,
     pub(super) tip: String,

@@ -178,7 +178,7 @@ fn causes(diagram: &Diagram, trace: &Trace, spans: &[FaultSpan], is_minimal: boo
     };
     let operations = diagram.bars.iter().filter(|bar| is_minimal || bar.is_core);
     let operation = operations.map(|bar| {
-        let key = bar.key.as_ref().map(|key| format!(" on key {key}")).unwrap_or_default();
+        let key = &bar.on_key;
         let result =
             if bar.to.is_some() { format!(" → {}", bar.result) } else { ", no reply yet".to_owned() };
         Entry {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::formats::{EventCounts, Format, Recording};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::process_crash::ProcessCrash;
+use rashomon_checkers::registry::noun;
 use rashomon_checkers::{
     Budget, Checker, Question, StreamedVerdict, assumptions, excerpt, isolation, suggest_initial,
 };
@@ -248,7 +249,8 @@ fn checked_recording(
     }
     let left_out = totals.ops - history.pairs().count() as u64;
     let (exhausted, levels) = (timer.exhausted(&verdict), levels(arguments, &verdict));
-    let verdict = RunVerdict::new(vec![verdict], Vec::new(), Vec::new(), totals, Ended::Recorded);
+    let verdict =
+        RunVerdict::new(vec![verdict], Vec::new(), Vec::new(), totals, Ended::Recorded).with_noun(noun);
     let verdict = RunVerdict { errors: errors.commonest(), ..verdict };
     Ok(Checked { history, left_out, format, notes, verdict, levels, exhausted, reading, checking })
 }
@@ -338,7 +340,7 @@ fn checked_stream(
         exhausted: timer.exhausted(&verdict),
         verdict: RunVerdict {
             errors: errors.commonest(),
-            ..RunVerdict::new(vec![verdict], Vec::new(), Vec::new(), totals, Ended::Recorded)
+            ..RunVerdict::new(vec![verdict], Vec::new(), Vec::new(), totals, Ended::Recorded).with_noun(noun)
         },
         reading: opening + reading,
         checking,

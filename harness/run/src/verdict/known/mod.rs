@@ -147,7 +147,8 @@ fn conclude(verdict: &mut RunVerdict) {
     let undecided = verdict.checkers.iter().filter(is_undecided).map(|row| row.summary.as_str());
     let doubts: Vec<&str> = problems.map(|problem| problem.text.as_str()).chain(undecided).collect();
     (verdict.status, verdict.class, verdict.summary) = if !new.is_empty() {
-        let new = RunVerdict::new(new, Vec::new(), Vec::new(), verdict.totals, verdict.ended);
+        let new = RunVerdict::new(new, Vec::new(), Vec::new(), verdict.totals, verdict.ended)
+            .with_noun(|_| verdict.noun.as_deref());
         (Status::Invalid, new.class, new.summary)
     } else if verdict.findings[0].known.is_none() {
         (Status::Invalid, verdict.class, verdict.findings[0].sentence.clone())
