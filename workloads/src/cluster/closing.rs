@@ -1,7 +1,7 @@
 //! The closing phase: each step applies some apps, and reads the cluster in rounds until it shows the goal or
 //! time is up.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rashomon_core::generator::{GeneratorContext, Invocation, Next};
@@ -48,6 +48,8 @@ pub(super) struct Closing {
     /// The replies of the round: the lists, and then the inspections.
     replies: Vec<Value>,
     usage: Usage,
+    /// Whether the first step is the only one.
+    is_short: bool,
 }
 
 impl Closing {
@@ -55,6 +57,14 @@ impl Closing {
         let mut closing = Closing { timeout, due: Some(Time::ZERO), ..Closing::default() };
         closing.begin(Step::Settle, knowledge);
         closing
+    }
+
+    /// Only waits until the cluster runs the apps that a person has applied, and their tasks have ended.
+    pub(super) fn of_typed(timeout: Duration, knowledge: &mut Knowledge, apps: &BTreeSet<usize>) -> Closing {
+        knowledge.generation += 1;
+        knowledge.apps.iter_mut().filter(|app| app.kind == "task").for_each(|app| app.replicas = 0);
+        let queue = apps.iter().copied().map(Subject::App).chain(knowledge.reads()).collect();
+        Closing { timeout, due: Some(Time::ZERO), queue, is_short: true, ..Closing::default() }
     }
 
     fn begin(&mut self, step: Step, knowledge: &mut Knowledge) {
@@ -129,6 +139,7 @@ impl Closing {
                 self.queue.extend(knowledge.reads());
                 self.retry(op.time);
             }
+            Step::Settle if self.is_short => self.step = Step::Done,
             Step::Settle => self.begin(Step::Roll, knowledge),
             Step::Roll => self.begin(Step::Fill, knowledge),
             Step::Fill => self.begin(Step::Claim, knowledge),

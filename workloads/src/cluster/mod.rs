@@ -5,6 +5,7 @@ mod replies;
 mod round;
 mod typed;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -125,7 +126,7 @@ pub struct Cluster {
     turns: Vec<Turn>,
     closing: Option<Closing>,
     /// The apps that a person has applied.
-    typed: Vec<usize>,
+    typed: BTreeSet<usize>,
 }
 
 impl Cluster {
@@ -170,7 +171,7 @@ impl Cluster {
         let subjects =
             (0..APPS.len()).filter(|app| APPS[*app].most > 0).map(Subject::App).chain(knowledge.reads());
         let turns = subjects.map(|subject| Turn { subject, due: Time::ZERO, thread: None }).collect();
-        Cluster { knowledge, turns, closing: None, typed: Vec::new() }
+        Cluster { knowledge, turns, closing: None, typed: BTreeSet::new() }
     }
 }
 
@@ -236,7 +237,11 @@ impl Workload for Cluster {
     }
 
     fn close(&mut self, timeout: Duration) -> bool {
-        self.closing = Some(Closing::new(timeout, &mut self.knowledge));
+        self.closing = Some(if self.typed.is_empty() {
+            Closing::new(timeout, &mut self.knowledge)
+        } else {
+            Closing::of_typed(timeout, &mut self.knowledge, &self.typed)
+        });
         true
     }
 

@@ -45,7 +45,7 @@ impl Cluster {
                 if !is_new && fixed(new) != fixed(old) {
                     return Err("only the replicas and the version of an app can change".to_owned());
                 }
-                self.typed.push(app);
+                self.typed.insert(app);
                 self.knowledge.apps[app] = new;
                 self.knowledge.generation += 1;
                 Subject::App(app)
