@@ -180,6 +180,7 @@ impl Syntax {
     pub fn usage(&self) -> String {
         self.line(|Argument { name, example, field }| match field.source {
             Source::Required => Some(name.to_uppercase()),
+            Source::Optional("") => Some(format!("[{name}=...]")),
             Source::Optional(default) if !example.is_array() => Some(format!("[{name}={default}]")),
             Source::Optional(_) | Source::Unique | Source::Client => {
                 Some(format!("[{}]", name.to_uppercase()))

@@ -5,7 +5,7 @@ use rashomon_core::generator::Invocation;
 use super::{App, Cluster, Subject, TENANTS};
 use crate::Field;
 
-/// The sizes are those that every worker has room for.
+/// The sizes are those that every worker has room for. A new app is a service of tenant 0, with 1 CPU and 1 GB.
 pub(super) const FIELDS: &[Field] = &[
     Field::required("app").within(0, 4),
     Field::required("replicas").within(0, 64),

@@ -122,7 +122,8 @@ impl Effects {
         notes: "This is `effects` with several steps. Each names the node that applies it: the nodes with a ledger in their \
                 order, and then the first again. A service may refuse a positive amount, and a compensation is an entry with \
                 `\"undo\"`. The reply to `call` means that the saga will end. Its `state` is `running`, `committed`, \
-                `compensated` or `unknown`. After the faults, all sagas must end, and new ones without positive amounts must commit.",
+                `compensated` or `unknown`. After the faults, all sagas must end, and new ones without positive amounts must commit. \
+                In the shell, a step is only its amount.",
         ops: &["call", "outcome", "ledger"],
         requests: &[
             RequestExample {

@@ -9,6 +9,9 @@ use super::{Destination, Language, faults};
 use crate::plan::Plan;
 use crate::registry;
 
+/// The room for examples. A longer usage is wrapped.
+const MAX_SAMPLE: usize = 30;
+
 const SUFFIXES: [(&str, &str); 3] = [
     (
         "REQUEST @n1",
@@ -58,8 +61,11 @@ impl Language {
             summary.unwrap_or_default(),
             others.unwrap_or_default()
         );
-        let requests =
-            self.requests.iter().map(|syntax| [syntax.usage(), syntax.sample().unwrap_or_default()]);
+        let requests = self.requests.iter().map(|syntax| {
+            let usage = wrap(&syntax.usage(), width.saturating_sub(MAX_SAMPLE).max(MAX_SAMPLE));
+            let samples = syntax.sample().into_iter().chain(std::iter::repeat(String::new()));
+            usage.into_iter().zip(samples).map(<[String; 2]>::from)
+        });
         let kinds: Vec<&str> = self.faults.iter().map(FaultKind::name).collect();
         let faults = format!(
             "Faults: {}. Each takes a target and lasts until `heal`, as in `kill n2` or `partition leader`.",
@@ -69,7 +75,7 @@ impl Language {
         let commands = commands.map(|(usage, summary)| [usage.to_owned(), summary.to_owned()]);
         [
             paragraph(&workload, width),
-            table(["request", "example"], requests, width),
+            table(["request", "example"], requests.flatten(), width),
             paragraph(&faults, width),
             table(["command", "what it does"], commands, width),
         ]
