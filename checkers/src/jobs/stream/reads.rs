@@ -27,11 +27,14 @@ struct Page {
     windows: Vec<(u64, u64, Vec<u64>)>,
     #[serde(default)]
     late: Vec<u64>,
+    /// The output of the user's functions, which has its own checker.
+    #[serde(default)]
+    processed: Vec<serde::de::IgnoredAny>,
 }
 
 impl Page {
     fn is_empty(&self) -> bool {
-        self.counts.is_empty() && self.windows.is_empty() && self.late.is_empty()
+        self.counts.is_empty() && self.windows.is_empty() && self.late.is_empty() && self.processed.is_empty()
     }
 
     fn entries(&self) -> impl Iterator<Item = (u64, Entry)> {
