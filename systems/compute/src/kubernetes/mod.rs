@@ -75,6 +75,8 @@
 //!
 //! ```sh
 //! rashomon shell kubernetes <<'END'
+//! # The kubelets register.
+//! sleep 2s
 //! apply 0 3 until ok
 //! inspect @n8 until state=running
 //! kill n8

@@ -63,7 +63,7 @@
 //! Calls follow the weights. Weight 0 drains a backend, and health checks remove a dead one.
 //!
 //! ```sh
-//! rashomon shell load_balancer <<'END'
+//! rashomon shell load_balancer --set timeout=600 <<'END'
 //! configure n3 3 until ok
 //! call until ok
 //! repeat 5 call
