@@ -119,6 +119,6 @@ fn an_id_belongs_to_its_first_saga() {
     let begun = records(&cluster).into_iter().filter(|record| matches!(record, Record::Begin { .. }));
     assert_eq!(begun.count(), 1);
     let transcript = cluster.transcript(&[]);
-    let answers = ["CallOk", "saga 1 exists with other steps"].map(|text| transcript.matches(text).count());
+    let answers = ["call_ok", "saga 1 exists with other steps"].map(|text| transcript.matches(text).count());
     assert_eq!(answers, [4, 3], "{transcript}");
 }
