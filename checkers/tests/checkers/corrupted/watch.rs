@@ -3,7 +3,7 @@
 use rashomon_core::Value;
 
 use super::{items, number};
-use crate::corruption::Edit::{Decrement, Duplicate, Erase, Increment, Insert, Invent, Refuse, Remove};
+use crate::corruption::Edit::{Decrement, Duplicate, Erase, Increment, Insert, Invent, Refuse, Remove, Swap};
 use crate::corruption::{Change, assert_catches_corruption, harmless, recording};
 
 /// Whether no write has a revision after the lower of these, up to the higher.
@@ -31,6 +31,7 @@ fn watch() {
         harmless("watch/*/0", &[Increment, Invent], "revisions may have gaps")
             .when(|change| change.at(1)[1] == "progress" && is_same_state(change, change.old(), &change.new)),
         harmless("watch/*/0", &[Decrement], "a notification may claim less").when(is_progress),
+        harmless("watch/*", &[Swap], "a notification may come later").when(is_progress),
         harmless("watch/*", &[Remove, Duplicate], "notifications of progress are optional").when(is_progress),
         harmless(
             "watch/*",
