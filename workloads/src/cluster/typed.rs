@@ -29,13 +29,13 @@ impl Cluster {
                 let app = app as usize;
                 let is_new = !self.typed.contains(&app);
                 let old = self.knowledge.apps[app];
-                let old = if is_new { super::app(0, "service", (1, 1), 1, old.most) } else { old };
+                let old = if is_new { super::app(0, "service", [1, 1], 1, old.most) } else { old };
                 let kind = invocation.value["kind"].as_str().unwrap_or(old.kind);
                 let kind = ["service", "stateful", "task"].into_iter().find(|known| *known == kind);
                 let new = App {
                     tenant: number("tenant").unwrap_or(old.tenant),
                     kind: kind.ok_or("the kind is service, stateful or task")?,
-                    size: (number("cpu").unwrap_or(old.size.0), number("mem").unwrap_or(old.size.1)),
+                    size: [number("cpu").unwrap_or(old.size[0]), number("mem").unwrap_or(old.size[1])],
                     priority: number("priority").unwrap_or(old.priority),
                     replicas: number("replicas").unwrap_or_default(),
                     version: number("version").unwrap_or(old.version),
