@@ -126,8 +126,9 @@ pub trait Workload: Generator<Invocation> {
 
     /// Takes over an operation that a person has typed for this thread, in place of a generated one.
     ///
-    /// The workload fills in the [fields of the client](Field::of_client), and remembers what its closing phase
-    /// and final reads must cover. It refuses an operation that its checkers would misread, and says why.
+    /// The workload fills in the [fields of the client](Field::of_client), and remembers what its closing
+    /// phase and final reads must cover. It refuses an operation that its checkers would misread, and says
+    /// why.
     fn adopt(&mut self, _thread: usize, _invocation: &mut Invocation) -> Result<(), String> {
         Ok(())
     }

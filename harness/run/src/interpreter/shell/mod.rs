@@ -1,6 +1,7 @@
 //! Carries out the commands of a [shell](crate::shell), in place of the workload's generator and the nemesis.
 //!
-//! The interpreter goes on handling events while it waits for a line, so invariants and crashes are seen at once.
+//! The interpreter goes on handling events while it waits for a line, so invariants and crashes are seen at
+//! once.
 
 mod faults;
 mod requests;
@@ -75,7 +76,8 @@ impl Interpreter<'_> {
         let workload = self.clients.inner();
         let read = workload.final_reads().first().map(|read| workload.request(read).body);
         while let Some(body) = read.clone().filter(|_| self.world.now() < end && self.crashed.is_empty()) {
-            // A program may answer with an error for a key that it has never stored, so the run goes on anyway.
+            // A program may answer with an error for a key that it has never stored, so the run goes on
+            // anyway.
             if matches!(
                 self.request(self.router.serving(&body), body)?,
                 Outcome::Ok(..) | Outcome::Mismatch(..)

@@ -96,8 +96,8 @@ impl Interpreter<'_> {
         Ok(vec![node])
     }
 
-    /// One of the nodes that reach most others. Each client keeps its own. The first client starts at the last
-    /// node, which is rarely the first leader, so that a redirect can show the leader of a program.
+    /// One of the nodes that reach most others. Each client keeps its own. The first client starts at the
+    /// last node, which is rarely the first leader, so that a redirect can show the leader of a program.
     fn best_of(&self, nodes: &[NodeId], thread: usize) -> NodeId {
         let running = self.world.running();
         let reach = |node: &NodeId| running.contains(node).then(|| self.faults.reach(*node));
