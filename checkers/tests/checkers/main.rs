@@ -45,6 +45,7 @@ mod queues;
 mod registry;
 mod sentences;
 mod set_oracle;
+mod small;
 mod stream;
 mod streaming;
 mod transactions;

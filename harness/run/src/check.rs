@@ -239,9 +239,11 @@ fn failed(checker: &str, panic: &(dyn Any + Send)) -> Verdict {
     Verdict::unknown(checker, format!("the checker failed: {reason}"))
 }
 
-/// The verdict of the system's invariants on the probes that its nodes emitted. `names` are the invariants
-/// that were checked.
-pub fn invariants(names: &[&str], record: &Record) -> Verdict {
+/// The verdict of the system's invariants on the probes that its nodes emitted. `promises` has the name
+/// and the promise of each invariant that was checked.
+pub fn invariants(promises: &[(&str, &str)], record: &Record) -> Verdict {
+    let names: Vec<&str> = promises.iter().map(|(name, _)| *name).collect();
+    let promise = |name| promises.iter().find(|(own, _)| *own == name).map(|(_, promise)| *promise);
     if record.probes == 0 {
         return Verdict::vacuous(INVARIANTS, "no node emitted a probe");
     }
@@ -254,7 +256,10 @@ pub fn invariants(names: &[&str], record: &Record) -> Verdict {
             events: Vec::new(),
             evidence: vec![format!("{at}: {}", violation.because)],
             because: violation.because.clone(),
-            details: Map::from_iter([("time".to_owned(), at.0.into())]),
+            details: Map::from_iter([
+                ("time".to_owned(), at.0.into()),
+                ("promise".to_owned(), promise(violation.invariant).into()),
+            ]),
         })
         .collect();
     let verdict = match anomalies.first() {
@@ -272,7 +277,7 @@ pub fn invariants(names: &[&str], record: &Record) -> Verdict {
             Verdict { class, ..Verdict::invalid(INVARIANTS, summary, anomalies) }
         }
     };
-    verdict.with_stat("probes", record.probes).with_stat("invariants", names.to_vec())
+    verdict.with_stat("probes", record.probes).with_stat("invariants", names)
 }
 
 /// Whether a checker of histories reports that the system made no progress.
@@ -424,10 +429,18 @@ mod tests {
     fn a_violation_is_invalid_and_silence_is_vacuous() {
         let violation =
             Violation { invariant: "election-safety", because: "n1 and n2 both lead term 3".to_owned() };
-        let invalid = invariants(&["election-safety"], &record(9, vec![(Time(1), violation)]));
+        let invalid =
+            invariants(&[("election-safety", "one leader")], &record(9, vec![(Time(1), violation)]));
+        assert_eq!(invalid.anomalies[0].details["promise"], "one leader");
         assert_eq!(invalid.valid, Validity::Invalid);
         assert_eq!(invalid.anomalies[0].name, "election-safety");
-        assert_eq!(invariants(&["election-safety"], &record(9, vec![])).valid, Validity::Valid);
-        assert_eq!(invariants(&["election-safety"], &record(0, vec![])).valid, Validity::Unknown);
+        assert_eq!(
+            invariants(&[("election-safety", "one leader")], &record(9, vec![])).valid,
+            Validity::Valid
+        );
+        assert_eq!(
+            invariants(&[("election-safety", "one leader")], &record(0, vec![])).valid,
+            Validity::Unknown
+        );
     }
 }

@@ -95,7 +95,7 @@ impl Batch {
             Some(part) if *part == text => {}
             Some(_) => return Err("the last part may not be stored; `upload` it again first".to_owned()),
         }
-        invocation.key = Some("text".to_owned());
+        invocation.key = None;
         invocation.value = json!({"file": 0, "part": self.uploaded, "text": text});
         Ok(())
     }

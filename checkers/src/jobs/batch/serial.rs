@@ -169,14 +169,14 @@ impl Item<'_> {
     fn describe(self, found: u64, expected: u64) -> String {
         match (self, found, expected) {
             (Item::Id { key, id }, 0, _) => {
-                format!("lacks id {id}, which a serial run has in the group {key}")
+                format!("lacks id {id}, which a serial run has in group {key}")
             }
             (Item::Id { key, id }, _, 0) => {
-                format!("has id {id} in the group {key}, which a serial run does not")
+                format!("has id {id} in group {key}, which a serial run does not")
             }
             (Item::Id { key, id }, ..) => {
                 format!(
-                    "has id {id} {} in the group {key}; a serial run has it {}",
+                    "has id {id} (in group {key}) {}; a serial run has it {}",
                     times(found),
                     times(expected)
                 )

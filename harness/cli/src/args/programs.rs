@@ -18,8 +18,8 @@ pub(crate) struct NewArguments {
 
 /// Send requests and inject faults by hand, and get a verdict on what you saw.
 ///
-/// This starts an empty cluster, and reads commands from the terminal or from standard input. `help` lists the
-/// requests and faults of the system. See docs/guide/shell.md.
+/// This starts an empty cluster, and reads commands from the terminal or from standard input. `help` lists
+/// the requests and faults of the system. See docs/guide/shell.md.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
