@@ -94,7 +94,7 @@ pub fn render_parts(parts: &Parts<'_>) -> String {
                 header.top {
                     div.title { span.brand { "Rashomon" } " " span.run { (describe::clean(parts.title, 120)) } }
                     (contents(parts))
-                    (search())
+                    (search(&parts.noun()))
                 }
                 main {
                     (verdict(parts, &operations))
@@ -139,11 +139,11 @@ fn contents(parts: &Parts<'_>) -> Markup {
 }
 
 /// The search field, which a script shows.
-fn search() -> Markup {
+fn search(noun: &str) -> Markup {
     html! {
         form.search role="search" hidden {
             input type="search" placeholder="Search operations and events" aria-label="Search operations and events"
-                title="Words, `key 4`, `process 3`, `op 16`, or a value. Press / to search, Enter for the next match.";
+                title={ "Words, `" (noun) " 4`, `process 3`, `op 16`, or a value. Press / to search, Enter for the next match." };
             span.count aria-live="polite" {}
             button type="button" data-step="-1" title="Previous match (Shift and Enter)" aria-label="Previous match" disabled { "▲" }
             button type="button" data-step="1" title="Next match (Enter)" aria-label="Next match" disabled { "▼" }
@@ -204,7 +204,7 @@ fn seeded_bugs(info: &RunInfo) -> Markup {
             div.note {
                 h3 { "The nodes have the seeded bug " code { (describe::clean(bug, 60)) } }
                 p { b { "The mistake: " } (with_code(summary)) "." }
-                p { b { "Its effect: " } (with_code(anomaly)) "." }
+                p { b { "It can cause: " } (with_code(anomaly)) "." }
                 // Only an absolute path is linked, so that a file of results cannot name another scheme.
                 @if let (Some(system), Some(page)) = (&info.system, &info.page) && page.starts_with('/') {
                     p { a href={ "file://" (page) } { "How " (describe::clean(system, 60)) " works, and its other seeded bugs" } }
@@ -229,7 +229,7 @@ fn controls(parts: &Parts<'_>) -> Markup {
         @if let Some(verdict) = parts.verdict && !verdict.controls.is_empty() {
             section #allowed {
                 h2 { "Allowed behaviour that looks like a bug" }
-                p.hint { "The design of the system allows this. It is not a reason for the verdict." }
+                p.hint { "By itself, the design of the system allows this. It is not a reason for the verdict." }
                 (list(&verdict.controls.iter().map(SeenControl::summary).collect::<Vec<_>>()))
             }
         }
@@ -348,7 +348,7 @@ fn checkers(verdict: &RunVerdict) -> Markup {
                     (mark(verdict.status_of(checker)))
                     span.name { (describe::clean(&checker.checker, 60)) }
                     span.summary-line {
-                        (describe::short_summary(checker))
+                        (describe::short_summary(checker, &verdict.noun()))
                         @for cause in checker.unknown.iter().filter(|cause| !checker.summary.contains(*cause)).take(4) {
                             br; (describe::clean(cause, 300))
                         }

@@ -5,7 +5,8 @@ use rashomon_core::generator::Invocation;
 use super::{App, Cluster, Subject, TENANTS};
 use crate::Field;
 
-/// The sizes are those that every worker has room for.
+/// The sizes are those that every worker has room for. A new app is a service of tenant 0, with 1 CPU and 1
+/// GB.
 pub(super) const FIELDS: &[Field] = &[
     Field::required("app").within(0, 4),
     Field::required("replicas").within(0, 64),
@@ -29,13 +30,13 @@ impl Cluster {
                 let app = app as usize;
                 let is_new = !self.typed.contains(&app);
                 let old = self.knowledge.apps[app];
-                let old = if is_new { super::app(0, "service", (1, 1), 1, old.most) } else { old };
+                let old = if is_new { super::app(0, "service", [1, 1], 1, old.most) } else { old };
                 let kind = invocation.value["kind"].as_str().unwrap_or(old.kind);
                 let kind = ["service", "stateful", "task"].into_iter().find(|known| *known == kind);
                 let new = App {
                     tenant: number("tenant").unwrap_or(old.tenant),
                     kind: kind.ok_or("the kind is service, stateful or task")?,
-                    size: (number("cpu").unwrap_or(old.size.0), number("mem").unwrap_or(old.size.1)),
+                    size: [number("cpu").unwrap_or(old.size[0]), number("mem").unwrap_or(old.size[1])],
                     priority: number("priority").unwrap_or(old.priority),
                     replicas: number("replicas").unwrap_or_default(),
                     version: number("version").unwrap_or(old.version),
@@ -45,7 +46,7 @@ impl Cluster {
                 if !is_new && fixed(new) != fixed(old) {
                     return Err("only the replicas and the version of an app can change".to_owned());
                 }
-                self.typed.push(app);
+                self.typed.insert(app);
                 self.knowledge.apps[app] = new;
                 self.knowledge.generation += 1;
                 Subject::App(app)

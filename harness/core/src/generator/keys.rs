@@ -129,8 +129,8 @@ impl Keys {
         }
     }
 
-    /// Adds a key that a person has chosen to [all](Keys::all) keys. The first replaces the keys so far, which
-    /// such a run has not used.
+    /// Adds a key that a person has chosen to [all](Keys::all) keys. The first replaces the keys so far,
+    /// which such a run has not used.
     pub fn adopt(&mut self, key: &str) {
         if !std::mem::replace(&mut self.has_adopted, true) {
             self.all.clear();

@@ -23,7 +23,9 @@ use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{Fault, FaultKind, FoundIn, Map, NodeId, Roles, Scenario, Seed, Tolerance, Unit, Value};
+use rashomon_core::{
+    Fault, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed, Tolerance, Unit, Value,
+};
 
 use rashomon_live::{DiskKind, FabricKind};
 use rashomon_results::UntestedFault;
@@ -210,9 +212,6 @@ pub struct Plan {
 
 /// Overrides the fields of `base` with those that `over` sets. Maps, such as `options`, are merged by key.
 fn overlay(mut base: PlanFile, mut over: PlanFile) -> PlanFile {
-    if over.input.is_some() {
-        over.workload.get_or_insert_with(|| input::DEFAULT_WORKLOAD.to_owned());
-    }
     // These fields are replaced as a whole.
     let nemesis = over.nemesis.take().or(base.nemesis.take());
     let simulation = over.simulation.take().or(base.simulation.take());
@@ -389,7 +388,11 @@ impl Plan {
         let given = asked.clone();
         let wrong = |token: &str, reason| programs::locate(wrong(token, reason), token, &system, &given);
         asked = programs::complete(asked, &system, &mut faults)?;
+        if asked.input.is_some() && asked.workload.is_none() {
+            asked.workload = input::workload_of(&system);
+        }
         asked = onto_own_plans(asked, &system, base.is_some(), wrong)?;
+        let system = Arc::clone(&system).with_options(&asked.options);
         crate::scenarios::expand_groups(&mut asked);
         let bugs: BTreeSet<&String> = asked.bugs.iter().collect();
         if bugs.len() < asked.bugs.len() {
@@ -404,7 +407,7 @@ impl Plan {
         }
         let workload = workload(asked.workload.as_deref(), &system)
             .map_err(|reason| wrong(asked.workload.as_deref().unwrap_or_default(), reason))?;
-        let input = asked.input.as_ref().map(|file| Input::read(file, workload)).transpose();
+        let input = asked.input.as_ref().map(|file| Input::read(file, workload, &system)).transpose();
         let isolation = isolation(asked.isolation.as_deref(), &system, workload)
             .map_err(|reason| wrong("\"isolation\"", reason))?;
         let keys = asked.keys.filter(|_| has_keys(workload));
@@ -536,6 +539,10 @@ impl Plan {
 /// The workload of that name, or the first one that the system serves.
 fn workload<'a>(asked: Option<&'a str>, system: &'a System) -> Result<&'a str, String> {
     let Some(name) = asked else { return Ok(&system.workloads[0]) };
+    let is_asked = |what: &RuledOut| matches!(what, RuledOut::Workload(other) if *other == name);
+    if let Some((_, reason)) = system.ruled_out.iter().find(|(what, _)| is_asked(what)) {
+        return Err(format!("{} does not promise what the workload {name} checks: {reason}", system.name));
+    }
     let served = system.workloads.iter().map(String::as_str);
     let implies = |own| registry::workload(own).is_some_and(|info| info.implies.contains(&name));
     if served.clone().any(|own| own == name || implies(own)) {

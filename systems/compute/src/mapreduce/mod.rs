@@ -13,7 +13,8 @@
 //!
 //! # The protocol
 //!
-//! There are two masters, a store with atomic renames, and workers with a few *slots* each.
+//! There are two masters, a store with atomic renames, and workers with a few *slots* each. A client
+//! may repeat a submit. Another job with the same id is refused.
 //!
 //! A *map task* reads one split of the input. It merges rows with equal keys by a *combiner* (4.3), and
 //! writes one block for each reducer to its local disk. A *reduce task* pulls its block from every map task,
@@ -49,8 +50,8 @@
 //!
 //! # What is left out
 //!
-//! - A job chooses among built-in functions, so there are no bad records to skip (4.6). A timer stands for
-//!   their running time.
+//! - A job chooses among built-in functions, or runs [your own](crate::functions), which have no combiner. A
+//!   timer stands for their running time. A bad record fails its job, and is not skipped (4.6).
 //! - The store is one node; `gfs` is a chapter of its own. While it is down, no job ends.
 //! - Output is never deleted, nor are the temporary files of an attempt that outlives its job.
 //!
@@ -85,4 +86,4 @@ mod master;
 pub(crate) mod bugs;
 mod system;
 
-pub use system::MapReduce;
+pub use system::{MapReduce, MapReduceWith};

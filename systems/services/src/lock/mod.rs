@@ -110,7 +110,7 @@
 //! no overlap.
 //!
 //! ```sh
-//! rashomon shell lock --set work=300 --set lease=1000 <<'END'
+//! rashomon shell lock --set work=200 --set lease=1000 <<'END'
 //! work x @n3 &
 //! read x until read
 //! pause n3
@@ -129,7 +129,7 @@
 //! the verdict is INVALID.
 //!
 //! ```sh
-//! rashomon shell redlock --set work=300 --set lease=1000 <<'END'   # exit code 1
+//! rashomon shell redlock --set work=200 --set lease=1000 <<'END'   # exit code 1
 //! work x @n7 &
 //! read x until read
 //! pause n7
