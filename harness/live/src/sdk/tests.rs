@@ -94,8 +94,9 @@ fn an_unreadable_assertion_makes_the_findings_incomplete() {
 #[test]
 fn a_file_is_followed_when_it_is_emptied_and_skipped_when_it_is_huge() {
     let (folder, watch) = (tempfile::tempdir().unwrap(), LogWatch::default());
-    let path = folder.path().join(file_name(1));
-    let (mut tail, _) = Tail::create(path.clone(), None, watch.clone()).unwrap();
+    let command = CommandLine::new(Vec::new(), PathBuf::new());
+    let path = path(folder.path(), 1, &command);
+    let (mut tail, _) = Tail::create(path.clone(), &command, watch.clone()).unwrap();
     let mut text = String::new();
     for content in ["first", "new"] {
         std::fs::write(&path, content).unwrap();

@@ -231,11 +231,8 @@ impl LiveWorld {
             states.insert(node, NodeState::new(node, dir, machine, config.program.clone()));
         }
         let (notices_sender, notices) = channel(MAX_NOTICES);
-        let runtime = Builder::new_current_thread()
-            .enable_io()
-            .enable_time()
-            .build()
-            .map_err(doing("preparing the clients"))?;
+        let runtime = Builder::new_current_thread().enable_io().enable_time().build();
+        let runtime = runtime.map_err(doing("preparing the clients"))?;
         let clients_machine = clients;
         let clients = ClientPool::new(
             runtime.handle(),
