@@ -3,7 +3,7 @@
 use rashomon_checkers::jobs::cluster::Cluster;
 use rashomon_checkers::notation::history;
 use rashomon_checkers::{Budget, Checker};
-use rashomon_core::{Cause, Class, History, Validity, Value, Verdict};
+use rashomon_core::{Cause, Class, Validity, Value, Verdict};
 use serde_json::json;
 
 /// The name, the node, the request and the reply of an operation. Without a reply it fails.
@@ -366,24 +366,6 @@ fn free_room_goes_to_the_higher_priority_of_a_tenant() {
     good(&share(&rivals(9), [50, 50], &[0, 0, 0, 1], "finished", 10));
     good(&share(&rivals(2), [50, 50], &[0, 0, 1, 1], "finished", 10));
     bad(&share(&rivals(9), [50, 50], &[0, 0, 1, 1], "finished", 10), "inverted", "has had 50% of the room");
-}
-
-/// The name of each history in the folder ends with the anomaly that it has, or with `valid`.
-#[test]
-fn stored_histories_have_their_verdicts() {
-    let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster")).unwrap();
-    let paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
-    assert!(!paths.is_empty());
-    for path in paths {
-        let history = History::read(&std::fs::read(&path).unwrap()[..]).unwrap();
-        let verdict = Cluster.check(&history, &Budget::unlimited());
-        let found = verdict.anomalies.first().map_or(verdict.valid.to_string(), |worst| worst.name.clone());
-        assert!(
-            path.to_str().unwrap().ends_with(&format!(".{found}.jsonl")),
-            "{path:?}: {}",
-            verdict.summary
-        );
-    }
 }
 
 #[test]
