@@ -106,9 +106,10 @@ impl LiveWorld {
     fn source(&mut self, node: NodeId, container: &Container, mount: &Mount) -> io::Result<Option<OwnedFd>> {
         let users = self.users(mount);
         // Any image that mounts a volume may have its first contents.
-        let all =
-            [(container, mount)].into_iter().chain(users.iter().map(|user| (user.container, user.mount)));
-        let contents = all.filter_map(|(container, mount)| container.contents_of(mount)).next();
+        let contents = [(container, mount)]
+            .into_iter()
+            .chain(users.iter().map(|user| (user.container, user.mount)))
+            .find_map(|(container, mount)| container.contents_of(mount));
         let is_written = users.iter().any(|user| !user.mount.is_read_only);
         let (home, mount, owner) = (self.home(node, mount), mount.clone(), container.owner_of(mount));
         let source = move |place: &Place| {

@@ -189,7 +189,7 @@ impl LiveWorld {
             let layer =
                 if image(self) == before { "" } else { ", whose image starts with an empty writable layer" };
             self.count(id, |impact| {
-                impact.details.push(format!("{node} was upgraded to {}{layer}", upgrade.name))
+                impact.details.push(format!("{node} was upgraded to {}{layer}", upgrade.name));
             });
         }
         self.operational.turn = Some((id, node, Time::MAX));

@@ -164,7 +164,7 @@ impl Service {
             "extra_hosts" => self.read_hosts(value),
             "volumes" => elements(value).try_for_each(|volume| self.read_volume(volume, project))?,
             "secrets" | "configs" => {
-                elements(value).try_for_each(|file| self.read_file(key, file, project))?
+                elements(value).try_for_each(|file| self.read_file(key, file, project))?;
             }
             "tmpfs" => {
                 for entry in elements(value).map(text) {
@@ -181,7 +181,7 @@ impl Service {
             }
             "working_dir" => self.options.working_dir = Some(text(value).to_owned()),
             "group_add" => {
-                self.options.groups = elements(value).map(|group| text(group).to_owned()).collect()
+                self.options.groups = elements(value).map(|group| text(group).to_owned()).collect();
             }
             "read_only" => self.options.is_read_only = true,
             "shm_size" => self.options.shared_memory = number(value),
@@ -264,7 +264,7 @@ impl Service {
             match key.as_str() {
                 "aliases" => elements(value).for_each(|alias| self.alias(text(alias))),
                 "ipv4_address" | "ipv6_address" | "link_local_ips" => {
-                    self.refuse(key, "the harness chooses addresses; use names")
+                    self.refuse(key, "the harness chooses addresses; use names");
                 }
                 _ => self.ignore(&format!("networks.{key}"), ONE_NETWORK),
             }

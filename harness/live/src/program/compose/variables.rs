@@ -43,7 +43,9 @@ pub(super) fn hide(compose: &Compose, config: &Value, raw: &Value, public: &str)
             match written_value(written, name) {
                 // An included project has a `.env` of its own.
                 Some(written) => {
-                    substitutions(written, text(value)).iter().for_each(|(name, value)| hide(name, value))
+                    for (name, value) in substitutions(written, text(value)) {
+                        hide(&name, &value);
+                    }
                 }
                 None => hide(name, text(value)),
             }

@@ -127,7 +127,7 @@ impl Entry {
             Ok(()) => unmount(".", UnmountFlags::DETACH)?,
             // Docker's seccomp profile forbids that call, if the harness itself is in a container.
             Err(Errno::PERM | Errno::NOSYS) => {
-                mount_move(".", "/").and_then(|()| rustix::process::chroot("."))?
+                mount_move(".", "/").and_then(|()| rustix::process::chroot("."))?;
             }
             Err(error) => return Err(error.into()),
         }
