@@ -100,12 +100,12 @@ impl<'h> Change<'h> {
             (Edit::Refuse, _) => (op.kind, op.value) = (Kind::Fail, self.invoke.value.clone()),
             (Edit::Accept, _) => (op.kind, op.value, op.error) = (Kind::Ok, self.new.clone(), None),
             (Edit::Remove | Edit::Duplicate | Edit::Swap, Some((last, parent))) => {
-                let list = op.value.pointer_mut(&pointer(parent)).unwrap().as_array_mut().unwrap();
+                let elements = op.value.pointer_mut(&pointer(parent)).unwrap().as_array_mut().unwrap();
                 let position: usize = last.parse().unwrap();
                 match self.edit {
-                    Edit::Remove => drop(list.remove(position)),
-                    Edit::Duplicate => list.insert(position, list[position].clone()),
-                    _ => list.swap(position, position + 1),
+                    Edit::Remove => drop(elements.remove(position)),
+                    Edit::Duplicate => elements.insert(position, elements[position].clone()),
+                    _ => elements.swap(position, position + 1),
                 }
             }
             (edit, _) => match op.value.pointer_mut(&pointer(&self.path)).unwrap() {
@@ -264,7 +264,7 @@ fn edits(value: &Value, parent: &Value, name: Option<&String>, similar: &[&Value
         Value::Array(list) => {
             let foreign =
                 || others.clone().filter_map(Value::as_array).flatten().filter(|new| !list.contains(new));
-            let mut ends: Vec<&Value> = foreign().next().into_iter().chain(foreign().last()).collect();
+            let mut ends: Vec<&Value> = foreign().next().into_iter().chain(foreign().next_back()).collect();
             ends.dedup();
             edits.extend(ends.into_iter().map(|new| (Edit::Insert, new.clone())));
         }

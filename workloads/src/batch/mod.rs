@@ -198,7 +198,7 @@ impl Generator<Invocation> for Batch {
             }
             // The final reads verify a job that has succeeded at the last moment.
             (Phase::Ended, Some("succeeded")) if !self.succeeded.contains(&job.id) => {
-                self.succeeded.push(job.id)
+                self.succeeded.push(job.id);
             }
             (Phase::Succeeded, _) => {
                 job.phase = Phase::Ended;
