@@ -72,7 +72,8 @@ fn answer(names: &Names, query: &[u8], rotation: &mut usize) -> Option<Vec<u8>> 
     reply.set_flags(
         PacketFlag::AUTHORITATIVE_ANSWER | PacketFlag::RECURSION_DESIRED | PacketFlag::RECURSION_AVAILABLE,
     );
-    // A known name without records of the type, such as AAAA, is a success. An error would hide its addresses.
+    // A known name without records of the type, such as AAAA, is a success. An error would hide its
+    // addresses.
     if host.is_none() && addresses.is_empty() {
         *reply.rcode_mut() = RCODE::NameError;
     }

@@ -36,7 +36,8 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// Creates the file for a command, on its machine. Reading ends at the end of the file, once the sender is dropped.
+    /// Creates the file for a command, on its machine. Reading ends at the end of the file, once the sender
+    /// is dropped.
     pub(crate) fn create(
         path: PathBuf,
         command: &CommandLine,

@@ -63,7 +63,8 @@ pub(super) fn hide(compose: &Compose, config: &Value, raw: &Value, public: &str)
     Ok(())
 }
 
-/// Whether a value is a flag, a port or a part of `public`. Replacing those would garble logs and hide nothing.
+/// Whether a value is a flag, a port or a part of `public`. Replacing those would garble logs and hide
+/// nothing.
 fn is_plain(value: &str, public: &str) -> bool {
     ["true", "false", "null"].contains(&value) || value.parse::<u16>().is_ok() || public.contains(value)
 }

@@ -1,7 +1,7 @@
 //! The files of exported images, in a folder that only their user can enter.
 //!
-//! An entry is a folder with the files and a label, and appears by a rename when it is complete. A process that
-//! uses an entry has a shared lock on it. A process that adds or removes entries locks the whole cache.
+//! An entry is a folder with the files and a label, and appears by a rename when it is complete. A process
+//! that uses an entry has a shared lock on it. A process that adds or removes entries locks the whole cache.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;

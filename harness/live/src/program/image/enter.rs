@@ -1,4 +1,5 @@
-//! Enters a container whose files are mounted, gives up the privileges of the harness, and executes a command.
+//! Enters a container whose files are mounted, gives up the privileges of the harness, and executes a
+//! command.
 //!
 //! This happens in a new process of the harness's program, which has a single thread and may allocate. The
 //! supervisor stays outside, so it never waits for the disk of its node.

@@ -43,7 +43,8 @@ impl Mount {
         Mount::new(target, Source::Volume { name: None, starts_empty: false }, false)
     }
 
-    /// Parses `TARGET`, `NAME:TARGET` or `PATH:TARGET`, with an optional `:ro`. A path is relative to `folder`.
+    /// Parses `TARGET`, `NAME:TARGET` or `PATH:TARGET`, with an optional `:ro`. A path is relative to
+    /// `folder`.
     pub(crate) fn parse(text: &str, folder: &Path) -> Result<Mount, String> {
         let (rest, is_read_only) = text.strip_suffix(":ro").map_or((text, false), |rest| (rest, true));
         match rest.split(':').collect::<Vec<_>>()[..] {

@@ -3,7 +3,7 @@
 //! ```text
 //! DISK/layers/root        the writable layer           STAGE/layers/NAME   an overlay of image and layer
 //! DISK/layers/NAME        changes to a user's folder   STAGE/files         /etc/hosts and other small files
-//! DISK/volumes/NAME       a volume                     STAGE/root          all of it, as the container sees it
+//! DISK/volumes/NAME       a volume                     STAGE/root          what the container sees
 //! ```
 //!
 //! The stage is a file system in memory. Its `root` is mounted anew for each start, which empties `/dev/shm`.
@@ -115,8 +115,9 @@ impl Place {
         Ok(())
     }
 
-    /// A detached mount with the source of `mount`; `None` for memory. A new volume gets a copy of `contents`,
-    /// or else is an empty folder of `owner`. `is_written` says whether any node can change the source.
+    /// A detached mount with the source of `mount`; `None` for memory. A new volume gets a copy of
+    /// `contents`, or else is an empty folder of `owner`. `is_written` says whether any node can change the
+    /// source.
     pub(crate) fn source(
         &self,
         mount: &Mount,
