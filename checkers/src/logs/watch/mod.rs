@@ -182,8 +182,10 @@ fn check_stream(log: &Log, stream: &Stream, delivered: (&mut [u32], u32), findin
         undelivered.zip(due).filter(|(event, due)| event.notice.revision <= due.revision)
     {
         findings.add("lost-event", || {
-            let (event, revision) = (log.show(&event.notice), due.revision);
-            let because = format!("the final watch of op {op} ended before {event}, although op {} had returned revision {revision}", due.call);
+            let (event, revision, other) = (log.show(&event.notice), due.revision, due.call);
+            let because = format!(
+                "the final watch of op {op} ended before {event}, although op {other} had returned revision {revision}"
+            );
             finding(because, &[due.call, op])
         });
     }
