@@ -12,7 +12,8 @@ use rashomon_core::{Value, unknown};
 
 use crate::{Workload, WorkloadInfo};
 
-/// The largest number in a typed request, unless its field says otherwise. Sums of such numbers do not overflow.
+/// The largest number in a typed request, unless its field says otherwise. Sums of such numbers do not
+/// overflow.
 const MAX_NUMBER: i64 = 1_000_000_000;
 /// Maximum length of a key. System files put keys into commands, queries and URLs.
 const MAX_KEY: usize = 64;
@@ -47,8 +48,8 @@ impl Field {
         Field { source: Source::Optional(default), ..Field::required(name) }
     }
 
-    /// A number by which a checker recognizes its operation, so it can be used only once. The default is a new
-    /// number.
+    /// A number by which a checker recognizes its operation, so it can be used only once. The default is a
+    /// new number.
     pub const fn unique(name: &'static str) -> Field {
         Field { source: Source::Unique, ..Field::required(name) }.within(1, MAX_NUMBER)
     }
@@ -120,8 +121,8 @@ impl Syntax {
         Syntax { name: name.to_owned(), example: None, arguments, key: None, shape: Shape::Object }
     }
 
-    /// Searches for the operation that the workload turns into this example. If there is none, the value is an
-    /// object, which [`Workload::adopt`] must convert.
+    /// Searches for the operation that the workload turns into this example. If there is none, the value is
+    /// an object, which [`Workload::adopt`] must convert.
     fn derive(
         info: &WorkloadInfo,
         workload: &dyn Workload,
@@ -180,6 +181,7 @@ impl Syntax {
     pub fn usage(&self) -> String {
         self.line(|Argument { name, example, field }| match field.source {
             Source::Required => Some(name.to_uppercase()),
+            Source::Optional("") => Some(format!("[{name}=...]")),
             Source::Optional(default) if !example.is_array() => Some(format!("[{name}={default}]")),
             Source::Optional(_) | Source::Unique | Source::Client => {
                 Some(format!("[{}]", name.to_uppercase()))
@@ -203,7 +205,8 @@ impl Syntax {
         [self.name.clone()].into_iter().chain(words).collect::<Vec<_>>().join(" ")
     }
 
-    /// Parses the words after the name. `used` has the unique numbers so far, and gets those of this operation.
+    /// Parses the words after the name. `used` has the unique numbers so far, and gets those of this
+    /// operation.
     pub fn parse(&self, words: &[String], used: &mut BTreeSet<i64>) -> Result<Invocation, String> {
         let typed = self.typed();
         let (mut values, mut unnamed) = (vec![None; self.arguments.len()], Vec::new());
@@ -215,8 +218,8 @@ impl Syntax {
                 continue;
             };
             let names = typed.iter().map(|(_, argument)| argument.name.as_str());
-            let named = typed.iter().find(|(_, argument)| argument.name == name);
-            let (position, argument) = named.ok_or_else(|| unknown("argument", name, names))?;
+            let found = typed.iter().find(|(_, argument)| argument.name == name);
+            let (position, argument) = found.ok_or_else(|| unknown("argument", name, names))?;
             values[*position] = Some(argument.parse(text)?);
         }
         let (mut unnamed, mut unique) = (&unnamed[..], used.clone());

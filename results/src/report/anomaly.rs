@@ -63,13 +63,13 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
         article {
             h3 {
                 span.culprit { (describe::clean(&anomaly.name, 80)) }
-                @if let Some(key) = &anomaly.key { " on key " code { (describe::clean(key, 80)) } }
+                @if let Some(key) = &anomaly.key { " on " (parts.noun()) " " code { (describe::clean(key, 80)) } }
                 " " span.by { "found by " (describe::clean(checker, 60)) }
             }
             @if group.count > 1 {
                 details {
                     summary { "This is the first of " (describe::count(group.count)) " anomalies of this kind." }
-                    (others(group))
+                    (others(group, &parts.noun()))
                 }
             }
             @match &cycle {
@@ -83,6 +83,9 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
                     (cycle.list(&id))
                 },
                 None => {
+                    @if let Some(promise) = anomaly.details.get("promise").and_then(Value::as_str) {
+                        p { b { "This promise is broken: " } (describe::clean(promise, 600)) "." }
+                    }
                     p.because { b { "Because " } (describe::clean(&anomaly.because, 2000)) }
                     (ruled_out(anomaly))
                 }
@@ -108,14 +111,14 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
     }
 }
 
-fn others(group: &Group<'_>) -> Markup {
+fn others(group: &Group<'_>, noun: &str) -> Markup {
     let listed = &group.others[..group.others.len().min(LINES)];
     let more = group.count - 1 - listed.len() as u64;
     html! {
         ul {
             @for anomaly in listed {
                 li {
-                    @if let Some(key) = &anomaly.key { "key " code { (describe::clean(key, 80)) } ": " }
+                    @if let Some(key) = &anomaly.key { (noun) " " code { (describe::clean(key, 80)) } ": " }
                     (describe::clean(&anomaly.because, 2000))
                 }
             }
@@ -146,7 +149,10 @@ fn evidence(anomaly: &Anomaly) -> Markup {
     };
     html! {
         @if let Some(time) = time {
-            p.hint { "Reported at " (describe::clean(time, 40)) "." }
+            p.hint {
+                "Reported at " (describe::clean(time, 40)) ". An invariant checks what nodes report about themselves, "
+                "so it can fail before any client gets a wrong answer."
+            }
         } @else if !anomaly.evidence.is_empty() {
             h4 { "Evidence" }
             pre { (describe::lines(&anomaly.evidence.join("\n"), EVIDENCE)) }

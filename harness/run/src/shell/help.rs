@@ -9,6 +9,9 @@ use super::{Destination, Language, faults};
 use crate::plan::Plan;
 use crate::registry;
 
+/// The room for examples. A longer usage is wrapped.
+const MAX_SAMPLE: usize = 30;
+
 const SUFFIXES: [(&str, &str); 3] = [
     (
         "REQUEST @n1",
@@ -43,7 +46,7 @@ impl Language {
             command.map(|(_, usage, summary)| format!("{usage}: {summary}")),
         ];
         let parts: Vec<String> = parts.into_iter().flatten().collect();
-        if parts.is_empty() { Err(self.unknown(name)) } else { Ok(parts.join("\n\n")) }
+        if parts.is_empty() { Err(self.unknown(name, plan)) } else { Ok(parts.join("\n\n")) }
     }
 
     fn overview(&self, plan: &Plan, width: usize) -> String {
@@ -58,8 +61,11 @@ impl Language {
             summary.unwrap_or_default(),
             others.unwrap_or_default()
         );
-        let requests =
-            self.requests.iter().map(|syntax| [syntax.usage(), syntax.sample().unwrap_or_default()]);
+        let requests = self.requests.iter().map(|syntax| {
+            let usage = wrap(&syntax.usage(), width.saturating_sub(MAX_SAMPLE).max(MAX_SAMPLE));
+            let samples = syntax.sample().into_iter().chain(std::iter::repeat(String::new()));
+            usage.into_iter().zip(samples).map(<[String; 2]>::from)
+        });
         let kinds: Vec<&str> = self.faults.iter().map(FaultKind::name).collect();
         let faults = format!(
             "Faults: {}. Each takes a target and lasts until `heal`, as in `kill n2` or `partition leader`.",
@@ -69,7 +75,7 @@ impl Language {
         let commands = commands.map(|(usage, summary)| [usage.to_owned(), summary.to_owned()]);
         [
             paragraph(&workload, width),
-            table(["request", "example"], requests, width),
+            table(["request", "example"], requests.flatten(), width),
             paragraph(&faults, width),
             table(["command", "what it does"], commands, width),
         ]
@@ -102,12 +108,12 @@ fn request(syntax: &Syntax, plan: &Plan, width: usize) -> String {
 }
 
 fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
-    let (mut usage, mut default) = (format!("{kind} [TARGET]"), String::new());
+    let (mut usage, mut default) = (vec![format!("{kind} [TARGET]")], String::new());
     for (name, value) in faults::defaults(kind) {
         match name.as_str() {
             "fault" | "name" => {}
             "target" | "shape" | "change" => default = option(&value),
-            _ => usage += &format!(" [{}={}]", name.replace('_', "-"), option(&value)),
+            _ => usage.push(format!("[{}={}]", name.replace('_', "-"), option(&value))),
         }
     }
     let roles: Vec<&str> = plan.system.roles.iter().map(|role| role.name.as_str()).collect();
@@ -121,7 +127,7 @@ fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
         _ => format!("nodes as in `n1 n2`, a role ({roles}), or one of {names}"),
     };
     let text = format!("TARGET: {targets}. The default is {default}.");
-    format!("{usage}\n{}\n\n{}", paragraph(kind.spec().summary, width), paragraph(&text, width))
+    format!("{}\n{}\n\n{}", usage.join(" "), paragraph(kind.spec().summary, width), paragraph(&text, width))
 }
 
 /// The value of a field of a fault, as it is typed.

@@ -34,8 +34,8 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
     }
 }
 
-/// A person chooses the faults and the pace, so a shell only needs one request that succeeded. A fault without
-/// effect is listed as untested.
+/// A person chooses the faults and the pace, so a shell only needs one request that succeeded. A fault
+/// without effect is listed as untested.
 fn report_shell(record: &mut Record) {
     record.coverage.values_mut().for_each(|fault| fault.idle = fault.took_effect == 0);
     if record.operations.executed == 0 {
