@@ -192,7 +192,9 @@ impl Decide for Processed {
             let rows = Option::<Vec<Row<'_>>>::deserialize(&page["processed"])
                 .map_err(|error| wrong(&read, error))?;
             let rows = rows.unwrap_or_default();
-            rows.iter().for_each(|row| facts.see(*row, read));
+            for row in &rows {
+                facts.see(*row, read);
+            }
             let pass = passes.entry(question["pass"].as_u64().unwrap_or(0)).or_default();
             // A read that does not continue its pass may overlap with another one.
             let Some(next) = page["cursor"].as_u64().filter(|_| question["cursor"] == pass.cursor) else {

@@ -212,7 +212,8 @@ pub struct SystemInfo {
     pub membership: bool,
     /// Faults such as `slow-node` and `wipe` that are among its default faults, and that its sweeps draw.
     pub extra_faults: &'static [FaultKind],
-    /// The faults and workloads that some options rule out. A run does not draw them, and refuses a plan that names one.
+    /// The faults and workloads that some options rule out. A run does not draw them, and refuses a plan that
+    /// names one.
     #[serde(skip)]
     pub rules_out: RulesOut,
     /// How long an eventually consistent system needs to converge once all faults are healed. The final reads

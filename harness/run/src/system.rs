@@ -86,7 +86,7 @@ pub struct System {
     /// What the options of the plan rule out, each with the reason.
     #[serde(skip)]
     pub ruled_out: Vec<(RuledOut, &'static str)>,
-    /// The factor by which the options of the plan lengthen all deadlines. `recovery` and `settle` include it.
+    /// The factor by which the options of the plan lengthen deadlines. `recovery` and `settle` include it.
     #[serde(skip)]
     pub slowness: f64,
     #[serde(with = "humantime_serde")]

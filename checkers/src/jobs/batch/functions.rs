@@ -24,8 +24,8 @@ pub struct BatchWith {
 }
 
 impl BatchWith {
-    fn recorder(self) -> Box<Jobs> {
-        Box::new(Jobs { functions: Some(self), ..Jobs::default() })
+    fn recorder(self) -> Jobs {
+        Jobs { functions: Some(self), ..Jobs::default() }
     }
 
     /// Adds the serial run of each text that a job reads, if there is exactly one.
@@ -75,10 +75,10 @@ impl Checker for BatchWith {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict {
-        recorder::check(self.recorder(), history, budget)
+        recorder::check(Box::new(self.recorder()), history, budget)
     }
 
     fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
-        Some(Box::new(RecorderStream::new(self.recorder())))
+        Some(Box::new(RecorderStream::new(Box::new(self.recorder()))))
     }
 }

@@ -143,7 +143,7 @@ impl<'h> Facts<'h> {
                     entries += 1;
                 }
                 "poll" if outcome == Kind::Ok => {
-                    entries += facts.add_poll(pair, value).ok_or_else(malformed)?
+                    entries += facts.add_poll(pair, value).ok_or_else(malformed)?;
                 }
                 "subscribe" if outcome == Kind::Ok => {
                     let offsets = BTreeMap::deserialize(&value["offsets"]).map_err(|_| malformed())?;

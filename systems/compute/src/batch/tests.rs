@@ -131,7 +131,9 @@ fn an_id_belongs_to_its_first_job() {
                 cluster.world.heal(FaultId(0)).unwrap();
                 cluster.wait(Duration::from_secs(3));
             }
-            others.iter().for_each(|other| cluster.assert_refuses(other, "job 1 exists with another"));
+            for other in &others {
+                cluster.assert_refuses(other, "job 1 exists with another");
+            }
             run(&mut cluster, &job(1, 2, &steps), Some(60));
         }
     }

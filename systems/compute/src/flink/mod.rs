@@ -60,8 +60,8 @@
 //!
 //! # What is left out
 //!
-//! - Your own windows, cycles (2015, 4.3), incremental and unaligned checkpoints, and the restart of only a part of
-//!   the job.
+//! - Your own windows, cycles (2015, 4.3), incremental and unaligned checkpoints, and the restart of only a
+//!   part of the job.
 //! - The log and the store are one node each, and keep input and output forever.
 //! - A task manager runs any number of subtasks.
 //!

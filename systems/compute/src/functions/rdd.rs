@@ -169,7 +169,9 @@ impl Pipeline {
                         rows.reverse();
                     }
                     let mut groups = BTreeMap::<String, Vec<String>>::new();
-                    rows.into_iter().for_each(|(key, values)| groups.entry(key).or_default().extend(values));
+                    for (key, values) in rows {
+                        groups.entry(key).or_default().extend(values);
+                    }
                     rows = groups.into_iter().collect();
                 }
                 Transformation::Repartition | Transformation::Cache => {}
