@@ -38,7 +38,8 @@ pub struct CheckerEntry {
     pub name: &'static str,
     /// Other names that [`find`] accepts: of data types, of other tools, and of earlier versions.
     pub aliases: &'static [&'static str],
-    /// What the key of an operation names, such as `job`, unless it is a key of a store. Reports use this noun.
+    /// What the key of an operation names, such as `job`, unless it is a key of a store. Reports use this
+    /// noun.
     pub noun: Option<&'static str>,
     /// Whether its objects can begin with this value.
     can_begin_with: fn(&Value) -> bool,

@@ -242,7 +242,8 @@ fn bad_values_and_small_budgets_give_no_verdict() {
     assert_respects_budget("effects", &text(&[call("ok", false), read("a", &[1])]));
 }
 
-/// Whether a `configure` replaces another weight, and is the last one before a whole rotation of closing calls.
+/// Whether a `configure` replaces another weight, and is the last one before a whole rotation of closing
+/// calls.
 fn changes_shares(change: &Change<'_>) -> bool {
     let Op { index, node, value, .. } = change.invoke;
     let of_balancer = |f| change.others(f).map(|(pair, _)| pair.invoke).filter(|other| other.node == *node);

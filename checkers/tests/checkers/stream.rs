@@ -192,7 +192,8 @@ struct Record {
     outcome: &'static str,
 }
 
-/// Whether some order of the records is accepted, among those in which none comes before one that precedes it.
+/// Whether some order of the records is accepted, among those in which none comes before one that precedes
+/// it.
 fn any_order(
     order: &mut Vec<Record>,
     rest: &[Record],
@@ -212,8 +213,8 @@ fn any_order(
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases(1000)))]
 
-    /// A plausible output gets a few changes. A client reads its beginning before the last record is sent, and
-    /// then all of it.
+    /// A plausible output gets a few changes. A client reads its beginning before the last record is sent,
+    /// and then all of it.
     #[test]
     fn it_agrees_with_a_search_through_all_orders_of_processing(
         records in prop::collection::vec((0..2_u64, 0..300_u64, 0..6_usize, 0..3, 0..3_u64), 1..5),

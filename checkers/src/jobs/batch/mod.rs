@@ -8,8 +8,9 @@
 //! of that content, and is there no more often than in that run (`wrong-rows`, `duplicate`).
 //!
 //! **Changes of state.** A job is `running`, and then `succeeded` or `failed` for ever (`changed`). From its
-//! success on, its counter and its output are exactly those of the serial run (`wrong-counter`, `lost`). Before
-//! that, and after a failure, the output may be any part of that result, and the counter means nothing.
+//! success on, its counter and its output are exactly those of the serial run (`wrong-counter`, `lost`).
+//! Before that, and after a failure, the output may be any part of that result, and the counter means
+//! nothing.
 //!
 //! **At the end.** Every job has ended (`stuck`), and one that was submitted after all faults has succeeded
 //! (`failed`). The verdict is unknown unless the history shows the end of each job, and the output of each

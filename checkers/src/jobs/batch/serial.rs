@@ -274,8 +274,8 @@ impl Output {
         }
     }
 
-    /// The first item that a read has lost, its first duplicate, and its first item that does not belong. Only
-    /// a complete output can lose one. Returns `None` if the read is of another kind than this result.
+    /// The first item that a read has lost, its first duplicate, and its first item that does not belong.
+    /// Only a complete output can lose one. Returns `None` if the read is of another kind than this result.
     pub(super) fn differences(&self, read: &Output, is_complete: bool) -> Option<Vec<Difference>> {
         let mut differences: Vec<Difference> = Vec::new();
         if self == read || !is_complete && read.is_empty() {

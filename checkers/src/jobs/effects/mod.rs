@@ -3,10 +3,11 @@
 //! # Specification
 //!
 //! **Where a reply comes from.** The reply to a call has the id of that call (`crossed`), and names a backend
-//! that has applied it (`lost`). Each entry of a ledger is a step of a call, with its amount, and in a saga at
-//! its service. Each state other than `unknown` is that of a saga. That call was sent before the reply ended,
-//! and was not refused (`phantom`). A step is applied at most once, unless its call is idempotent and no saga
-//! (`duplicate`). A call that reuses the id of a saga for other steps is refused, and has no effect (`reused`).
+//! that has applied it (`lost`). Each entry of a ledger is a step of a call, with its amount, and in a saga
+//! at its service. Each state other than `unknown` is that of a saga. That call was sent before the reply
+//! ended, and was not refused (`phantom`). A step is applied at most once, unless its call is idempotent and
+//! no saga (`duplicate`). A call that reuses the id of a saga for other steps is refused, and has no effect
+//! (`reused`).
 //!
 //! **Changes of state.** A ledger only grows at its end (`lost`), in the order of time (`misordered`). A saga
 //! is `unknown`, then `running`, and then `committed` or `compensated` for ever (`lost`, `changed`). Its

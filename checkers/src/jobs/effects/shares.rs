@@ -39,7 +39,8 @@ impl Share {
             if surplus > 0.0 { self.uncounted.1 as f64 * due } else { self.uncounted.0 as f64 * (1.0 - due) };
         let excess = (surplus.abs() - explained).max(0.0);
         match self.sharing {
-            // Only a part of one rotation is incomplete, and that has at most `weight` calls for this backend.
+            // Only a part of one rotation is incomplete, and that has at most `weight` calls for this
+            // backend.
             Sharing::Rotation => excess > self.weight.0 + 1e-6,
             Sharing::Random => {
                 // Chernoff's bound for the tails of the binomial distribution, by the Kullback-Leibler

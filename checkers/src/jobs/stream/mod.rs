@@ -8,9 +8,9 @@
 //! each other, however far, since a partition may seem idle.
 //!
 //! **Where a reply comes from.** Each id in the output is that of a record with this key, which was sent
-//! before the reply ended and was not refused (`phantom`). It is there at most once in the counts, and at most
-//! once in a window or as late (`duplicate`). Its count is its position among the records of its key, in the
-//! order of processing (`wrong-count`). Its window follows from its time (`wrong-window`).
+//! before the reply ended and was not refused (`phantom`). It is there at most once in the counts, and at
+//! most once in a window or as late (`duplicate`). Its count is its position among the records of its key, in
+//! the order of processing (`wrong-count`). Its window follows from its time (`wrong-window`).
 //!
 //! **Changes of state.** The output only grows (`retracted`), but not in the order of processing, since sinks
 //! commit separately. The watermark is at most the highest time that was processed. A window closes only

@@ -189,8 +189,8 @@ impl Reads {
         prefix
     }
 
-    /// Reports that a read has reached a cursor with other entries than the first one did. Returns those of the
-    /// first.
+    /// Reports that a read has reached a cursor with other entries than the first one did. Returns those of
+    /// the first.
     fn compare(&self, prefix: &Prefix, read: Span, findings: &mut Findings) -> Prefix {
         let (first, cursor) = (self.before(prefix.cursor), prefix.cursor);
         let differs =
