@@ -264,7 +264,6 @@ impl Workload for Znodes {
             return Err("a version is an integer".to_owned());
         }
         match typed["mode"].as_str() {
-            // The checker compares whole names.
             Some("sequential") if path != "/s" => return Err("sequential nodes have the path /s".to_owned()),
             Some(_) if name.starts_with("s0") => {
                 return Err("that name is reserved for sequential nodes".to_owned());

@@ -171,6 +171,7 @@ fn sequential_names_rise() {
     };
     let read = get(2, "/a", 1, None);
     assert_valid(ZNODES, &(named(7, "/s1", 5) + &named(8, "/s2", 6) + &read));
+    assert_valid(ZNODES, &(named(7, "/s1", 5).replace("/s", "/t") + &named(8, "/s2", 6) + &read));
     assert_invalid(
         ZNODES,
         &(named(7, "/s2", 5) + &named(8, "/s1", 6) + &read),
