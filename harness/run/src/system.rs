@@ -207,7 +207,7 @@ impl System {
 
     /// The container images of an external program.
     pub fn images(&self) -> Vec<UsedImage> {
-        let images = self.kind.program().into_iter().flat_map(|program| program.images());
+        let images = self.kind.program().into_iter().flat_map(Program::images);
         images.map(|(role, name, id)| UsedImage { role, name, id }).collect()
     }
 
