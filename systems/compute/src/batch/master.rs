@@ -88,7 +88,7 @@ impl Master {
             return cx.refuse(ticket, RpcError::unavailable("the master takes no further job now", None));
         }
         let summary = Summary { state: State::Running, counter: 0, partitions: job.partitions() };
-        // The first guard that fails tells a repeated submit from another job with the same id.
+        // The first guard that fails distinguishes a repeated submit from another job with the same id.
         let guards =
             vec![self.store.fence(), Guard(job.definition_path(), None), Guard(summary_path(job.id), None)];
         let changes = vec![
