@@ -4,20 +4,26 @@ use rashomon_checkers::{Budget, by_name};
 use rashomon_core::History;
 
 /// Each with its worst anomaly, or else its verdict.
-const EXPECTED: [(&str, &str); 22] = [
+const EXPECTED: [(&str, &str); 28] = [
     ("batch-control", "valid"),
     ("batch-output-never-read", "unknown"),
     ("batch-output-of-no-job", "phantom"),
+    ("batch-upload-after-output", "phantom"),
+    ("batch-upload-refused", "phantom"),
     ("cluster-app-never-applied", "phantom"),
     ("cluster-conflict-on-empty-worker", "overcommit"),
     ("cluster-failed-listed-finished", "misreported"),
+    ("cluster-finished-without-node", "misreported"),
     ("cluster-handover", "valid"),
     ("cluster-indivisible-shares", "valid"),
     ("cluster-overlap-between-two-reads", "overlap"),
     ("cluster-overlap-in-four-reads", "overlap"),
     ("cluster-overlap-in-one-reply", "overlap"),
+    ("cluster-removed-app-pending", "leak"),
     ("cluster-runs-after-lost", "changed"),
     ("cluster-starved-tenant", "starved"),
+    ("cluster-terminating-run", "unknown"),
+    ("cluster-wrong-ordinal-survives", "stuck"),
     ("effects-committed-then-running", "changed"),
     ("effects-control", "valid"),
     ("effects-drained-backend-called", "drained"),

@@ -65,6 +65,7 @@ fn is_instance(row: &Value) -> bool {
 
 fn is_run(row: &Value) -> bool {
     is_instance(row)
+        && !is_among(&row["state"], &["pending", "terminating", "unreachable"])
         && has_numbers(row, &["run", "cpu", "mem", "version"])
         && is_among(&row["kind"], &["service", "stateful", "task", "master"])
 }

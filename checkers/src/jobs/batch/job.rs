@@ -138,6 +138,18 @@ impl Job {
 
     fn check_results(&self, id: u64, submit: &Claim<Content>, inputs: &Inputs<'_>, checked: &mut Checked) {
         let success = self.end().filter(|end| end.state == State::Succeeded);
+        if let Some(success) = success
+            && let Program::Words { file, parts } | Program::Lines { file, parts } = submit.content.1
+        {
+            let mut uploads = inputs.uploads.range((file, 0)..(file, parts));
+            if let Some(((_, part), (upload, _))) =
+                uploads.find(|(_, (sent, is_refused))| *is_refused || success.span.precedes(*sent))
+            {
+                let because =
+                    format!("job {id} succeeded, but part {part} of its file {file} had not been uploaded");
+                return checked.report("phantom", &[success.span, *upload], because);
+            }
+        }
         let Some(expected) = submit.content.1.run(inputs) else {
             if success.is_some() || self.reads.iter().any(|(output, _)| !output.is_empty()) {
                 checked.unverified = Some(format!(

@@ -136,6 +136,8 @@ impl Jobs {
     fn inputs(&self, findings: &mut Findings) -> Inputs<'_> {
         let mut inputs = Inputs::default();
         for ((file, part), uploads) in &self.parts {
+            let first = uploads.all().iter().min_by_key(|upload| (upload.is_refused, upload.sent.invoked));
+            inputs.uploads.extend(first.map(|upload| ((*file, *part), (upload.sent, upload.is_refused))));
             if let Some(both) = uploads.conflict() {
                 report(findings, "reused", &both, || {
                     format!("part {part} of file {file} was accepted again, with another text")

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use rashomon_core::Value;
 use serde::Deserialize;
 
+use crate::jobs::Span;
+
 /// The most ids of a job that the checker computes.
 const MAX_IDS: u64 = 1 << 20;
 /// `[:space:]` of the C locale.
@@ -43,6 +45,8 @@ pub(super) enum Program {
 pub(super) struct Inputs<'t> {
     /// The text of each file and part.
     pub(super) parts: BTreeMap<(u64, u64), &'t str>,
+    /// For each file and part, the first upload that was not refused, or else a refused one with `true`.
+    pub(super) uploads: BTreeMap<(u64, u64), (Span, bool)>,
     /// The result of the user's functions for a file and a number of parts.
     pub(super) pairs: BTreeMap<(u64, u64), Output>,
     /// The grouped results of the jobs that others join.

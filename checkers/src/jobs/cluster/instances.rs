@@ -141,9 +141,30 @@ impl Instance {
         require(self.first, &has_ordinal, &|| format!("is replica {ordinal}"));
     }
 
+    /// An instance that no worker has had can neither run nor finish.
+    fn check_unplaced(&self, workers: &Workers, report: &mut Report) {
+        let claim = self
+            .running
+            .map(|list| ("running", list))
+            .or(self.outcome.filter(|(state, _)| *state == "finished"));
+        if let Some((state, list)) = claim
+            && let Some(proofs) = workers.all_complete_after(list)
+        {
+            let calls: Vec<_> = proofs.iter().chain([&list]).map(|read| read.invoked).collect();
+            report.add("misreported", &self.row, &calls, |names| {
+                format!(
+                    "the control plane listed {} as {state}, but no worker has started it",
+                    names.instance(&self.row)
+                )
+            });
+        }
+    }
+
     /// Compares what the lists have said with its runs, which are in the order of their starts.
     fn check_runs(&self, lives: &[&Life], workers: &Workers, report: &mut Report) {
-        let (row, Some((node, _))) = (&self.row, self.node) else { return };
+        let (row, Some((node, _))) = (&self.row, self.node) else {
+            return self.check_unplaced(workers, report);
+        };
         let is_task = self.template.is_some_and(|(template, _)| template.kind == "task");
         if let [one, two, ..] = lives
             && is_task

@@ -103,11 +103,27 @@ impl Round<'_> {
         format!("{} runs on {}", self.names.instance(&run.row), self.names.node(worker.node))
     }
 
-    /// An app has no more than its replicas. A removed app has no master either.
+    /// An app has no more than its replicas, running or pending, and stateful ones have the first ordinals. A
+    /// removed app has no master either.
     fn check_surplus(&self, app: u32, apply: &Apply, name: &'static str) -> Result<(), Shortfall> {
-        let own = self.running().filter(|(_, run)| run.row.app == app);
-        let mut counted = own.filter(|(_, run)| run.template.kind != "master" || apply.replicas == 0);
-        let Some((worker, run)) = counted.nth(apply.replicas as usize) else { return Ok(()) };
+        for list in self.lists {
+            let mut pending = list.instances.iter().filter(|row| row.app == app && row.state == "pending");
+            if let Some(row) = pending.nth(apply.replicas as usize) {
+                let because = format!(
+                    "{} is pending beyond the app's {} replicas",
+                    self.names.instance(row),
+                    apply.replicas
+                );
+                return Err(Shortfall { name, calls: vec![apply.invoked, list.read.invoked], because });
+            }
+        }
+        let own = || self.running().filter(|(_, run)| run.row.app == app);
+        let mut counted = own().filter(|(_, run)| run.template.kind != "master" || apply.replicas == 0);
+        let too_high =
+            || own().find(|(_, run)| run.template.kind == "stateful" && run.row.ordinal >= apply.replicas);
+        let Some((worker, run)) = counted.nth(apply.replicas as usize).or_else(too_high) else {
+            return Ok(());
+        };
         let because = format!("{} beyond the app's {} replicas", self.describe(worker, run), apply.replicas);
         Err(Shortfall { name, calls: vec![apply.invoked, worker.read.invoked], because })
     }

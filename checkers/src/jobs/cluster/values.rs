@@ -238,6 +238,8 @@ impl Reply {
         }
         let node = answer.node.as_deref().or(invoke.node.as_deref()).ok_or("an `inspect` needs a node")?;
         let run = |object| {
+            // The other states of a live instance are views of the control plane.
+            word(object, "state", &[&["running"], &ENDED, &NEVER_STARTED])?;
             Ok(Run {
                 row: Row::parse(object, Some(node), names)?,
                 number: number(object, "run")?,

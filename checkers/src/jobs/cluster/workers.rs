@@ -260,6 +260,15 @@ impl Workers {
         self.0.get(&node)?.complete.filter(|complete| read.precedes(*complete))
     }
 
+    /// Like [`Workers::complete_after`], for all workers.
+    pub(super) fn all_complete_after(&self, read: Span) -> Option<Vec<Span>> {
+        self.0
+            .keys()
+            .map(|node| self.complete_after(*node, read))
+            .collect::<Option<Vec<_>>>()
+            .filter(|all| !all.is_empty())
+    }
+
     /// Two runs overlap if each was alive after the other had started. Then neither can have ended first.
     pub(super) fn find_overlaps(&self, report: &mut Report) {
         let stateful = self.lives().filter(|life| life.run.template.kind == "stateful");

@@ -9,7 +9,7 @@ use rashomon_results::Shard;
 
 use super::{OutputArguments, PlanArguments};
 
-/// Write a file that describes a program or a Compose project of yours, to test it as it is.
+/// Write a file that describes your program or Compose project, to test it as it is.
 #[derive(Debug, Args)]
 pub(crate) struct NewArguments {
     /// The file, such as `kv.toml`.
