@@ -19,7 +19,7 @@ const EXPECTED: [(&str, &str); 28] = [
     ("cluster-overlap-between-two-reads", "overlap"),
     ("cluster-overlap-in-four-reads", "overlap"),
     ("cluster-overlap-in-one-reply", "overlap"),
-    ("cluster-removed-app-pending", "leak"),
+    ("cluster-removed-app-pending", "stuck"),
     ("cluster-runs-after-lost", "changed"),
     ("cluster-starved-tenant", "starved"),
     ("cluster-terminating-run", "unknown"),
