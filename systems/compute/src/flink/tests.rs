@@ -36,7 +36,7 @@ fn running_time(snapshots: &str, interval: u64) -> Duration {
 /// Lightweight Asynchronous Snapshots, section 7.
 #[test]
 fn frequent_snapshots_cost_far_less_with_barriers_than_with_a_global_stop() {
-    let baseline = running_time("barriers", 1_000_000);
+    let baseline = running_time("barriers", 60_000);
     let [barriers, stop] =
         ["barriers", "global-stop"].map(|snapshots| running_time(snapshots, 100).saturating_sub(baseline));
     assert!(barriers < baseline / 10 && stop > baseline / 3, "{baseline:?}, {barriers:?}, {stop:?}");
