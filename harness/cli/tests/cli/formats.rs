@@ -146,7 +146,7 @@ fn checks_and_lists_have_the_documented_fields() {
     let identity = fields("Identity");
     let mut of_verdict = fields("Verdict");
     for (name, (_, is_optional)) in &mut of_verdict {
-        *is_optional = !identity.contains_key(name);
+        *is_optional |= !identity.contains_key(name);
     }
     of_verdict.extend(fields("Check"));
     for line in output(folder.path(), "check invalid.edn broken.edn --json").lines() {
@@ -168,7 +168,10 @@ fn junit_files_carry_the_identity_of_each_case() {
     output(folder.path(), "sim raft --seed 5 -t 2s --junit one.xml");
     for file in ["one.xml", "runs/latest/junit.xml"] {
         let xml = std::fs::read_to_string(folder.path().join(file)).unwrap();
-        for name in fields("Identity").keys().filter(|name| !["bugs", "seconds"].contains(&name.as_str())) {
+        let required = fields("Identity").into_iter().filter(|(_, (_, is_optional))| !is_optional);
+        for name in
+            required.map(|(name, _)| name).filter(|name| !["bugs", "seconds"].contains(&name.as_str()))
+        {
             assert!(
                 xml.contains(&format!("<property name=\"{name}\" value=")),
                 "{file} has no {name}: {xml}"
