@@ -133,13 +133,9 @@ fn scenarios_that_cannot_run_are_refused() {
 
 #[test]
 fn a_liveness_violation_is_shrunk_and_its_file_repeats_it() {
-    // One holder cannot keep up, so many clients give up.
-    let text = r#"{"version": 1, "system": "lock", "time-limit": "2s", "nodes": 3, "rate": 100, "concurrency": 20,
-        "options": {"work": 10}, "scenarios": ["repeated-faults", "liveness"]}"#;
-    let plan =
-        Plan::assemble(crate::plan::parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap();
-    let slower = try_plan("lock", r#""options": {"work": 100}, "scenarios": ["liveness"]"#);
-    assert!(slower.unwrap_err().reason.contains("`work` above 10 ms"));
+    // Clients wait so long for the lock that many give up.
+    let plan = try_plan("lock", r#""options": {"work": 100}, "scenarios": ["repeated-faults", "liveness"]"#)
+        .unwrap();
     let effort = Effort { jobs: 1, time: Duration::from_hours(1) };
     let schedule = shrink(&plan, "", &effort, &AtomicBool::new(false), &|_| {}).unwrap();
     assert_eq!((schedule.plan.scenarios.len(), schedule.plan.kinds().len()), (1, 0));
