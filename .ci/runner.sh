@@ -22,7 +22,7 @@ run() {
     done
     for step; do
         heading "$step"
-        bash ".ci/steps/$step" || failed+=("$step")
+        bash ".ci/steps/$step" > >(tee "$logs/$step") 2>&1 || failed+=("$step")
     done
 }
 
@@ -49,6 +49,11 @@ finish() {
 }
 
 summary() {
+    local step
+    for step in "${failed[@]}"; do
+        heading "failures of $step"
+        grep -a -m 3 -B 8 -A 40 FAILED "$logs/$step" || tail -n 40 "$logs/$step"
+    done
     heading summary
     [ ! -f "$CI_ABSENT" ] || cat "$CI_ABSENT"
     if [ -f "$CI_SKIPPED" ]; then

@@ -129,10 +129,16 @@ browse() (
 )
 
 # Runs a command and checks its exit code: 0 valid, 1 invalid, 2 unknown, 254 usage, 255 the harness failed.
+# It is repeated only if its verdict is unknown because other steps have starved it.
 expect() {
-    local wanted=$1 got=0
+    local wanted=$1 got attempt
     shift
-    "$@" >"$work/out" 2>"$work/err" || got=$?
+    for attempt in 1 2 3; do
+        got=0
+        "$@" >"$work/out" 2>"$work/err" || got=$?
+        [ "$got" = 2 ] && [ "$wanted" != 2 ] && grep -q 'inconclusive: the machine was starved' "$work/out" || break
+        echo "starved in attempt $attempt: $*"
+    done
     if [ "$got" != "$wanted" ]; then
         printf 'FAILED: exit code %s, not %s: %s\n' "$got" "$wanted" "$*"
         cat "$work/out" "$work/err"
