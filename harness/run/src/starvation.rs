@@ -3,8 +3,13 @@
 //! A correct system misses deadlines on a machine that is overloaded, swapping or suspended. A thread
 //! therefore sleeps again and again, and records how late it wakes up. The system under test can cause such
 //! delays itself, so each delay is reduced by the share of the CPUs that its nodes are using.
+//!
+//! A second thread does the same with small syncs, since other work can block a disk for seconds.
 
 use std::collections::VecDeque;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,45 +18,95 @@ use std::time::{Duration, Instant};
 const INTERVAL: Duration = Duration::from_millis(10);
 /// Wake-up latency that is normal even on an idle machine.
 const SLACK: Duration = Duration::from_millis(1);
+/// The time between two syncs.
+const SYNC_INTERVAL: Duration = Duration::from_millis(100);
+/// The duration of a sync that is normal even on an idle hard disk.
+const SYNC_SLACK: Duration = Duration::from_millis(30);
 /// Reading the CPU time of the nodes is expensive, so it happens once for this much delay.
 const DELAY_PER_READING: Duration = Duration::from_millis(100);
 /// Maximum number of delays in memory: at least those of the last 15 minutes.
 const MAX_DELAYS: usize = 100_000;
 
-/// Measures scheduling delays in a thread, until it is dropped.
-pub(crate) struct Monitor(Arc<Mutex<Samples>>);
+/// Measures the delays of the CPUs and of the disk, each in a thread, until it is dropped.
+pub(crate) struct Monitor(Vec<Gauge>);
+
+impl Monitor {
+    /// Also measures the disk of `folder`, if there is one.
+    pub(crate) fn start(folder: Option<&Path>) -> Monitor {
+        let mut gauges = vec![Gauge::start(INTERVAL + SLACK, || thread::sleep(INTERVAL))];
+        match folder.map(unnamed_file) {
+            Some(Ok(mut file)) => gauges.push(Gauge::start(SYNC_INTERVAL + SYNC_SLACK, move || {
+                thread::sleep(SYNC_INTERVAL);
+                // The nodes report a disk that fails.
+                let _ = file.write_all(b".").and_then(|()| file.sync_data());
+            })),
+            Some(Err(error)) => tracing::warn!("measuring the disk: {error}"),
+            None => {}
+        }
+        Monitor(gauges)
+    }
+
+    /// Sets the processes of the system under test.
+    pub(crate) fn set_nodes(&self, pids: &[i32]) {
+        self.0.iter().for_each(|gauge| gauge.samples().nodes = pids.to_vec());
+    }
+
+    /// The largest total delay in any `window` of the last `period`. One stall may show in both threads, so
+    /// their delays do not add up.
+    pub(crate) fn delay(&self, period: Duration, window: Duration) -> Duration {
+        self.0.iter().map(|gauge| gauge.delay(period, window)).max().unwrap_or_default()
+    }
+
+    /// A monitor that has measured these delays, each at a number of seconds.
+    #[cfg(test)]
+    pub(crate) fn with_delays(delays: &[(u64, Duration)]) -> Monitor {
+        // Samples in the future stay recent, however long the test takes.
+        let start = Instant::now() + Duration::from_hours(1);
+        let delays = delays.iter().map(|(at, delay)| (start + Duration::from_secs(*at), *delay)).collect();
+        Monitor(vec![Gauge(Arc::new(Mutex::new(Samples { delays, ..Samples::default() })))])
+    }
+}
+
+fn unnamed_file(folder: &Path) -> io::Result<File> {
+    let path = folder.join("sync-probe");
+    let file = File::create(&path)?;
+    fs::remove_file(path).map(|()| file)
+}
+
+/// Repeats an action in a thread, and records how much longer than usual it takes.
+struct Gauge(Arc<Mutex<Samples>>);
 
 #[derive(Default)]
 struct Samples {
     /// When each delay ended, and its length.
     delays: VecDeque<(Instant, Duration)>,
-    /// When the thread should wake up next.
+    /// When the current action should end.
     due: Option<Instant>,
     /// The process ids of the nodes.
     nodes: Vec<i32>,
 }
 
-impl Monitor {
-    pub(crate) fn start() -> Monitor {
-        let monitor = Monitor(Arc::default());
-        let shared = Arc::downgrade(&monitor.0);
+impl Gauge {
+    fn start(usual: Duration, mut action: impl FnMut() + Send + 'static) -> Gauge {
+        let gauge = Gauge(Arc::default());
+        let shared = Arc::downgrade(&gauge.0);
         thread::spawn(move || {
             let mut own = OwnShare::default();
-            while let Some(monitor) = shared.upgrade().map(Monitor) {
-                monitor.sample(&mut own);
+            while let Some(gauge) = shared.upgrade().map(Gauge) {
+                gauge.sample(usual, &mut action, &mut own);
             }
         });
-        monitor
+        gauge
     }
 
     fn samples(&self) -> MutexGuard<'_, Samples> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn sample(&self, own: &mut OwnShare) {
-        let due = Instant::now() + INTERVAL + SLACK;
+    fn sample(&self, usual: Duration, action: impl FnOnce(), own: &mut OwnShare) {
+        let due = Instant::now() + usual;
         self.samples().due = Some(due);
-        thread::sleep(INTERVAL);
+        action();
         let mut samples = self.samples();
         let delay = due.elapsed();
         samples.due = None;
@@ -67,15 +122,9 @@ impl Monitor {
         own.update(delay, &nodes);
     }
 
-    /// Sets the processes of the system under test.
-    pub(crate) fn set_nodes(&self, pids: Vec<i32>) {
-        self.samples().nodes = pids;
-    }
-
-    /// The largest total delay in any `window` of the last `period`.
-    pub(crate) fn delay(&self, period: Duration, window: Duration) -> Duration {
+    fn delay(&self, period: Duration, window: Duration) -> Duration {
         let (samples, now) = (self.samples(), Instant::now());
-        // After a suspension, the caller may run before the sleeping thread does.
+        // The action may still be blocked, or the caller may run first after a suspension.
         let current = samples.due.map(|due| (now, now - due));
         let delays: Vec<_> =
             samples.delays.iter().copied().chain(current).filter(|(at, _)| now - *at <= period).collect();
@@ -89,15 +138,6 @@ impl Monitor {
             largest = largest.max(sum);
         }
         largest.min(window)
-    }
-
-    /// A monitor that has measured these delays, each at a number of seconds.
-    #[cfg(test)]
-    pub(crate) fn with_delays(delays: &[(u64, Duration)]) -> Monitor {
-        // Samples in the future stay recent, however long the test takes.
-        let start = Instant::now() + Duration::from_hours(1);
-        let delays = delays.iter().map(|(at, delay)| (start + Duration::from_secs(*at), *delay)).collect();
-        Monitor(Arc::new(Mutex::new(Samples { delays, ..Samples::default() })))
     }
 }
 
@@ -140,9 +180,15 @@ mod tests {
     }
 
     #[test]
+    fn the_slower_of_cpu_and_disk_counts() {
+        let gauges = [1, 3].into_iter().flat_map(|factor| Monitor::with_delays(&[(0, INTERVAL * factor)]).0);
+        assert_eq!(Monitor(gauges.collect()).delay(Duration::MAX, Duration::MAX), INTERVAL * 3);
+    }
+
+    #[test]
     fn a_suspension_counts_before_the_thread_has_woken_up() {
         let monitor = Monitor::with_delays(&[]);
-        monitor.samples().due = Instant::now().checked_sub(INTERVAL * 10);
+        monitor.0[0].samples().due = Instant::now().checked_sub(INTERVAL * 10);
         assert_eq!(monitor.delay(INTERVAL, INTERVAL), INTERVAL);
     }
 }

@@ -202,7 +202,7 @@ impl<'a> Interpreter<'a> {
         self
     }
 
-    /// Records the scheduling delay with each missed deadline. This is for runs in real time.
+    /// Records the measured delay with each missed deadline. This is for runs in real time.
     pub(crate) fn with_monitor(self, monitor: Option<Monitor>) -> Interpreter<'a> {
         Interpreter { monitor, ..self }
     }
@@ -392,7 +392,7 @@ impl<'a> Interpreter<'a> {
         if self.history.flush_if_due(now)? {
             self.observe_traffic(now);
             if let Some(monitor) = &self.monitor {
-                monitor.set_nodes(self.world.process_ids());
+                monitor.set_nodes(&self.world.process_ids());
             }
             self.observer.event(&Event::Tick(now));
         }

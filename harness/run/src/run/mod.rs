@@ -297,7 +297,7 @@ fn execute(
     sink.state = state_recorder(&plan, world.nodes());
     let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
     let mut clients = source.workload(clients);
-    let monitor = world.is_real().then(Monitor::start);
+    let monitor = world.is_real().then(|| start_monitor(&plan, &folder));
     let interpreter = Interpreter::new(
         world.as_mut(),
         clients.as_mut(),
@@ -382,6 +382,12 @@ fn execute(
     observer.event(&Event::Phase(Phase::Reporting));
     write_results(&folder, &verdict, is_excerpt.then_some(&history), &settings.out)?;
     Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned })
+}
+
+/// A program could excuse itself by saturating the disk. Other nodes write only through the harness's log.
+fn start_monitor(plan: &Plan, folder: &RunFolder) -> Monitor {
+    let uses_log = matches!(plan.system.kind, SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_));
+    Monitor::start(uses_log.then(|| folder.path()))
 }
 
 fn state_recorder(plan: &Plan, nodes: &[NodeId]) -> StateRecorder {

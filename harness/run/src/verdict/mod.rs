@@ -181,11 +181,7 @@ fn inconclusive(used: &UsedExcuse, symptom: &Symptom, anomaly: &Anomaly) -> Prob
 
 fn delay(symptom: &Symptom) -> Option<String> {
     let Symptom::Late(late) = symptom else { return None };
-    Some(format!(
-        "{} ms of scheduling delay in {} ms",
-        late.delay?.as_millis(),
-        late.deadline.window().as_millis()
-    ))
+    Some(format!("{} ms of delay in {} ms", late.delay?.as_millis(), late.deadline.window().as_millis()))
 }
 
 /// Notes the folder of the experiment, and reports the violation classes that only the experiment showed.

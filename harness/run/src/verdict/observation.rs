@@ -39,7 +39,7 @@ pub(crate) struct Late {
     /// The span of time in which the system was observed.
     pub(crate) from: Time,
     pub(crate) until: Time,
-    /// The largest scheduling delay in any [window](Deadline::window) of that span. `None` in virtual time.
+    /// The largest measured delay in any [window](Deadline::window) of that span. `None` in virtual time.
     pub(crate) delay: Option<Duration>,
     /// The nodes that had damaged files.
     pub(crate) damaged: Vec<NodeId>,
