@@ -164,6 +164,8 @@ pub enum RuledOut {
     Fault(FaultKind),
     /// A workload whose promises it does not make.
     Workload(&'static str),
+    /// The scenarios in which it must keep up with its clients.
+    Load,
 }
 
 /// Returns what the options of a cluster rule out, each with the reason.

@@ -63,10 +63,12 @@ fn ends(system: &System) -> Vec<Options> {
 
 /// Returns the command and the verdict of a run that has failed.
 fn run(system: &System, options: &Options, seed: u64, scenario: &str) -> Option<String> {
+    // Scenarios need their usual rate, since an option may lower the throughput.
+    let rate = if scenario == "none" { 20 } else { 50 };
     let flags = PlanFile {
         system: Some(system.name.clone()),
         options: options.clone(),
-        rate: Some(20),
+        rate: Some(rate),
         time_limit: Some(Duration::from_secs(8)),
         scenarios: vec![scenario.to_owned()],
         ..PlanFile::default()
@@ -74,7 +76,7 @@ fn run(system: &System, options: &Options, seed: u64, scenario: &str) -> Option<
     let verdict = check(&plan_of(seed, &flags).unwrap());
     let settings: Vec<String> = options.iter().map(|(name, value)| format!("--set {name}={value}")).collect();
     let flags =
-        format!("{} --rate 20 --time-limit 8s --scenario {scenario} --seed {seed}", settings.join(" "));
+        format!("{} --rate {rate} --time-limit 8s --scenario {scenario} --seed {seed}", settings.join(" "));
     let has_failed = verdict.valid != Validity::Valid && !is_vacuous(&verdict);
     has_failed.then(|| {
         format!("rashomon sim {} {flags}\n    {:?}: {}", system.name, verdict.valid, verdict.summary)

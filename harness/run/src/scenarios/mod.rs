@@ -102,14 +102,15 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
     };
     let can_fail = plan.can_fail_over();
     // Clients do not wait longer for a slower system. Only the final reads of a failover do.
-    let is_too_slow =
-        |scenario: &Scenario| plan.system.slowness > 1.0 && !matches!(scenario, Scenario::Failover);
+    let overloaded = plan.system.ruled_out.iter().find(|(what, _)| *what == rashomon_core::RuledOut::Load);
+    let slow = (plan.system.slowness > 1.0).then_some("with a time above the range of its option");
+    let slow = slow.or(overloaded.map(|(_, reason)| *reason));
+    let is_too_slow = |scenario: &Scenario| slow.is_some() && !matches!(scenario, Scenario::Failover);
     for name in &asked.scenarios {
         match scenarios.iter().find(|scenario| scenario.name() == name) {
             Some(scenario) if needs_failover(*scenario) && !can_fail => return impossible(name),
             Some(scenario) if is_too_slow(scenario) => {
-                let reason =
-                    format!("{system} does not promise `{name}` with a time above the range of its option");
+                let reason = format!("{system} does not promise `{name}` {}", slow.unwrap_or_default());
                 return Err((name.clone(), reason));
             }
             Some(_) => {}

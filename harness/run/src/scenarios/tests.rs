@@ -126,6 +126,7 @@ fn scenarios_that_cannot_run_are_refused() {
         ("two_phase_commit", r#""scenarios": ["failover"]"#, "unknown scenario `failover`"),
         ("raft", r#""scenarios": ["slow-disk"]"#, "did you mean `slow-disks`"),
         ("raft", r#""scenarios": ["all", "failover"]"#, "cannot be combined"),
+        ("lock", r#""options": {"work": 100}, "scenarios": ["liveness"]"#, "`work` above 10 ms"),
     ] {
         assert!(try_plan(system, fields).unwrap_err().reason.contains(reason), "{fields}");
     }
@@ -133,9 +134,10 @@ fn scenarios_that_cannot_run_are_refused() {
 
 #[test]
 fn a_liveness_violation_is_shrunk_and_its_file_repeats_it() {
-    // Clients wait so long for the lock that many give up.
-    let plan = try_plan("lock", r#""options": {"work": 100}, "scenarios": ["repeated-faults", "liveness"]"#)
-        .unwrap();
+    // In this network, clients wait so long for the lock that many give up.
+    let fields = r#""simulation": {"timing": {"message": {"at-least": "30ms", "at-most": "35ms"}}},
+        "scenarios": ["repeated-faults", "liveness"]"#;
+    let plan = try_plan("lock", fields).unwrap();
     let effort = Effort { jobs: 1, time: Duration::from_hours(1) };
     let schedule = shrink(&plan, "", &effort, &AtomicBool::new(false), &|_| {}).unwrap();
     assert_eq!((schedule.plan.scenarios.len(), schedule.plan.kinds().len()), (1, 0));

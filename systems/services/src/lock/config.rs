@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use rashomon_core::{BootError, BugInfo, Context, NodeId, OptionInfo, RoleInfo, Serves, Setup, Unit};
+use rashomon_core::{
+    BootError, BugInfo, Context, NodeId, OptionInfo, RoleInfo, RuledOut, Serves, Setup, Unit,
+};
 
 use super::protocol::LockProtocol;
 
@@ -61,6 +63,12 @@ const CHECKPOINT_EVERY: OptionInfo = OptionInfo {
 
 /// All options.
 pub(super) const OPTIONS: &[OptionInfo] = &[LEASE, RETRY, ACQUIRE_TIMEOUT, WORK, CHECKPOINT_EVERY];
+
+/// Long critical sections limit the throughput of a lock.
+pub(super) fn rules_out(setup: &Setup) -> Result<Vec<(RuledOut, &'static str)>, BootError> {
+    let reason = "with `work` above 10 ms, since clients then queue for the lock until they time out";
+    Ok(Vec::from_iter((setup.option(&WORK)? > 10).then_some((RuledOut::Load, reason))))
+}
 
 /// What a node knows from its start.
 #[derive(Debug)]

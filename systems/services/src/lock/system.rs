@@ -37,6 +37,7 @@ impl System for Lock {
             roles: &[SERVER, RESOURCE, HOLDER],
             workloads: &["lock"],
             options: OPTIONS,
+            rules_out: super::config::rules_out,
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
@@ -75,6 +76,7 @@ impl System for Redlock {
             roles: &[RoleInfo { at_most: 5, ..SERVER }, RESOURCE, HOLDER],
             workloads: &["lock"],
             options: OPTIONS,
+            rules_out: super::config::rules_out,
             flaw: Some(KnownFlaw {
                 summary: "a holder that pauses for longer than its lease continues to write, and the resource cannot \
                           know that it is too late; servers that lose their memory, or whose clocks run at different \
