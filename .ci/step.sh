@@ -128,17 +128,23 @@ browse() (
     bash .ci/browser "$@"
 )
 
-# Runs a command and checks its exit code: 0 valid, 1 invalid, 2 unknown, 254 usage, 255 the harness failed.
-# It is repeated only if its verdict is unknown because other steps have starved it.
-expect() {
-    local wanted=$1 got attempt
-    shift
+# Runs a command with its output in `$work`. Repeats it only if its verdict is unknown because other steps have starved it.
+capture() {
+    local code attempt
     for attempt in 1 2 3; do
-        got=0
-        "$@" >"$work/out" 2>"$work/err" || got=$?
-        [ "$got" = 2 ] && [ "$wanted" != 2 ] && grep -q 'inconclusive: the machine was starved' "$work/out" || break
+        code=0
+        "$@" >"$work/out" 2>"$work/err" || code=$?
+        [ "$code" = 2 ] && grep -q 'inconclusive: the machine was starved' "$work/out" || break
         echo "starved in attempt $attempt: $*"
     done
+    return "$code"
+}
+
+# Runs a command and checks its exit code: 0 valid, 1 invalid, 2 unknown, 254 usage, 255 the harness failed.
+expect() {
+    local wanted=$1 got=0
+    shift
+    capture "$@" || got=$?
     if [ "$got" != "$wanted" ]; then
         printf 'FAILED: exit code %s, not %s: %s\n' "$got" "$wanted" "$*"
         cat "$work/out" "$work/err"
