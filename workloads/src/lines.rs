@@ -38,12 +38,17 @@ impl Lines {
         Lines { flat_map, text, awaited: BTreeSet::new(), outputs: BTreeMap::new() }
     }
 
+    /// Fails if a record cannot carry this line.
+    fn count_pairs(&self, line: &str) -> Result<u64, String> {
+        if json!(line).to_string().len() > MAX_LINE {
+            return Err(format!("a line has at most {MAX_LINE} bytes"));
+        }
+        Ok((self.flat_map)(line)?.len() as u64)
+    }
+
     pub(crate) fn set_text(&mut self, text: &str) -> Result<(), String> {
         for (line, number) in text.lines().zip(1_u64..) {
-            if json!(line).to_string().len() > MAX_LINE {
-                return Err(format!("line {number} has more than {MAX_LINE} bytes"));
-            }
-            (self.flat_map)(line).map_err(|reason| format!("line {number}: {reason}"))?;
+            self.count_pairs(line).map_err(|reason| format!("line {number}: {reason}"))?;
         }
         self.text = text.lines().map(str::to_owned).collect();
         if self.text.is_empty() { Err("the text has no line".to_owned()) } else { Ok(()) }
@@ -52,9 +57,15 @@ impl Lines {
     /// The line of a new record. After the last line, the text begins again.
     pub(crate) fn take(&mut self, id: u64) -> &str {
         let line = &self.text[(id - 1) as usize % self.text.len()];
-        let pairs = (self.flat_map)(line).map_or(0, |pairs| pairs.len() as u64);
+        let pairs = self.count_pairs(line).unwrap_or(0);
         self.awaited.extend((0..pairs).map(|position| (id, position)));
         line
+    }
+
+    /// Waits for the output of a record whose line was typed.
+    pub(crate) fn adopt(&mut self, id: u64, line: &str) -> Result<(), String> {
+        self.awaited.extend((0..self.count_pairs(line)?).map(|position| (id, position)));
+        Ok(())
     }
 
     /// Stops waiting for a record that may not be in the input.

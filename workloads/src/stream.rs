@@ -28,6 +28,11 @@ const POLL: Duration = Duration::from_millis(50);
 const PHASE: Duration = Duration::from_millis(700);
 const CONTROLS: [&str; 2] = ["savepoint", "rescale"];
 
+const SAVEPOINT: RequestExample<'_> =
+    RequestExample { request: r#"{"type":"savepoint"}"#, reply: r#"{"type":"savepoint_ok"}"# };
+const RESCALE: RequestExample<'_> =
+    RequestExample { request: r#"{"type":"rescale","parallelism":3}"#, reply: r#"{"type":"rescale_ok"}"# };
+
 /// The workload `stream`.
 #[derive(Debug, Default)]
 pub struct Stream {
@@ -71,7 +76,7 @@ impl Stream {
         name: "stream",
         summary: "emit records, read their counts and windows, and rescale the job",
         notes: "`emit` appends a record to one of 4 partitions. The job numbers the records of each key from 1: `counts` has \
-                `[key, id, n]`. It also collects them in tumbling windows of length 100: `windows` has `[key, end, ids]`, and \
+                `[key, id, n]`. In the same order, it collects them in tumbling windows of length 100: `windows` has `[key, end, ids]`, and \
                 `late` the ids that missed theirs. `results` returns committed output from a cursor on, and the next cursor. \
                 Cursors are integers, the first is 0, and only the end of the output gives an empty reply. `savepoint` and \
                 `rescale` may be answered before they are carried out. Clients send at most 67 requests a second. At the end, \
@@ -86,11 +91,8 @@ impl Stream {
                 request: r#"{"type":"results","cursor":0}"#,
                 reply: r#"{"type":"results_ok","cursor":3,"counts":[[3,7,1]],"windows":[[3,200,[7]]],"late":[5]}"#,
             },
-            RequestExample { request: r#"{"type":"savepoint"}"#, reply: r#"{"type":"savepoint_ok"}"# },
-            RequestExample {
-                request: r#"{"type":"rescale","parallelism":3}"#,
-                reply: r#"{"type":"rescale_ok"}"#,
-            },
+            SAVEPOINT,
+            RESCALE,
         ],
         checkers: &["stream", "stats", "availability"],
         make: || Box::<Stream>::default(),
@@ -101,6 +103,35 @@ impl Stream {
             Field::required("parallelism").within(1, 4),
         ],
         ..WorkloadInfo::DEFAULT
+    };
+
+    /// What the workloads of [`Stream::of_lines`] have in common. Each sets `name`, `checkers` and `make`.
+    pub const LINES: WorkloadInfo = WorkloadInfo {
+        summary: "emit the lines of a text, and read what the job makes of them",
+        notes: "Each record carries a line for the functions of the job. `processed` has their results as `[key, n, id, \
+                position, output]`: value n of that key came from this position of this record. Keys and outputs are JSON \
+                text. The rest is as in `stream`.",
+        requests: &[
+            RequestExample {
+                request: r#"{"type":"emit","partition":0,"id":7,"key":3,"time":170,"line":"so be so"}"#,
+                reply: r#"{"type":"emit_ok"}"#,
+            },
+            RequestExample {
+                request: r#"{"type":"results","cursor":0}"#,
+                reply: r#"{"type":"results_ok","cursor":2,"counts":[[3,7,1]],"windows":[],"late":[],"processed":[["\"so\"",1,7,0,"1"]]}"#,
+            },
+            SAVEPOINT,
+            RESCALE,
+        ],
+        fields: &[
+            Field::of_client("id"),
+            Field::of_client("cursor"),
+            Field::optional("key", "0"),
+            Field::optional("time", "0"),
+            Field::optional("partition", "0").within(0, PARTITIONS as i64 - 1),
+            Field::required("parallelism").within(1, 4),
+        ],
+        ..Stream::INFO
     };
 
     /// A stream whose records carry the lines of a text, for a job with this first function.
@@ -337,12 +368,12 @@ impl Workload for Stream {
     fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {
         match &*invocation.f {
             "emit" => {
+                if let Some(lines) = &mut self.lines {
+                    lines.adopt(self.last_id + 1, invocation.value["line"].as_str().unwrap_or_default())?;
+                }
                 self.last_id += 1;
                 invocation.value["id"] = self.last_id.into();
                 self.awaited.iter_mut().for_each(|ids| ids.extend([self.last_id]));
-                if let Some(lines) = &mut self.lines {
-                    invocation.value["line"] = lines.take(self.last_id).into();
-                }
             }
             "results" => invocation.value = self.results(0).value,
             _ => {}

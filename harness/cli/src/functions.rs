@@ -58,10 +58,9 @@ impl Jobs for Extensions {
     fn flink<J: FlinkJob>(self) -> Extensions {
         let workload = WorkloadInfo {
             name: J::NAME,
-            summary: "emit the lines of a text, and read what the job makes of them",
             checkers: const { &[J::NAME, "stream", "stats", "availability"] },
             make: || Box::new(Stream::of_lines(StreamFunctions::of::<J>().flat_map)),
-            ..Stream::INFO
+            ..Stream::LINES
         };
         let checker = ExternalChecker {
             name: J::NAME,

@@ -107,6 +107,12 @@ impl Batch {
                 reply: r#"{"type":"pairs_ok","pairs":[["\"be\"","[1]"],["\"so\"","[1]"]]}"#,
             },
         ],
+        fields: &[
+            Field::optional("steps", "functions 2"),
+            Field::of_client("file"),
+            Field::of_client("part"),
+            Field::of_client("splits"),
+        ],
         ..Batch::WORD_COUNT
     };
 }

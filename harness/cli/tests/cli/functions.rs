@@ -22,8 +22,12 @@ fn folder() -> TempDir {
     folder
 }
 
-/// Runs a command. The examples are built already.
 fn run(folder: &Path, command: &str) -> Ended {
+    wait(prepare(folder, command).spawn().unwrap())
+}
+
+/// Parses a command of the page. The examples are built already.
+fn prepare(folder: &Path, command: &str) -> Command {
     let words: Vec<&str> = command.split_whitespace().collect();
     let (program, arguments) = match &words[..] {
         ["cargo", "run", "--example", name, "--", arguments @ ..] => (example(name), arguments),
@@ -31,7 +35,8 @@ fn run(folder: &Path, command: &str) -> Ended {
     };
     let mut command = Command::new(program);
     command.args(arguments).current_dir(folder).env("RUST_BACKTRACE", "0");
-    wait(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
 }
 
 /// The code blocks of the page in this language.
@@ -54,6 +59,21 @@ fn the_page_shows_the_examples_and_their_output() {
         for piece in shown.split("...").flat_map(str::lines) {
             assert!(flat(&output).contains(&flat(piece)), "`{command}` does not print `{piece}`: {output}");
         }
+    }
+}
+
+#[test]
+fn jobs_can_be_typed() {
+    for (block, result) in blocks("sh").zip(["[be,[1,2]]", "[be,sleep]"]) {
+        let (command, script) = block.trim_end_matches("END\n").split_once("<<END\n").unwrap();
+        let (folder, name) = (folder(), "script");
+        fs::write(folder.path().join(name), script).unwrap();
+        let input = fs::File::open(folder.path().join(name)).unwrap();
+        let ended = wait(prepare(folder.path(), command).stdin(input).spawn().unwrap()).exits(0);
+        assert!(
+            ended.stdout.lines().any(|line| line.starts_with("ok") && line.contains(result)),
+            "{ended:?}"
+        );
     }
 }
 

@@ -45,9 +45,9 @@ fn inline(value: &Value, rows: &mut Vec<String>) -> String {
     words.join(" ")
 }
 
-/// Compact JSON without quotes.
+/// Compact JSON without quotes, also in strings that hold JSON.
 fn plain(value: &Value) -> String {
-    value.to_string().replace('"', "")
+    value.to_string().replace("\\\"", "").replace('"', "")
 }
 
 /// Whether a result has the words and numbers of `text`, in a row. Punctuation does not count.
