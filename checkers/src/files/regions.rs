@@ -1,6 +1,6 @@
 //! Whether a distributed file system keeps what it has acknowledged, and its replicas agree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Map, Value, Verdict};
@@ -187,8 +187,11 @@ impl<'h> File<'h> {
         let ended = self.writes.iter().filter_map(|write| write.pair.completion).map(|op| op.index).max();
         let is_final = |read: &&Read<'h>| read.is_final && Some(read.pair.invoke.index) > ended;
         let reads: Vec<&Read<'h>> = self.reads.iter().filter(is_final).collect();
-        let length = self.writes.iter().filter_map(|write| Some(write.offset? + write.length)).max();
-        for block in 0..length.unwrap_or_default() {
+        let Some(longest) = reads.iter().map(|read| read.blocks.len()).max() else { return };
+        // Beyond the longest read, one block of each write is enough to find its loss.
+        let beyond: BTreeSet<usize> =
+            self.writes.iter().filter_map(|write| Some(write.offset?.max(longest))).collect();
+        for block in (0..longest).chain(beyond) {
             let covering: Vec<&Write<'h>> = self
                 .writes
                 .iter()

@@ -283,6 +283,9 @@ fn a_rollout_ends_unless_it_lacks_room() {
     bad(&roll("service", 1, json!(1)), "outdated", "in version 1: the rollout of version 2");
     bad(&roll("service", 1, Value::Null), "outdated", "in an earlier version");
     bad(&roll("stateful", 2, json!(1)), "outdated", "in version 1");
+    let round = [list(&[(0, 1, "running")]), inspect(1, &services(1))];
+    let larger = asking(apply(0, "service", 1), "mem", 2);
+    bad(&after("service", &step("roll", &[larger], &round, 1)), "outdated", "but its app now has");
 }
 
 #[test]

@@ -108,7 +108,7 @@ proptest! {
         let round = [list(&listed), inspect(0, &runs[0]), inspect(1, &runs[1])];
         let running = slots.iter().filter(|(is_running, _)| *is_running).count();
         let is_settled = slots.iter().all(|(_, is_wrong)| !is_wrong) && running == usize::from(replicas.min(4));
-        let has_surplus = slots.len() - running > usize::from(replicas);
+        let has_surplus = slots.len() > usize::from(replicas);
         let expected = if is_settled && !has_surplus { Validity::Valid } else { Validity::Invalid };
         let calls = [vec![apply(0, "service", 4)], step("settle", &[apply(0, "service", replicas)], &round, 1)];
         prop_assert_eq!(check(&calls.concat()).valid, expected);

@@ -178,6 +178,25 @@ fn a_saga_has_a_call_and_only_moves_forward() {
     let other = |end| marked("closing", &saga(end).replacen(",0]", ",5]", 1));
     assert_eq!(ended(&[saga("ok"), saga("ok"), other("fail")]), "valid");
     assert_eq!(ended(&[saga("ok"), other("ok")]), "reused");
+    assert_eq!(ended(&[saga("ok"), marked("closing", &saga("fail"))]), "dropped");
+    assert_eq!(ended(&[other("fail"), saga("ok")]), "dropped");
+}
+
+#[test]
+fn the_ledgers_show_which_request_has_begun_a_saga() {
+    let with = |amount: &str| saga("info").replacen(",0]", amount, 1);
+    let ended =
+        |second, a| found(&[with(",5]"), with(second), outcome("committed"), read("a", a), read("b", &[2])]);
+    assert_eq!(ended(",0]", &[1, 3]), "valid");
+    assert_eq!(ended(",0]", &[1]), "partial");
+    assert!(ended(",6]", &[1, 3]).starts_with("phantom"));
+}
+
+#[test]
+fn a_balancer_keeps_its_promise() {
+    let mut ops = shares("rotation", [1, 1], [20, 0]);
+    ops.insert(2, configure("a", 1, "ok", "other"));
+    assert_eq!(found(&ops), "changed skew");
 }
 
 #[test]
@@ -320,8 +339,6 @@ fn corrupted_histories_are_not_valid() {
                     || change.new == "running" && ends_as(change, change.old())
             },
         ),
-        harmless("configure/sharing", &[Erase], "the default promises less"),
-        harmless("configure", &[Erase], "the default promises less"),
     ];
     assert_catches_corruption("effects", &["load-balancer", "saga"].map(recording), &harmless);
 }

@@ -69,8 +69,9 @@ fn reread(entries: &[Entry]) -> String {
 fn each_record_is_counted_once_and_placed_once() {
     let [first, last, window] = RIGHT;
     assert_valid("stream", &(input() + &reread(&RIGHT)));
-    assert_valid("stream", &(input() + &reread(&[Late(1), Count(1, 2), Count(LAST, 1)])));
-    let cases: [(&[Entry], _, &[u64]); 8] = [
+    assert_unknown("stream", &(input() + &reread(&[Late(1), Count(1, 2), Count(LAST, 1)])), "no window");
+    let cases: [(&[Entry], _, &[u64]); 9] = [
+        (&[first, last, Late(1)], "early-window", &[0, 1, 4, 5]),
         (&[first, last, window, Count(1, 3)], "duplicate", &[4, 5]),
         (&[first, last, window, Late(1)], "duplicate", &[4, 5]),
         (&[first, Count(LAST, 1), window], "wrong-count", &[0, 1, 4, 5]),
@@ -92,7 +93,11 @@ fn output_may_have_gaps_but_is_never_retracted() {
         [input(), read(0, 0, &[before]), read(0, 0, &[before]), read(0, 1, &[]), reread(&RIGHT)].concat()
     };
     assert_valid("stream", &text(Count(LAST, 2)));
-    assert_invalid("stream", &text(Late(1)), &[("retracted", &[4, 5, 10, 11])]);
+    assert_invalid(
+        "stream",
+        &text(Late(1)),
+        &[("retracted", &[4, 5, 10, 11]), ("early-window", &[0, 1, 4, 5, 10, 11])],
+    );
     assert_invalid(
         "stream",
         &(input() + &read(0, 0, &RIGHT) + &read(2, 0, &[])),
@@ -126,14 +131,11 @@ fn a_record_is_late_only_if_another_can_have_overtaken_it() {
         [first, emit_to(1, 2, 100, "ok"), emit_to(0, LAST, 100, "ok"), reread(&[&counts[..], &late].concat())]
             .concat()
     };
-    assert_valid("stream", &text(0, [Late(1), Late(3)]));
-    assert_valid("stream", &text(1, [Late(1), Window(3, 100)]));
-    // Each partition would have to overtake the other.
-    assert_invalid(
-        "stream",
-        &text(1, [Late(1), Late(3)]),
-        &[("early-window", &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9])],
-    );
+    assert_valid("stream", &text(0, [Window(1, 100), Late(3)]));
+    assert_valid("stream", &text(1, [Window(1, 100), Window(3, 100)]));
+    // Record 2 follows record 3, which was counted after record 1.
+    assert_eq!(check("stream", &text(1, [Late(1), Window(3, 100)])).anomalies[0].name, "early-window");
+    assert_eq!(check("stream", &text(1, [Late(1), Late(3)])).anomalies.len(), 2);
 }
 
 #[test]
@@ -271,7 +273,7 @@ proptest! {
             let is_overtaken = |order: &[Record]| order.iter().enumerate().all(|(position, record)| {
                 record.id % 2 != key || !output.contains(&Late(record.id)) || order[..position].iter().any(|other| other.time >= end(record.time))
             });
-            any_order(&mut Vec::new(), &sent, &precedes, &is_counted) && any_order(&mut Vec::new(), &sent, &precedes, &is_overtaken)
+            any_order(&mut Vec::new(), &sent, &precedes, &|order| is_counted(order) && is_overtaken(order))
         });
         let is_legal = is_sound && is_complete && is_stable && is_ordered;
         prop_assert_eq!(check("stream", &text).valid != Validity::Invalid, is_legal, "{}", text);

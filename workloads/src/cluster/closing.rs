@@ -1,7 +1,7 @@
 //! The closing phase: each step applies some apps, and reads the cluster in rounds until it shows the goal or
 //! time is up.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rashomon_core::generator::{GeneratorContext, Invocation, Next};
@@ -50,6 +50,8 @@ pub(super) struct Closing {
     usage: Usage,
     /// Whether the first step is the only one.
     is_short: bool,
+    /// For each app, the least [distance](Round::distance) in any round of that step.
+    closest: BTreeMap<usize, u64>,
 }
 
 impl Closing {
@@ -134,6 +136,14 @@ impl Closing {
         }
         let round = Round::new(&knowledge.apps, &self.replies);
         let is_reached = if self.step == Step::Share { self.usage.add(&round) } else { round.is_settled() };
+        // A person may apply many replicas, which roll one by one. So each real advance renews the deadline.
+        for number in (0..knowledge.apps.len()).filter(|_| self.is_short) {
+            let (distance, closest) =
+                (round.distance(number), self.closest.entry(number).or_insert(u64::MAX));
+            if distance < *closest {
+                (*closest, self.deadline) = (distance, Some(op.time + self.timeout));
+            }
+        }
         match self.step {
             _ if !is_reached => {
                 self.queue.extend(knowledge.reads());

@@ -116,13 +116,30 @@ impl<'a> Round<'a> {
             && self.workers.iter().filter_map(to_free).any(is_borrowed)
     }
 
+    /// How many replicas of an app must still start or stop.
+    pub(super) fn distance(&self, number: usize) -> u64 {
+        let (app, own) = (&self.apps[number], self.replicas().filter(|run| run["app"] == number));
+        let current = own.clone().filter(|run| run["version"] == app.version).count() as u64;
+        current.abs_diff(app.replicas) + (own.count() as u64 - current)
+    }
+
+    fn listed(&self) -> impl Iterator<Item = &Value> + Clone {
+        self.lists.iter().flat_map(|list| rows(list, "instances"))
+    }
+
     /// Whether an app has its replicas in its version, as far as there is room.
     fn is_complete(&self, number: usize, app: &App) -> bool {
         let counts = |run: &&Value| run["app"] == number && (run["kind"] != "master" || app.replicas == 0);
         let count = self.runs().filter(counts).count() as u64;
         let is_current = self.runs().filter(counts).all(|run| run["version"] == app.version);
         let has_room = self.has_room(app, |_| false);
-        if count == app.replicas {
+        let masters = self.runs().filter(|run| run["app"] == number && run["kind"] == "master").count();
+        let pending =
+            self.listed().filter(|row| row["app"] == number && row["state"] == "pending").count() as u64;
+        let may_surge = app.kind == "service" && !is_current;
+        if masters > 1 || pending + if may_surge { 0 } else { count } > app.replicas {
+            false
+        } else if count == app.replicas {
             is_current || !has_room && app.kind != "stateful"
         } else {
             count < app.replicas && !has_room && !(self.preempts() && self.has_claim(app))
@@ -131,9 +148,8 @@ impl<'a> Round<'a> {
 
     /// Whether lists and workers agree, and each app is complete.
     pub(super) fn is_settled(&self) -> bool {
-        let listed = self.lists.iter().flat_map(|list| rows(list, "instances"));
         let mut placed =
-            listed.filter(|row| is_among(&row["state"], &["running", "terminating", "unreachable"]));
+            self.listed().filter(|row| is_among(&row["state"], &["running", "terminating", "unreachable"]));
         self.apps.iter().enumerate().all(|(number, app)| self.is_complete(number, app))
             && placed.clone().count() == self.replicas().count()
             && placed

@@ -258,6 +258,12 @@ impl Instances {
         self.all.capacity() * size_of::<Option<Instance>>() + self.tenants.len() * size_of::<Tenant>()
     }
 
+    /// Whether a worker has shown a replica of this app.
+    pub(super) fn has_run(&self, app: u32) -> bool {
+        let own = self.all.iter().flatten().filter(|instance| instance.row.app == app);
+        own.filter_map(|instance| instance.template).any(|(template, _)| template.kind != "master")
+    }
+
     /// The first read that showed the instance of a row.
     pub(super) fn first_read(&self, row: &Row) -> Option<Span> {
         Some(self.all[row.id.number() as usize].as_ref()?.first)

@@ -33,7 +33,8 @@
 //!
 //! - Lists and workers agree, and no app has extra replicas, running or pending. An app lacks replicas only
 //!   if no worker has room (`stuck`, `leak`).
-//! - Replicas have the latest `version`, unless the rollout needs room that no worker has (`outdated`).
+//! - Replicas have the latest version, kind and size, unless the rollout needs room that no worker has
+//!   (`outdated`).
 //! - No replica within its tenant's share waits for room that another tenant has borrowed (`starved`).
 //!   Without shares, none waits for room that a lower `priority` occupies (`inverted`). A list with
 //!   `preempts: false` withdraws these two promises.

@@ -57,11 +57,22 @@ impl Round<'_> {
     ) -> Vec<Result<(), Shortfall>> {
         let mut results = vec![self.check_lists()];
         let certain = self.desired.iter().filter(|(_, app)| app.is_certain);
-        results.extend(certain.clone().map(|(name, app)| self.check_surplus(*name, &app.apply, misplaced)));
+        let outdated = |name: &u32, app: &Desired| self.find_outdated(*name, &app.apply, apps, instances);
+        results.extend(certain.clone().map(|(name, app)| {
+            let may_surge = app.apply.template.kind == "service" && outdated(name, app).is_some();
+            self.check_surplus(*name, &app.apply, may_surge, misplaced)
+        }));
         // Between two tasks of an app, a round may see none.
-        let steady = certain.filter(|(_, app)| app.apply.is_closing || app.apply.template.kind != "task");
+        let steady = certain.filter(|(name, app)| {
+            app.apply.is_closing
+                || app.apply.template.kind != "task"
+                || app.apply.replicas == 0
+                || !instances.has_run(**name)
+        });
         results.extend(steady.clone().map(|(name, app)| self.check_lack(*name, app, misplaced)));
-        results.extend(steady.map(|(name, app)| self.check_version(*name, &app.apply, apps, instances)));
+        results.extend(steady.map(|(name, app)| {
+            outdated(name, app).filter(|_| self.can_roll(*name, &app.apply)).map_or(Ok(()), Err)
+        }));
         results
     }
 
@@ -103,12 +114,21 @@ impl Round<'_> {
         format!("{} runs on {}", self.names.instance(&run.row), self.names.node(worker.node))
     }
 
-    /// An app has no more than its replicas, running or pending, and stateful ones have the first ordinals. A
-    /// removed app has no master either.
-    fn check_surplus(&self, app: u32, apply: &Apply, name: &'static str) -> Result<(), Shortfall> {
+    /// An app has no more than its replicas, running or pending, and stateful ones have the first ordinals.
+    /// With `may_surge`, new replicas may wait beside the old ones. An app has at most one master, and a removed
+    /// app has none.
+    fn check_surplus(
+        &self,
+        app: u32,
+        apply: &Apply,
+        may_surge: bool,
+        name: &'static str,
+    ) -> Result<(), Shortfall> {
         for list in self.lists {
-            let mut pending = list.instances.iter().filter(|row| row.app == app && row.state == "pending");
-            if let Some(row) = pending.nth(apply.replicas as usize) {
+            let listed =
+                |state| list.instances.iter().filter(move |row| row.app == app && row.state == state);
+            let running = if may_surge { 0 } else { listed("running").count() };
+            if let Some(row) = listed("pending").nth((apply.replicas as usize).saturating_sub(running)) {
                 let because = format!(
                     "{} is pending beyond the app's {} replicas",
                     self.names.instance(row),
@@ -118,6 +138,10 @@ impl Round<'_> {
             }
         }
         let own = || self.running().filter(|(_, run)| run.row.app == app);
+        if let Some((worker, run)) = own().filter(|(_, run)| run.template.kind == "master").nth(1) {
+            let because = format!("{} as a second master of its app", self.describe(worker, run));
+            return Err(Shortfall { name, calls: vec![apply.invoked, worker.read.invoked], because });
+        }
         let mut counted = own().filter(|(_, run)| run.template.kind != "master" || apply.replicas == 0);
         let too_high =
             || own().find(|(_, run)| run.template.kind == "stateful" && run.row.ordinal >= apply.replicas);
@@ -187,34 +211,41 @@ impl Round<'_> {
 
     /// A rollout may wait for room: that of a service starts a new replica first, and that of a stateful app
     /// goes on only while all replicas run.
-    fn check_version(
+    fn can_roll(&self, app: u32, Apply { replicas, template, .. }: &Apply) -> bool {
+        template.kind == "stateful" && self.replicas(app).count() == *replicas as usize
+            || template.kind != "task"
+                && self.inspections.iter().any(|worker| worker.has_room(template.resources))
+    }
+
+    fn find_outdated(
         &self,
         app: u32,
         apply: &Apply,
         apps: &Apps,
         instances: &Instances,
-    ) -> Result<(), Shortfall> {
-        let Apply { invoked, replicas, template, .. } = *apply;
-        let Some(version) = template.version.filter(|_| template.kind != "task") else { return Ok(()) };
-        let is_outdated = |run: &Run| match (run.template.version, instances.first_read(&run.row)) {
-            (Some(own), _) => own != version,
-            // It is older if it existed before this version did.
-            (None, first) => first.is_some_and(|first| {
-                apps.sources(app, first).all(|apply| apply.template.version != Some(version))
-            }),
+    ) -> Option<Shortfall> {
+        let Apply { invoked, template, .. } = *apply;
+        let old_version = |run: &Run| {
+            let version = template.version?;
+            let own = if let Some(own) = run.template.version {
+                (own != version).then(|| format!("version {own}"))
+            } else {
+                // It is older if it existed before this version did.
+                let mut sources = apps.sources(app, instances.first_read(&run.row)?);
+                sources
+                    .all(|apply| apply.template.version != Some(version))
+                    .then(|| "an earlier version".to_owned())
+            };
+            Some(format!("in {}: the rollout of version {version} has not replaced it", own?))
         };
-        let can_roll = template.kind == "stateful" && self.replicas(app).count() == replicas as usize
-            || self.inspections.iter().any(|worker| worker.has_room(template.resources));
-        let Some((worker, run)) = self.replicas(app).find(|(_, run)| can_roll && is_outdated(run)) else {
-            return Ok(());
+        let old_template = |run: &Run| {
+            let differs = (run.template.kind, run.template.resources) != (template.kind, template.resources);
+            differs.then(|| format!("with {}, but its app now has {template}", run.template))
         };
-        let own =
-            run.template.version.map_or("an earlier version".to_owned(), |own| format!("version {own}"));
-        let because = format!(
-            "{} in {own}: the rollout of version {version} has not replaced it",
-            self.describe(worker, run)
-        );
-        Err(Shortfall { name: "outdated", calls: vec![invoked, worker.read.invoked], because })
+        let outdated = |(worker, run)| Some((worker, run, old_version(run).or_else(|| old_template(run))?));
+        let (worker, run, reason) = self.replicas(app).find_map(outdated)?;
+        let because = format!("{} {reason}", self.describe(worker, run));
+        Some(Shortfall { name: "outdated", calls: vec![invoked, worker.read.invoked], because })
     }
 }
 

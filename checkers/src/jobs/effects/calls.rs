@@ -5,17 +5,20 @@ use std::collections::BTreeMap;
 use rashomon_core::Kind;
 use rashomon_core::history::Pair;
 
-use super::ledgers::{Entry, Place};
+use super::ledgers::{Entry, Ledgers, Place};
 use super::{Recorded, number};
 use crate::Budget;
 use crate::describe::returned;
-use crate::jobs::claims::Claims;
+use crate::jobs::claims::{Claim, Claims};
 use crate::jobs::{Span, is_closing, report};
 use crate::recorder::{Findings, KeyTable};
 use crate::undecided::Undecided;
 
 /// The service of a call that any backend may apply.
 const ANY: &str = "any";
+
+/// The backend and the amount of each step.
+type Steps = Vec<(u32, i64)>;
 
 /// A call that was not refused. All requests for one saga are one call.
 #[derive(Debug)]
@@ -59,13 +62,13 @@ impl Step {
 pub(super) struct Calls {
     /// It has the sagas after `finish`.
     pub(super) list: Vec<Call>,
-    /// The positions in the list. A saga has none if several requests with other steps may have begun it.
+    /// The positions in the list. A saga has none if the ledgers fit several requests with other steps.
     by_id: BTreeMap<u64, Option<u32>>,
     /// The backends and amounts that were requested for each id.
-    sagas: BTreeMap<u64, Claims<Vec<(u32, i64)>>>,
+    sagas: BTreeMap<u64, Claims<Steps>>,
     refused: BTreeMap<u64, Span>,
-    /// The closing calls that did not succeed, each with its id and its error.
-    dropped: Vec<(u64, Span, String)>,
+    /// The closing calls that did not succeed, each with its id, its steps and its error.
+    dropped: Vec<(u64, Steps, Span, String)>,
     bytes: usize,
 }
 
@@ -81,17 +84,23 @@ impl Calls {
         const EXPECTED: &str = "`steps` is not a list of 1 to 64 [service, amount]";
         let (asked, sent, is_closing) = (&pair.invoke.value, Span::of(pair), is_closing(pair.invoke));
         let (id, reply) = (number(asked, "id")?, returned(pair));
+        let mut steps_at = |backend: Option<&str>| -> Option<Steps> {
+            let steps = asked["steps"].as_array().filter(|steps| (1..=64).contains(&steps.len()))?;
+            steps
+                .iter()
+                .map(|step| Some((nodes.number(backend.unwrap_or(step[0].as_str()?)), step[1].as_i64()?)))
+                .collect()
+        };
         if let Some(completion) = pair.completion.filter(|_| is_closing && reply.is_none()) {
-            self.dropped.push((id, sent, completion.error.clone().unwrap_or("no reply".to_owned())));
+            let error = completion.error.clone().unwrap_or("no reply".to_owned());
+            self.dropped.push((id, steps_at(None).ok_or(EXPECTED)?, sent, error));
         }
         self.bytes += 2 * size_of::<Call>();
         if pair.outcome() == Kind::Fail {
             self.refused.insert(id, sent);
             return Ok(());
         }
-        let steps =
-            asked["steps"].as_array().filter(|steps| (1..=64).contains(&steps.len())).ok_or(EXPECTED)?;
-        let is_saga = steps[0][0] != ANY;
+        let is_saga = asked["steps"][0][0] != ANY;
         let other = reply.map(|reply| number(reply, "id")).transpose()?.filter(|other| *other != id);
         if let Some(other) = other {
             report(findings, "crossed", &[sent], || format!("call {id} got the reply to call {other}"));
@@ -100,11 +109,7 @@ impl Calls {
         let backend = reply
             .filter(|_| !is_saga)
             .map(|reply| reply["backend"].as_str().ok_or("`backend` is not a string"));
-        let backend = backend.transpose()?;
-        let steps = steps
-            .iter()
-            .map(|step| Some((nodes.number(backend.unwrap_or(step[0].as_str()?)), step[1].as_i64()?)));
-        let steps: Vec<(u32, i64)> = steps.collect::<Option<_>>().ok_or(EXPECTED)?;
+        let steps = steps_at(backend.transpose()?).ok_or(EXPECTED)?;
         self.bytes += steps.len() * size_of::<Step>();
         if self.by_id.contains_key(&id) || !is_saga && self.sagas.contains_key(&id) {
             return Err(format!("two calls have the id {id}"));
@@ -134,14 +139,31 @@ impl Calls {
     }
 
     /// Decides which request has begun each saga. Returns the number of sagas for which that is not known.
-    pub(super) fn finish(&mut self, findings: &mut Findings) -> usize {
+    pub(super) fn finish(&mut self, ledgers: &Ledgers, findings: &mut Findings) -> usize {
+        self.check_dropped(findings);
+        let contested = self.sagas.iter().filter(|(_, requests)| requests.candidates().count() > 1);
+        let mut applied: BTreeMap<u64, Vec<_>> = contested.map(|(id, _)| (*id, Vec::new())).collect();
+        for (place, entry) in ledgers.entries() {
+            applied.entry(entry.id).and_modify(|entries| entries.push((place, entry)));
+        }
         for (id, requests) in std::mem::take(&mut self.sagas) {
             if let Some(both) = requests.conflict() {
                 report(findings, "reused", &both, || {
                     format!("saga {id} was accepted again, with other steps")
                 });
             }
-            match requests.candidates().collect::<Vec<_>>()[..] {
+            let misfits = |request: &&Claim<Steps>| {
+                let fits = |(place, entry): &(Place, Entry)| {
+                    request.content.get(entry.step as usize) == Some(&(place.backend, entry.amount))
+                };
+                applied.get(&id).into_iter().flatten().filter(|entry| !fits(entry)).count()
+            };
+            let mut fitting: Vec<_> = requests.candidates().filter(|request| misfits(request) == 0).collect();
+            if fitting.is_empty() {
+                // The entries that do not fit are then reported.
+                fitting.extend(requests.candidates().min_by_key(misfits));
+            }
+            match fitting[..] {
                 [request] if requests.conflict().is_none() => self.push(Call {
                     id,
                     sent: request.sent,
@@ -155,15 +177,19 @@ impl Calls {
                 _ => drop(self.by_id.insert(id, None)),
             }
         }
-        for (id, span, error) in &self.dropped {
-            // A call that reuses the id of another must be refused.
-            if self.get(*id).is_none_or(|call| call.sent.invoked >= span.invoked) {
+        self.by_id.len() - self.list.len()
+    }
+
+    /// A closing call must succeed, unless a saga with other steps may have its id.
+    fn check_dropped(&self, findings: &mut Findings) {
+        for (id, steps, span, error) in &self.dropped {
+            let mut others = self.sagas.get(id).into_iter().flat_map(Claims::candidates);
+            if !others.any(|other| other.content != *steps && !span.precedes(other.sent)) {
                 report(findings, "dropped", &[*span], || {
                     format!("call {id} did not succeed, although there was no fault ({error})")
                 });
             }
         }
-        self.by_id.len() - self.list.len()
     }
 
     pub(super) fn get(&self, id: u64) -> Option<&Call> {

@@ -13,7 +13,8 @@
 //! is `unknown`, then `running`, and then `committed` or `compensated` for ever (`lost`, `changed`). Its
 //! entries are T1..Tn if it commits, and otherwise T1..Tj Cj..C1. They are applied in this order, before the
 //! final state is visible (`misordered`, `partial`). A weight changes only through a `configure` that was not
-//! refused. A backend with weight 0 gets no new call, with or without faults (`drained`).
+//! refused. A backend with weight 0 gets no new call, with or without faults (`drained`). A balancer always
+//! promises the same `sharing` (`changed`).
 //!
 //! **At the end.** Every saga has ended (`stuck`). Closing calls meet no fault: they succeed, and commit if
 //! they take nothing (`dropped`). Each balancer shares them by its weights (`skew`). The verdict is unknown
@@ -82,7 +83,7 @@ impl Recorded {
             "ledger" if node(pair).is_none() => Err("a read of a ledger names no node".to_owned()),
             "ledger" => self.ledgers.add(asked, pair),
             "outcome" => self.outcomes.add(pair),
-            "configure" => self.weights.add(asked, pair, &mut self.nodes),
+            "configure" => self.weights.add(asked, pair, &mut self.nodes, &mut self.findings),
             other => Err(format!("unknown operation `{other}`")),
         }
     }
@@ -104,7 +105,7 @@ impl Recorder for Recorded {
     fn check(mut self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         budget.check(0, self.bytes())?;
         let mut findings = std::mem::take(&mut self.findings);
-        let mut unverified = self.calls.finish(&mut findings);
+        let mut unverified = self.calls.finish(&self.ledgers, &mut findings);
         self.ledgers.finish();
         self.weights.finish();
         self.check_ledgers(&mut findings);

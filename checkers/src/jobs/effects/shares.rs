@@ -110,7 +110,7 @@ fn measure(number: u32, balancer: &Balancer, window: &[&Call], calls: &[&Call]) 
         Share {
             balancer: number,
             backend,
-            sharing: balancer.sharing(time.ended),
+            sharing: balancer.sharing(),
             calls: (own, all),
             weight: (weight as f64, total),
             uncounted: (own_possible - own + unanswered, (all_possible - all) - (own_possible - own)),

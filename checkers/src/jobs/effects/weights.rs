@@ -15,7 +15,7 @@ use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 
 /// What a balancer promises about the shares.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sharing {
     /// Each rotation gives each backend as many calls as its weight.
     Rotation,
@@ -45,8 +45,8 @@ pub(super) struct Period {
 
 #[derive(Debug, Default)]
 pub(super) struct Balancer {
-    /// Its promises, each with the event at which it was made.
-    promises: Vec<(u32, Sharing)>,
+    /// Its promise, and the first reply with it.
+    promise: Option<(Sharing, Span)>,
     /// For each backend. `finish` turns the requests into periods.
     requests: BTreeMap<u32, Vec<Request>>,
     periods: BTreeMap<u32, Vec<Period>>,
@@ -67,10 +67,8 @@ impl Balancer {
         self.periods.keys().filter_map(|backend| Some((*backend, self.weight(*backend, time)?))).collect()
     }
 
-    /// Its last promise before an event.
-    pub(super) fn sharing(&self, at: u32) -> Sharing {
-        let earlier = &self.promises[..self.promises.partition_point(|(made, _)| *made < at)];
-        earlier.last().map_or(Sharing::Other, |(_, sharing)| *sharing)
+    pub(super) fn sharing(&self) -> Sharing {
+        self.promise.map_or(Sharing::Other, |(sharing, _)| sharing)
     }
 
     fn finish(&mut self, closing: u32) {
@@ -129,9 +127,15 @@ impl Weights {
             self.closing.into_iter().chain(is_closing(invoke).then_some(invoke.index as u32)).min();
     }
 
-    pub(super) fn add(&mut self, balancer: u32, pair: &Pair<'_>, nodes: &mut KeyTable) -> Result<(), String> {
+    pub(super) fn add(
+        &mut self,
+        node: u32,
+        pair: &Pair<'_>,
+        nodes: &mut KeyTable,
+        findings: &mut Findings,
+    ) -> Result<(), String> {
         let (asked, span, balancer) =
-            (&pair.invoke.value, Span::of(pair), self.balancers.entry(balancer).or_default());
+            (&pair.invoke.value, Span::of(pair), self.balancers.entry(node).or_default());
         if pair.outcome() == Kind::Fail {
             return Ok(());
         }
@@ -147,7 +151,12 @@ impl Weights {
                 Some("other") => Sharing::Other,
                 Some(_) => return Err("`sharing` is not rotation, random or other".to_owned()),
             };
-            balancer.promises.push((span.ended, sharing));
+            let (promised, first) = *balancer.promise.get_or_insert((sharing, span));
+            if promised != sharing {
+                report(findings, "changed", &[first, span], || {
+                    format!("two replies of {} promise a different `sharing`", nodes.name(node))
+                });
+            }
         }
         Ok(())
     }

@@ -117,7 +117,7 @@ impl Recorder for Recorded {
         let facts = format!("{acknowledged} records acknowledged, {counted} counted, {late} late");
         let tested = if !is_complete || count(|record| record.is_acknowledged && record.count.is_none()) > 0 {
             Err("the output was not read to its end after the last records")
-        } else if count(|record| record.place.is_some()) == 0 {
+        } else if count(|record| record.place.is_some()) == late {
             Err("no window has closed")
         } else {
             Ok(", each once")

@@ -37,8 +37,11 @@ pub(super) fn check(
         let mut placed: Vec<_> = of_key.iter().filter_map(|record| Some((*record, record.place?))).collect();
         placed.order_by(|(record, _)| record.window_end());
         // One operator processes all records of a key, and its watermark only rises. So the watermark reaches
-        // the end of a window before the late records of that window and of all later ones.
-        let mut late = Earliest::default();
+        // the end of a window before the late records of that window and of all later ones, and before the
+        // records with higher counts than these.
+        let mut behind = Earliest::default();
+        let mut ahead: BTreeMap<u64, &Record> =
+            of_key.iter().filter_map(|record| Some((record.number()?, *record))).collect();
         for (record, place) in placed.into_iter().rev() {
             step += 1;
             budget.check(step, 0)?;
@@ -51,14 +54,22 @@ pub(super) fn check(
                     )
                 });
             } else if record.is_late() {
-                late.add(record);
-                let can_lead = |other: &&Record| other.key != *key || !other.is_late();
+                behind.add(record);
+                if let Some(number) = record.number() {
+                    ahead.split_off(&number).into_values().for_each(|later| behind.add(later));
+                }
+                let can_lead = |other: &&Record| {
+                    other.key != *key
+                        || !other.is_late() && other.number().is_none_or(|number| ahead.contains_key(&number))
+                };
                 let first =
                     partitions.values().filter_map(|partition| partition.reaching(end).find(can_lead));
                 let proofs: Option<Vec<[Span; 2]>> =
-                    first.map(|other| Some([late.preceding(other)?.1, other.emit])).collect();
+                    first.map(|other| Some([behind.preceding(other)?.1, other.emit])).collect();
                 if let Some(proofs) = proofs {
-                    let ops = [&[record.emit], proofs.as_flattened(), &[place.read]].concat();
+                    let counted = record.count.map(|count| count.read);
+                    let ops =
+                        [&[record.emit], proofs.as_flattened(), counted.as_slice(), &[place.read]].concat();
                     report(findings, "early-window", &ops, || {
                         format!(
                             "record {id} is late, but no record with a time of {end} or more can have overtaken it"

@@ -34,8 +34,8 @@ use polls::Poll;
 /// - *never-processed*: the group has committed a later offset, and no commit includes the message;
 /// - *processed-twice*: two successful commits include the same offset;
 /// - *fenced-message*: a message of a producer's process follows one of a later process with the same name;
-/// - *inconsistent-offsets*, *garbage-read*, *poll-skip*, *nonmonotonic-poll*: as for `Kafka`. A message may
-///   have several offsets, since a producer need not be idempotent;
+/// - *inconsistent-offsets*, *garbage-read*, *poll-skip*, *nonmonotonic-poll*, *nonmonotonic-send*: as for
+///   `Kafka`. A message may have several offsets, since a producer need not be idempotent;
 /// - *stale-generation*: a commit or a subscription succeeds in a generation that had ended before it began;
 ///   *shared-log*: two members of a generation have the same log;
 /// - *wrong-offset*: a member does not continue behind the last commit; *wrong-epoch*: the epoch of a new
@@ -48,7 +48,7 @@ use polls::Poll;
 pub struct ConsumerGroup;
 
 /// The names of its anomalies, the most serious first.
-const ORDER: [&str; 11] = [
+const ORDER: [&str; 12] = [
     "never-processed",
     "processed-twice",
     "fenced-message",
@@ -56,6 +56,7 @@ const ORDER: [&str; 11] = [
     "inconsistent-offsets",
     "poll-skip",
     "nonmonotonic-poll",
+    "nonmonotonic-send",
     "stale-generation",
     "shared-log",
     "wrong-offset",
@@ -245,6 +246,22 @@ impl<'h> Log<'h> {
         processed
     }
 
+    /// Checks that the sends of each process get rising offsets.
+    fn check_sends(&self, name: &str, anomalies: &mut Anomalies) {
+        let mut latest = BTreeMap::new();
+        for &((offset, _), pair) in &self.acknowledged {
+            if let Some((before, by)) = latest.insert(pair.invoke.process, (offset, pair))
+                && offset < before
+            {
+                add(anomalies, "nonmonotonic-send", name, [by, pair], |[one, two]| {
+                    format!(
+                        "op {one} got the offset {before} of {name}, but op {two}, a later send of that process, got {offset}"
+                    )
+                });
+            }
+        }
+    }
+
     /// Finds messages that follow one of a later process with the same name as a producer.
     fn find_fenced(&self, name: &str, senders: &BTreeMap<u64, Sender<'h>>, anomalies: &mut Anomalies) {
         let mut latest: BTreeMap<&str, (u64, u64, Pair<'h>)> = BTreeMap::new();
@@ -295,6 +312,7 @@ impl Decide for ConsumerGroup {
                 processed += log.find_unprocessed(name, furthest, &mut anomalies);
             }
             log.find_fenced(name, &facts.senders, &mut anomalies);
+            log.check_sends(name, &mut anomalies);
             log.check_polls(name, &mut anomalies);
             log.check_starts(name, &facts.subscriptions, &mut anomalies);
         }

@@ -245,6 +245,21 @@ fn check_deletes(log: &Log, streamed: &Streamed, findings: &mut Findings) {
                 finding(format!("{two} follows {one}, without a put between them"), &[before.call, *call])
             });
         }
+        // A range that had the key would have shown its put.
+        let earlier = log.ranges.iter().filter(|range| range.revision < notice.revision);
+        if events.is_empty()
+            && notice.change == Change::Delete
+            && let Some(range) = earlier.max_by_key(|range| range.revision)
+            && (!perhaps_put.contains(&notice.key) || streamed.covers(range.revision, notice.revision))
+        {
+            findings.add("wrong-delete", || {
+                let (event, op) = (log.show(notice), range.call);
+                finding(
+                    format!("{event} has no put before it, and the range of op {op} lacks that key"),
+                    &[op, *call],
+                )
+            });
+        }
         events.push(event);
     }
     for &Miss { key, since, call, end } in log.misses.iter().filter(|miss| !log.is_perhaps_deleted(miss.key))

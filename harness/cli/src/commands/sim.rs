@@ -1,5 +1,7 @@
 //! `rashomon sim`: runs a plan in virtual time, for one seed or for many.
 
+use std::sync::atomic::AtomicBool;
+
 use rashomon_core::Validity;
 use rashomon_results::{Status, Suite};
 use rashomon_run::plan::Environment;
@@ -37,7 +39,9 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let driver = Driver::for_plan(Environment::Simulation, &plan, &arguments.output)?
         .with_jobs(arguments.jobs.map_or(cores, usize::from));
-    Ok(match arguments.seeds {
+    // Nodes check their options when they start. A single run reports that as a usage error.
+    let starts = || rashomon_run::in_memory(&plan, driver.shared.limits, &AtomicBool::new(true)).is_ok();
+    Ok(match arguments.seeds.filter(|_| starts()) {
         None => one(arguments, &plan, &driver),
         Some(count) => many(arguments, &request, &plan, count, &driver),
     })
