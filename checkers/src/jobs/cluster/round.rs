@@ -115,8 +115,8 @@ impl Round<'_> {
     }
 
     /// An app has no more than its replicas, running or pending, and stateful ones have the first ordinals.
-    /// With `may_surge`, new replicas may wait beside the old ones. An app has at most one master, and a removed
-    /// app has none.
+    /// With `may_surge`, new replicas may wait beside the old ones. An app has at most one master, and a
+    /// removed app has none.
     fn check_surplus(
         &self,
         app: u32,

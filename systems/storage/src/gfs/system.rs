@@ -40,7 +40,8 @@ const LEASE: OptionInfo = OptionInfo {
     summary: "length of a lease in milliseconds; 60 s in the paper",
     unit: Unit::Milliseconds,
     default: 400,
-    range: (200, 800),
+    // The first write under a lease needs nine messages in a row. In a slow network, they outlast 200 ms.
+    range: (300, 800),
 };
 const CACHE: OptionInfo = OptionInfo {
     name: "cache",
