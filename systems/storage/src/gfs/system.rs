@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{
-    BootError, Context, Invariant, Node, NodeId, OptionInfo, RoleInfo, Scenario, Serves, Setup, StateView,
-    System, SystemInfo, Tolerance, Unit,
+    BootError, Context, Invariant, Node, NodeId, OptionInfo, RoleInfo, RuledOut, Scenario, Serves, Setup,
+    StateView, System, SystemInfo, Tolerance, Unit,
 };
 
 use super::bugs::{BUGS, CONTROLS};
@@ -112,6 +112,10 @@ impl System for Gfs {
                 Ok(vec![Tolerance::up_to(copies - 1, setup.roles.nodes(CHUNKSERVER.name))])
             }),
             options: &[COPIES, CHUNK_SIZE, LEASE, HEARTBEAT, SERVER_TIMEOUT, RETRY, CACHE, CHECKPOINT_EVERY],
+            rules_out: |setup| {
+                let reason = "with `chunk-size` below 4, since a write then needs many leases in a row";
+                Ok(Vec::from_iter((setup.option(&CHUNK_SIZE)? < 4).then_some((RuledOut::Load, reason))))
+            },
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,
