@@ -234,8 +234,10 @@ files."a/b".text = "{% for n in db.nodes[1:] %}{{ n.index + apps }}{% endfor %}{
 pub(crate) fn system_file(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let folder = Folder::Embedded(vec![("a.toml".to_owned(), text.to_string())]);
-    let parse =
-        |variant| Program::parse(&folder, "a.toml", &Selection { variant, ..Selection::default() }, &[]);
+    let parse = |variant| {
+        let selection = Selection { variant, ..Selection::default() };
+        Program::parse(&folder, "a.toml", &selection, &[], |_, _, _| Err(std::io::Error::other("no images")))
+    };
     assert!(parse(None).is_ok() || text != SYSTEM_FILE, "mutations must start from a valid file");
     for variant in folder.variants("a.toml").unwrap_or_default() {
         let _ = parse(Some(variant));

@@ -6,12 +6,7 @@ use std::ops::RangeInclusive;
 
 use rand::RngExt;
 use rashomon_core::{Link, NodeId, Rng};
-
-/// The address of every node.
-pub(crate) type NodeAddresses = std::collections::BTreeMap<NodeId, Ipv4Addr>;
-
-/// Maximum number of nodes. The upper half of the /24 is for the relays.
-pub(crate) const MAX_NODES: u16 = 100;
+use rashomon_system_file::{MAX_NODES, NodeAddresses};
 
 /// The first port of a run, unless the run's ports would overlap the ephemeral range.
 const PREFERRED_PORT: u16 = 20_000;

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::program::{DiskKind, Program};
+use crate::program::DiskKind;
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
 use rashomon_core::{AnyProbe, Map, Protocol, RunId, Seed, System, Value};
+use rashomon_system_file::Program;
 
 use crate::fabric::FabricKind;
 

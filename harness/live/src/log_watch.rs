@@ -3,11 +3,10 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rashomon_core::{NodeId, ProbeRecord, Time, Value};
+use rashomon_system_file::{NodeCondition, NodeContext};
 use regex_lite::Regex;
 
 use crate::notice::{Notice, beginning};
-use crate::program::context::NodeContext;
-use crate::program::file::commands::NodeCondition;
 use crate::sdk::SdkFindings;
 
 /// How sanitizers, race detectors and language runtimes begin their reports.

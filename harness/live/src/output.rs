@@ -161,11 +161,6 @@ impl PipeReader {
     }
 }
 
-/// Lines of a log under a heading, after a line break. Empty if there are none.
-pub(crate) fn excerpt(heading: &str, lines: &[String]) -> String {
-    if lines.is_empty() { String::new() } else { format!("\n{heading}:\n  {}", lines.join("\n  ")) }
-}
-
 /// Splits a stream into lines. Only the beginning of a line that is too long is kept.
 #[derive(Debug)]
 pub(crate) struct LineSplitter {

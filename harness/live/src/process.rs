@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::NodeId;
 use rashomon_disk::Control;
+use rashomon_system_file::excerpt;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, pidfd_send_signal};
 
@@ -21,7 +22,7 @@ use crate::log_watch::LogWatch;
 use crate::logging::OrLog;
 use crate::machine::{Machine, Spawned};
 use crate::notice::{Notice, Notices};
-use crate::output::{PipeReader, excerpt};
+use crate::output::PipeReader;
 use crate::program::SUPERVISOR_PREFIX;
 use crate::program::command_line::PROGRAM_VARIABLE;
 use crate::program::supervisor::SupervisedProgram;
@@ -265,28 +266,4 @@ pub(crate) fn piped(program: impl AsRef<std::ffi::OsStr>) -> Command {
 pub(crate) fn pipes(child: &mut Child) -> (ChildStdin, ChildStdout, ChildStderr) {
     let mut take = || Some((child.stdin.take()?, child.stdout.take()?, child.stderr.take()?));
     take().expect("the command has three pipes")
-}
-
-/// Describes an exit status in words.
-pub(crate) fn describe(status: ExitStatus) -> String {
-    let name = match fatal_signal(status) {
-        Some(libc::SIGILL) => " (SIGILL)",
-        Some(libc::SIGABRT) => " (SIGABRT)",
-        Some(libc::SIGBUS) => " (SIGBUS)",
-        Some(libc::SIGFPE) => " (SIGFPE)",
-        Some(libc::SIGSEGV) => " (SIGSEGV)",
-        Some(libc::SIGTERM) => " (SIGTERM)",
-        _ => "",
-    };
-    match (status.code(), status.signal()) {
-        (Some(code), _) => format!("exited with status {code}{name}"),
-        (None, Some(signal)) => format!("was ended by signal {signal}{name}"),
-        (None, None) => "ended".to_owned(),
-    }
-}
-
-/// The signal that ended a process. Shells and the first process of a PID namespace report it as status 128 +
-/// N.
-pub(crate) fn fatal_signal(status: ExitStatus) -> Option<i32> {
-    status.signal().or(status.code().map(|code| code - 128).filter(|signal| (1..32).contains(signal)))
 }

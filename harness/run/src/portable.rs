@@ -4,9 +4,9 @@
 
 use std::path::Path;
 
-use rashomon_live::program::Sources;
 use rashomon_results::store::SystemCopy;
 use rashomon_results::{RunFolder, StoreError};
+use rashomon_system_file::Sources;
 
 use crate::plan::{Plan, PlanError, PlanFile};
 use crate::registry::{read_program, split_variant};

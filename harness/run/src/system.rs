@@ -8,9 +8,9 @@ use rashomon_core::{
     AnyProbe, AnySystem, BugInfo, Control, FaultKind, KnownFlaw, Map, NodeId, OptionInfo, Recovery, Role,
     Roles, RuledOut, RulesOut, Scenario, Setup, SystemInfo, Tolerates, Unit, Value, WorldError,
 };
-use rashomon_live::program::Program;
 use rashomon_results::UsedImage;
 use rashomon_sim::{Config, SimWorld};
+use rashomon_system_file::Program;
 use serde::Serialize;
 
 use crate::RunWorld;

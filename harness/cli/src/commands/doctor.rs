@@ -234,7 +234,7 @@ fn container_flags() -> Option<Finding> {
 }
 
 fn engine() -> Finding {
-    let version = program::image::check_engine();
+    let version = rashomon_system_file::check_engine();
     Finding {
         what: "images",
         status: if version.is_ok() { Status::Ok } else { Status::Limited },

@@ -39,7 +39,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     if arguments.pcap && work.plan.fabric != FabricKind::Tun {
         return Err(CommandError::usage(&"--pcap needs packets, which only `--fabric tun` has"));
     }
-    if arguments.pcap && rashomon_live::program::secrets::exist() {
+    if arguments.pcap && rashomon_system_file::secrets::exist() {
         return Err(CommandError::usage(
             &"--pcap would record the secrets that the system file takes from {env.NAME}",
         ));

@@ -24,6 +24,7 @@ use rashomon_adapters::{ClientProtocol, Endpoint, json_lines, secrets};
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{Call, NodeId, Time};
+use rashomon_system_file::NodeContext;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until};
 
@@ -31,7 +32,8 @@ use crate::clock::Clock;
 use crate::fabric::Connector;
 use crate::notice::{Notice, Notices};
 use crate::presence::Presence;
-use crate::program::context::NodeContext;
+use crate::program::context::NodeCommands;
+use crate::program::stdio;
 pub(crate) use command::ClientEnvironment;
 use command::CommandClient;
 
@@ -72,7 +74,7 @@ impl AnyServer {
                     .map(|name| (name.clone(), context.value(name).into()))
                     .collect(),
             ),
-            ClientProtocol::Stdio => AnyServer::Stdio(json_lines::endpoint(context.stdio_address())),
+            ClientProtocol::Stdio => AnyServer::Stdio(json_lines::endpoint(stdio::address(context))),
             ClientProtocol::Command(command) => {
                 let client = CommandClient::supervised(context.client_command(command), environment);
                 AnyServer::Command(client.map_err(|error| format!("preparing its clients: {error}"))?)

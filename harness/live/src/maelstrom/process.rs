@@ -10,13 +10,14 @@ use std::process::{Child, ChildStdin, ChildStdout, ExitStatus};
 use std::time::Duration;
 
 use rashomon_core::NodeId;
+use rashomon_system_file::excerpt;
 use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::MaelstromConfig;
 use crate::clock::Clock;
 use crate::log_watch::LogWatch;
-use crate::output::{LineSplitter, PipeReader, excerpt};
+use crate::output::{LineSplitter, PipeReader};
 use crate::process::{piped, pipes};
 use crate::program::command_line::CommandLine;
 use crate::program::supervisor::{PIPES, PipedProgram};

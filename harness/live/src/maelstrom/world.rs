@@ -11,6 +11,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{
     Call, Disruption, Event, FaultId, FaultRecord, Impact, Link, NodeId, Time, Value, World, WorldError,
 };
+use rashomon_system_file::describe;
 use serde_json::json;
 
 use super::MaelstromConfig;
@@ -27,7 +28,6 @@ use crate::logging::OrLog;
 use crate::notice::beginning;
 use crate::poller::{Interest, Poller, Ready};
 use crate::presence::Presence;
-use crate::process::describe;
 use crate::world::{Network, doing};
 
 /// How many invalid lines of one node are reported.

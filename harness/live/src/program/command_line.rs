@@ -1,8 +1,9 @@
 //! A command with its environment, after placeholders are expanded.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rashomon_system_file::{Program, local_command};
 use serde::{Deserialize, Serialize};
 
 use super::image::enter::{CONTAINER, Entry};
@@ -34,6 +35,12 @@ impl CommandLine {
         CommandLine { words, folder, path: Vec::new(), env: Vec::new(), account: None, container: None }
     }
 
+    /// A command of a program, in the run with this folder.
+    pub(super) fn in_run(program: &Program, run: &Path, words: Vec<String>) -> CommandLine {
+        let line = CommandLine::new(program.words_in(run, words), program.folder_in(run));
+        CommandLine { path: program.path.clone(), ..line }
+    }
+
     /// The user and group of the command, unless they are those of the harness.
     pub(crate) fn owner(&self) -> Option<(u32, u32)> {
         let account = self.account.as_ref().map(|account| (account.uid, account.gid));
@@ -57,15 +64,8 @@ impl CommandLine {
             namespace::keep_capabilities(&mut command);
             return command;
         }
-        let name = self.words.first().map_or("", String::as_str);
-        let mut command = Command::new(if name.contains('/') { self.folder.join(name) } else { name.into() });
-        command.args(self.words.iter().skip(1)).current_dir(&self.folder).env_remove(PROGRAM_VARIABLE);
-        if !self.path.is_empty() {
-            let inherited = std::env::var_os("PATH").unwrap_or_default();
-            let path =
-                std::env::join_paths(self.path.iter().cloned().chain(std::env::split_paths(&inherited)));
-            command.env("PATH", path.unwrap_or(inherited));
-        }
+        let mut command = local_command(&self.words, &self.folder, &self.path);
+        command.env_remove(PROGRAM_VARIABLE);
         if let Some(account) = &self.account {
             account.apply(&mut command);
         }

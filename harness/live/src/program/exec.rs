@@ -5,11 +5,11 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::{fs, io};
 
+use rashomon_system_file::DIR;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use rustix::thread::{ThreadNameSpaceType as Namespace, move_into_thread_name_spaces};
 
 use super::command_line::{CommandLine, PROGRAM_VARIABLE};
-use super::image::container::DIR;
 use crate::node::NodeConfig;
 
 const NAMESPACES: [(&str, Namespace); 6] = [

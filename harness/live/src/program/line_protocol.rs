@@ -4,11 +4,11 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::process::{ChildStdin, ChildStdout, Stdio};
 use std::time::{Duration, Instant};
 
+use rashomon_system_file::describe;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::ioctl_fionbio;
 
 use super::task::{Task, TaskError, TaskProcess};
-use crate::process::describe;
 
 const MAX_ANSWER: usize = 16 << 20;
 /// How often a silent command is checked.

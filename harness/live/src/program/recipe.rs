@@ -5,11 +5,10 @@ use std::path::Path;
 
 use rashomon_adapters::{ClientProtocol, secrets};
 use rashomon_core::NodeId;
+use rashomon_system_file::{NodeContext, Program, example_addresses};
 
-use super::Program;
 use super::command_line::CommandLine;
-use super::context::NodeContext;
-use super::templates::example_addresses;
+use super::context::NodeCommands;
 
 /// The commands and files of a cluster, with example addresses and without secrets.
 #[derive(Debug, Default)]
@@ -20,11 +19,11 @@ pub struct Recipe {
     pub files: Vec<(String, String)>,
 }
 
-impl Program {
+impl Recipe {
     /// The recipe for this many nodes, in a run whose folder is `run`. `quote` quotes a word for the shell.
-    pub fn recipe(&self, nodes: u16, run: &Path, quote: fn(&str) -> String) -> Recipe {
+    pub fn new(program: &Program, nodes: u16, run: &Path, quote: fn(&str) -> String) -> Recipe {
         let addresses = example_addresses(nodes);
-        let context = |node| NodeContext { program: self, addresses: &addresses, run, node };
+        let context = |node| NodeContext { program, addresses: &addresses, run, node };
         let contexts: Vec<_> = NodeId::first(nodes).into_iter().map(context).collect();
         let shell = |(when, line): (String, CommandLine)| {
             let word = |word: &String| quote(&secrets::redact(word));
@@ -34,18 +33,19 @@ impl Program {
         let mut commands: Vec<_> = contexts.iter().copied().flat_map(node_commands).collect();
         if let Some(first) = contexts.iter().find(|context| context.role().clients) {
             commands.extend(
-                self.setup
+                program
+                    .setup
                     .iter()
                     .map(|setup| ("once all nodes are ready".to_owned(), first.client_command(&setup.words))),
             );
-            if let ClientProtocol::Command(words) = &self.client {
+            if let ClientProtocol::Command(words) = &program.client {
                 commands.push((format!("a client of {}", first.node), first.client_command(words)));
             }
         }
         let mut files = rendered_files(&contexts);
-        for name in &self.system_files {
+        for name in &program.system_files {
             let title = format!("{name}, the definition of the test");
-            files.extend(self.folder.read(name).map(|(_, text)| (title, text)));
+            files.extend(program.folder.read(name).map(|(_, text)| (title, text)));
         }
         files.retain(|(_, text)| !text.contains("PRIVATE KEY-----"));
         Recipe {

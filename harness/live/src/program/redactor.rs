@@ -11,12 +11,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use rashomon_adapters::secrets;
+use rashomon_system_file::NodeContext;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::OFlags;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde::{Deserialize, Serialize};
 
-use super::context::NodeContext;
+use super::context::NodeCommands;
 use super::damage::{open_below, open_folder};
 use crate::logging::OrLog;
 use crate::node::{NodeError, doing};

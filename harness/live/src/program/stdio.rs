@@ -10,10 +10,8 @@ use std::process::{ChildStdin, ChildStdout};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use rashomon_adapters::ClientProtocol;
 use rashomon_core::Value;
-
-use super::context::NodeContext;
+use rashomon_system_file::NodeContext;
 
 /// The port of the supervisor.
 const PORT: u16 = 19_999;
@@ -22,16 +20,9 @@ const MAX_LINE: u64 = 16 << 20;
 /// Maximum number of connections. They accumulate while the program reads nothing.
 const MAX_CONNECTIONS: usize = 512;
 
-impl NodeContext<'_> {
-    /// The address at which the node's supervisor accepts requests for standard input.
-    pub(crate) fn stdio_address(self) -> SocketAddrV4 {
-        SocketAddrV4::new(self.addresses[&self.node], PORT)
-    }
-
-    /// Whether the node gets requests on standard input.
-    pub(super) fn uses_stdio(self) -> bool {
-        matches!(self.program.client, ClientProtocol::Stdio) && self.role().clients
-    }
+/// The address at which a node's supervisor accepts requests for standard input.
+pub(crate) fn address(context: NodeContext<'_>) -> SocketAddrV4 {
+    SocketAddrV4::new(context.addresses[&context.node], PORT)
 }
 
 /// Connects clients to the pipes of a program.

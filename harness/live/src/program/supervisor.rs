@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use rashomon_system_file::{DIR, NodeCondition, NodeContext, ProgramError, RenderedFile, describe};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
@@ -27,18 +28,14 @@ use rustix::process::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::ProgramError;
 use super::command_line::{CommandLine, PROGRAM_VARIABLE};
-use super::context::NodeContext;
+use super::context::NodeCommands;
 use super::faults::MachineFaults;
-use super::file::commands::NodeCondition;
-use super::image::container::DIR;
 use super::image::enter::Entry;
 use super::ready::Ready;
-use super::stdio::Bridge;
+use super::stdio::{self, Bridge};
 use super::sync_delay::FuseDisk;
-use super::templates::RenderedFile;
-use super::tree;
+use super::{files, tree};
 use crate::control::{Order, Report, report};
 use crate::node::{NodeConfig, NodeError, doing};
 use crate::sdk;
@@ -227,7 +224,8 @@ impl SupervisedProgram {
             std::os::unix::fs::lchown(&self.dir, Some(account.uid), Some(account.gid)).map_err(of_dir)?;
         }
         let write = |file: &RenderedFile| {
-            file.write(&self.dir, owner).map_err(|error| format!("writing {}: {error}", file.path.display()))
+            files::write(file, &self.dir, owner)
+                .map_err(|error| format!("writing {}: {error}", file.path.display()))
         };
         for (place, init) in &self.init {
             let strings = init.words.iter().chain(init.env.iter().map(|(_, value)| value));
@@ -241,7 +239,7 @@ impl SupervisedProgram {
                 .and_then(|mut init| init.status())
                 .map_err(|error| format!("{place} cannot be run: {error}"))?;
             if !status.success() {
-                return Err(format!("{place} {}", crate::process::describe(status)));
+                return Err(format!("{place} {}", describe(status)));
             }
         }
         self.files.iter().try_for_each(write)?;
@@ -358,26 +356,28 @@ fn end_like(status: WaitStatus) -> ! {
     std::process::exit(status.exit_status().unwrap_or(1));
 }
 
-impl NodeContext<'_> {
+impl Ready {
     /// The condition of readiness, if the supervisor can check it.
-    pub(crate) fn ready(self) -> Option<Ready> {
-        match self.role().ready.as_ref()? {
-            NodeCondition::Http(url, None) => Some(Ready::Http(self.expand(url))),
-            NodeCondition::Tcp(url) => Some(Ready::Tcp(self.expand(url))),
-            NodeCondition::Log(pattern) => Some(Ready::log(self.regex(pattern).to_string())),
+    pub(crate) fn of(context: NodeContext<'_>) -> Option<Ready> {
+        match context.role().ready.as_ref()? {
+            NodeCondition::Http(url, None) => Some(Ready::Http(context.expand(url))),
+            NodeCondition::Tcp(url) => Some(Ready::Tcp(context.expand(url))),
+            NodeCondition::Log(pattern) => Some(Ready::log(context.regex(pattern).to_string())),
             NodeCondition::Http(..) | NodeCondition::Command(_) => None,
         }
     }
+}
 
-    /// The program for the node's supervisor. `is_empty` says whether the data folder is empty.
-    pub(crate) fn supervised(
-        self,
+impl SupervisedProgram {
+    /// The program for a node's supervisor. `is_empty` says whether the data folder is empty.
+    pub(crate) fn new(
+        context: NodeContext<'_>,
         is_first_start: bool,
         is_empty: bool,
     ) -> Result<SupervisedProgram, ProgramError> {
-        let process = self.process().expect("only roles with a process have a supervisor");
+        let process = context.process().expect("only roles with a process have a supervisor");
         let special = if is_first_start {
-            process.first_command.as_ref().filter(|_| self.position().1 == 0)
+            process.first_command.as_ref().filter(|_| context.position().1 == 0)
         } else {
             process.restart_command.as_ref()
         };
@@ -388,17 +388,17 @@ impl NodeContext<'_> {
                 .init
                 .iter()
                 .filter(|_| is_empty)
-                .map(|init| (init.place.clone(), self.command(init)))
+                .map(|init| (init.place.clone(), context.command(init)))
                 .collect(),
-            files: files.map(|file| file.render(self)).collect::<Result<_, _>>()?,
-            command: self.command(command),
-            dir: self.dir(),
-            disk: self.place().disk,
+            files: files.map(|file| file.render(context)).collect::<Result<_, _>>()?,
+            command: context.command(command),
+            dir: context.dir(),
+            disk: context.place().disk,
             runs_once: process.runs_once,
             syncs: false,
             is_fuse: false,
-            ready: self.ready(),
-            stdio: self.uses_stdio().then(|| self.stdio_address()),
+            ready: Ready::of(context),
+            stdio: context.uses_stdio().then(|| stdio::address(context)),
         })
     }
 }

@@ -13,15 +13,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rashomon_adapters::{beginning, secrets, split_command};
+use rashomon_system_file::{CommandTemplate, Program, describe, excerpt};
 use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::command_line::{CommandLine, PROGRAM_VARIABLE};
 use super::supervisor::{PIPES, PipedProgram};
 use super::tree;
-use super::{CommandTemplate, Program};
 use crate::logging::OrLog;
-use crate::output::excerpt;
-use crate::process::describe;
 use crate::tun::namespace;
 
 /// Maximum size of a command's output in bytes.
@@ -222,12 +220,12 @@ impl Capture {
     }
 }
 
-impl Program {
+impl Task {
     /// A command of a custom workload, in the run with this folder.
-    pub fn task(&self, command: &CommandTemplate, run: &Path, executable: &Path) -> Task {
+    pub fn of_workload(program: &Program, command: &CommandTemplate, run: &Path, executable: &Path) -> Task {
         let run = std::env::current_dir().unwrap_or_default().join(run);
         let history = run.join("history.jsonl");
         let words = command.words.iter().map(|word| word.expand(|_| history.to_string_lossy())).collect();
-        Task::new(self.command_in(&run, words), &command.place, executable)
+        Task::new(CommandLine::in_run(program, &run, words), &command.place, executable)
     }
 }

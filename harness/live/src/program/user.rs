@@ -5,18 +5,10 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rashomon_adapters::fields::{Field, ProgramError};
+use rashomon_system_file::User;
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{self, CapabilitiesSecureBits, CapabilitySet};
 use serde::{Deserialize, Serialize};
-
-/// The key `user`. An unknown user is an error only once the program is installed, since its package adds the
-/// user.
-#[derive(Clone, Debug)]
-pub(crate) struct User {
-    pub(crate) name: String,
-    account: Result<Account, ProgramError>,
-}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(clippy::unsafe_derive_deserialize, reason = "the unsafe block relies on no field")]
@@ -30,38 +22,17 @@ pub(crate) struct Account {
     reads_all: bool,
 }
 
-impl User {
-    pub(super) fn read(field: &Field) -> Result<User, ProgramError> {
-        let name = field.checked_text()?;
-        let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-        let ids = users.lines().find_map(|line| {
-            let mut words = line.strip_prefix(&name)?.strip_prefix(':')?.split(':').skip(1);
-            Some((words.next()?.parse().ok()?, words.next()?.parse().ok()?))
-        });
-        let ids = ids.or_else(|| name.parse().ok().filter(|id| *id != u32::MAX).map(|id| (id, id)));
-        let ids = ids.ok_or_else(|| field.error(format!("unknown user `{name}`")));
-        let account =
-            |(uid, gid)| Account { name: name.clone(), uid, gid, home: PathBuf::new(), reads_all: false };
-        Ok(User { account: ids.map(account), name })
-    }
-
-    pub(super) fn account(&self) -> Result<Account, ProgramError> {
-        self.account.clone()
-    }
-
+impl Account {
     /// The account of a command with this data folder and working folder; `None` if the user does not change.
-    pub(crate) fn for_folders(&self, dir: &Path, folder: &Path) -> Option<Account> {
-        let account = self.account().ok().filter(|account| geteuid().is_root() && account.uid != 0)?;
-        let is_closed = |path: &Path| {
-            path.metadata().is_ok_and(|file| file.uid() != account.uid && file.mode() & 0o001 == 0)
-        };
+    pub(crate) fn for_folders(user: &User, dir: &Path, folder: &Path) -> Option<Account> {
+        let (uid, gid) = user.ids().ok().filter(|(uid, _)| geteuid().is_root() && *uid != 0)?;
+        let is_closed =
+            |path: &Path| path.metadata().is_ok_and(|file| file.uid() != uid && file.mode() & 0o001 == 0);
         let paths = [dir.parent().unwrap_or(dir), folder].map(|path| path.canonicalize().unwrap_or_default());
         let reads_all = paths.iter().flat_map(|path| path.ancestors()).any(is_closed);
-        Some(Account { home: dir.to_owned(), reads_all, ..account })
+        Some(Account { name: user.name.clone(), uid, gid, home: dir.to_owned(), reads_all })
     }
-}
 
-impl Account {
     pub(super) fn apply(&self, command: &mut Command) {
         command.env("HOME", &self.home).env("USER", &self.name).env("LOGNAME", &self.name);
         let (uid, gid, reads_all) = (Uid::from_raw(self.uid), Gid::from_raw(self.gid), self.reads_all);

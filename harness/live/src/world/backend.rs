@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use rashomon_core::{NodeId, WorldError};
+use rashomon_system_file::{BackendCapabilities, Launch};
 
 use super::node::ProcessState;
 use super::{LiveWorld, doing};
 use crate::control::Order;
 use crate::fabric::FabricKind;
 use crate::logging::OrLog;
-use crate::program::file::launch::{BackendCapabilities, Launch};
 use crate::program::task::{Processes, Task};
 
 /// Starts nodes, signals them, and executes commands at them.

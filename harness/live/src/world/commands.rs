@@ -5,14 +5,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rashomon_core::{Counter, Event, FaultId, FaultKind, Map, MembershipChange, NodeId, Outcome, WorldError};
+use rashomon_system_file::{CommandTemplate, CustomFault};
 
 use super::deployment::log;
 use super::job::{Job, JobResult};
 use super::{LiveWorld, POLL, doing};
 use crate::logging::OrLog;
-use crate::program::file::commands::CustomFault;
+use crate::program::context::NodeCommands;
 use crate::program::task::Processes;
-use crate::program::{CommandTemplate, Task, ledger};
+use crate::program::{Task, ledger};
 
 /// The commands that run or wait.
 #[derive(Debug, Default)]

@@ -4,16 +4,15 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use rashomon_core::{NodeId, WorldError};
+use rashomon_system_file::{Container, Mount, MountUser, NodeContext, Restart};
 
 use super::{LiveWorld, doing};
 use crate::fabric::FabricKind;
 use crate::names::{self, Names};
-use crate::program::context::NodeContext;
-use crate::program::file::launch::Restart;
-use crate::program::image::container::{Container, MountUser};
-use crate::program::image::mount::Mount;
+use crate::program::context::NodeCommands;
+use crate::program::damage;
+use crate::program::image::container::{contents_of, owner_of};
 use crate::program::image::root::{Place, mount_private};
-use crate::program::{damage, image};
 
 impl LiveWorld {
     pub(super) fn contexts(&self) -> impl Iterator<Item = NodeContext<'_>> {
@@ -109,13 +108,13 @@ impl LiveWorld {
         let contents = [(container, mount)]
             .into_iter()
             .chain(users.iter().map(|user| (user.container, user.mount)))
-            .find_map(|(container, mount)| container.contents_of(mount));
+            .find_map(|(container, mount)| contents_of(container, mount));
         let is_written = users.iter().any(|user| !user.mount.is_read_only);
-        let (home, mount, owner) = (self.home(node, mount), mount.clone(), container.owner_of(mount));
+        let (home, mount, owner) = (self.home(node, mount), mount.clone(), owner_of(container, mount));
         let source = move |place: &Place| {
             place
                 .source(&mount, contents, owner, is_written)
-                .map_err(image::doing(format!("mounting {}", mount.target.display())))
+                .map_err(rashomon_system_file::doing(format!("mounting {}", mount.target.display())))
         };
         if let Some(home) = home {
             return self.on_stage(home, source);

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::{AnyProbe, Event, NodeId, WorldError};
 use rashomon_disk::Phase;
+use rashomon_system_file::{CommandTemplate, NodeCondition, NodeContext, secrets};
 
 use super::job::{Job, JobResult};
 use super::node::NodeState;
@@ -18,12 +19,11 @@ use crate::control::Report;
 use crate::logging::OrLog;
 use crate::notice::{Notice, OutputLine};
 use crate::output::LogFile;
-use crate::program::context::NodeContext;
-use crate::program::file::commands::NodeCondition;
-use crate::program::ready::{check_url, is_listening};
+use crate::program::Task;
+use crate::program::context::NodeCommands;
+use crate::program::ready::{Ready, check_url, is_listening};
 use crate::program::redactor::Redactor;
 use crate::program::supervisor::SupervisedProgram;
-use crate::program::{CommandTemplate, Task, secrets};
 
 /// The interval between checks of a node, and the timeout of each check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -90,7 +90,8 @@ impl LiveWorld {
             self.empty_folder(node)?;
         }
         let (Some(context), state) = (self.context(node), &self.states[&node]) else { return Ok(None) };
-        let supervised = context.supervised(state.startup.incarnation() == 0, !state.storage.is_prepared());
+        let supervised =
+            SupervisedProgram::new(context, state.startup.incarnation() == 0, !state.storage.is_prepared());
         let supervised = supervised.map_err(|error| WorldError::Node { node, reason: error.to_string() })?;
         let (syncs, mut watch) =
             (state.storage.has_disk() && !state.storage.is_prepared(), state.watch.clone());
@@ -153,7 +154,7 @@ impl LiveWorld {
             .role()
             .ready
             .as_ref()
-            .filter(|_| !self.backend(node).capabilities().supervised || context.ready().is_none());
+            .filter(|_| !self.backend(node).capabilities().supervised || Ready::of(context).is_none());
         let [ready, leader] =
             [ready, context.role().leader.as_ref()].map(|condition| self.check(context, condition?));
         let ready = if context.role().ready.is_none() { self.container_check(context) } else { ready };

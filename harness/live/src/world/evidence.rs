@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 
 use rashomon_core::NodeId;
 use rashomon_disk::Crash;
+use rashomon_system_file::secrets;
 use serde_json::json;
 
 use super::LiveWorld;
 use crate::logging::OrLog;
 use crate::program::redactor::UNMASKED_COPY;
-use crate::program::secrets;
 
 /// Maximum size of all copies of a node's files, in bytes.
 const MAX_BYTES: u64 = 256 << 20;

@@ -29,12 +29,12 @@ use rashomon_core::{
     Breakpoint, Call, CrashPoint, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Link,
     MembershipChange, NodeId, Rng, Seed, Time, World, WorldError,
 };
+use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext, excerpt};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::address::{MAX_NODES, NodeAddresses};
 use crate::clients::{AnyServer, ClientEnvironment, ClientPool};
 use crate::clock::Clock;
 use crate::config::Config;
@@ -44,9 +44,7 @@ use crate::log_watch::LogFindings;
 use crate::logging::OrLog;
 use crate::machine::Machine;
 use crate::notice::{Notice, Notices};
-use crate::output::excerpt;
 use crate::presence::Presence;
-use crate::program::context::NodeContext;
 use crate::program::redactor::Redactor;
 use crate::tun::MachineCounters;
 use node::{NodeState, ProcessState};

@@ -11,13 +11,14 @@ use std::time::Duration;
 use rashomon_core::{
     Counter, Event, FaultActions, FaultId, FaultKind, Impact, NodeId, Time, World, WorldError,
 };
+use rashomon_system_file::NodeContext;
 use rustix::process::Signal;
 
 use super::node::ProcessState;
 use super::{LiveWorld, doing};
 use crate::control::Order;
 use crate::logging::OrLog;
-use crate::program::context::NodeContext;
+use crate::program::context::NodeCommands;
 use crate::program::damage::Damage;
 use crate::program::tree;
 

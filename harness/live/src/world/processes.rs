@@ -9,6 +9,7 @@ use rashomon_core::{
     AnyProbe, Event, Link, NodeId, Outcome, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
 };
 use rashomon_disk::Control;
+use rashomon_system_file::{NodeContext, Restart, describe, fatal_signal};
 
 use super::node::{NodeState, ProcessState};
 use super::{LiveWorld, doing};
@@ -16,9 +17,7 @@ use crate::control::{Order, Report};
 use crate::logging::OrLog;
 use crate::node::{NodeConfig, Peer, VERSION};
 use crate::notice::{Notice, OutputLine};
-use crate::process::{NodeProcess, StartRequest, describe, fatal_signal};
-use crate::program::context::NodeContext;
-use crate::program::file::launch::Restart;
+use crate::process::{NodeProcess, StartRequest};
 use crate::program::supervisor::{SUPERVISOR, SupervisedProgram};
 
 /// The pause before a program that has exited is started again.

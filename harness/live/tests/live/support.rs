@@ -12,8 +12,8 @@ use rashomon_core::switch::LinkRule;
 use rashomon_core::{
     Call, Disruption, Event, FaultId, FaultKind, Impact, Link, NodeId, RunId, Seed, Time, Value, World,
 };
-use rashomon_live::program::{Program, WorkloadRequests};
 use rashomon_live::{Config, FabricKind, LiveWorld};
+use rashomon_system_file::{Program, WorkloadRequests};
 use serde_json::json;
 use tempfile::TempDir;
 

@@ -11,9 +11,8 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
 use rashomon_core::{History, Value, Verdict};
-use rashomon_live::program::{
-    CommandTemplate, CustomWorkload, LineProtocol, Program, Task, TaskError, secrets,
-};
+use rashomon_live::program::{LineProtocol, Task, TaskError};
+use rashomon_system_file::{CommandTemplate, CustomWorkload, Program, secrets};
 use rashomon_workloads::Workload;
 
 use crate::Plan;
@@ -48,7 +47,7 @@ impl CustomTest {
     pub(crate) fn new(plan: &Plan, run: &Path, executable: &Path) -> Option<CustomTest> {
         let (program, workload) = of(plan)?;
         let task = |command: &Option<CommandTemplate>| {
-            command.as_ref().map(|command| program.task(command, run, executable))
+            command.as_ref().map(|command| Task::of_workload(program, command, run, executable))
         };
         let [check, model, generator] = [&workload.check, &workload.model, &workload.generator].map(task);
         let history_file = std::env::current_dir().unwrap_or_default().join(run).join("history.jsonl");

@@ -52,7 +52,7 @@ pub(crate) struct Failure {
 impl Failure {
     /// The first line of `text` is the reason. The others are evidence, such as the end of a log.
     pub(crate) fn new(class: Class, name: &str, text: &str) -> Failure {
-        let mut lines = text.lines().map(rashomon_live::program::secrets::redact);
+        let mut lines = text.lines().map(rashomon_system_file::secrets::redact);
         let (name, because, evidence) = (name.to_owned(), lines.next().unwrap_or_default(), lines.collect());
         let anomaly = Anomaly { name, key: None, events: Vec::new(), evidence, because, details: Map::new() };
         Failure { class, anomaly, missed: None }
@@ -224,7 +224,7 @@ impl Interpreter<'_> {
         let request = Value::Object(self.clients.inner().request(invocation).body);
         let form =
             if self.plan.value_size().is_some() { ", with values as strings (`value-size`)" } else { "" };
-        rashomon_live::program::secrets::redact(&format!("request: {request}{form}"))
+        rashomon_system_file::secrets::redact(&format!("request: {request}{form}"))
     }
 
     /// The request and the error of an operation that did not succeed, and the last output at its node.

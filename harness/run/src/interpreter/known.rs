@@ -3,7 +3,7 @@
 //! The name of the anomaly is enough for that. The verdict checks the other conditions of an entry.
 
 use rashomon_core::ProcessExit;
-use rashomon_live::program::KnownEntry;
+use rashomon_system_file::KnownEntry;
 
 use super::Interpreter;
 use crate::verdict::{MAX_MATCHED, Symptom};

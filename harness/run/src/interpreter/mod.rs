@@ -125,7 +125,7 @@ pub struct Interpreter<'a> {
     /// Whether a shell supplies the operations and faults.
     is_by_hand: bool,
     /// The `[[known]]` entries that apply.
-    pub(crate) known: &'a [rashomon_live::program::KnownEntry],
+    pub(crate) known: &'a [rashomon_system_file::KnownEntry],
     pub(crate) scenario: ScenarioState,
     pub(crate) record: Record,
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 use humantime::parse_duration;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{CrashPoint, Disruption, Fault, FaultKind, Map, NodeId, Value};
-use rashomon_live::program::ProgramError;
 use rashomon_live::{DiskKind, FabricKind};
 use rashomon_sim::Timing;
+use rashomon_system_file::ProgramError;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rashomon_core::{DataLoss, Disruption, FaultKind, NodeId, Roles, Target, Value};
 use rashomon_live::FabricKind;
-use rashomon_live::program::{Durable, PlanDefault, Program};
+use rashomon_system_file::{Durable, PlanDefault, Program};
 use serde_json::json;
 
 use super::{Environment, Faults, Nemesis, Plan, PlanError, PlanFile, overlay, parse_kinds, plain};

@@ -3,8 +3,8 @@
 use std::num::NonZeroU64;
 
 use rashomon_core::generator::{KeySizes, Keys};
-use rashomon_live::program::{Program, ProgramError, ValueSize};
 use rashomon_results::{Note, NoteKind};
+use rashomon_system_file::{Program, ProgramError, ValueSize};
 use rashomon_workloads::ValuesPerReply;
 
 use super::Plan;

@@ -18,7 +18,7 @@ use rashomon_workloads::WorkloadInfo;
 
 pub use rashomon_checkers::registry::ExternalChecker;
 pub use rashomon_core::unknown;
-pub use rashomon_live::program::{Folder, Program, Selection};
+pub use rashomon_system_file::{Folder, Program, Selection};
 
 pub use programs::{is_program, programs, read as read_program, split_variant, variants};
 

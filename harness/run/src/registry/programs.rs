@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rashomon_core::{AnyProbe, FaultKind, Recovery, SystemInfo, Tolerance};
-use rashomon_live::program::{Durable, Folder, Program, ProgramError, Selection, WorkloadRequests};
+use rashomon_live::program::image::cache;
+use rashomon_system_file::{Durable, Folder, Program, ProgramError, Selection, WorkloadRequests};
 
 use super::{files, systems, workloads};
 use crate::{System, SystemKind, check};
@@ -67,9 +68,9 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         .collect();
     let program = if is_path(path) {
         let built_in = |name: &str| names().any(|known| known == name).then(|| folder_of(name));
-        Program::read_selected(Path::new(path), &selection, &requests, built_in)
+        Program::read_selected(Path::new(path), &selection, &requests, built_in, cache::files)
     } else {
-        Program::parse(&folder_of(path), &format!("{path}.toml"), &selection, &requests)
+        Program::parse(&folder_of(path), &format!("{path}.toml"), &selection, &requests, cache::files)
     }?;
     check_process_crash(&program)?;
     crate::plan::check_value_size(&program)?;

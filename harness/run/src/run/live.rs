@@ -67,9 +67,8 @@ pub(super) fn run(
         observer
     } else {
         // Only the whole history shows whether an anomaly is known, and a known one must not end the run.
-        let may_match = |entry: &rashomon_live::program::KnownEntry| {
-            entry.fault.is_none_or(|fault| kinds.contains(&fault))
-        };
+        let may_match =
+            |entry: &rashomon_system_file::KnownEntry| entry.fault.is_none_or(|fault| kinds.contains(&fault));
         let may_be_allowed = subject.shell.is_some() && plan.allows_lost_writes();
         let checkers =
             if may_be_allowed || settings.known(plan).iter().any(may_match) { &[] } else { subject.checkers };

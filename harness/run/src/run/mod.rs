@@ -20,8 +20,8 @@ use rashomon_core::{
     AnyProbe, Cause, FaultKind, History, Invariant, NodeId, Problem, Roles, Setup, Time, Value, Verdict,
     WorldError,
 };
-use rashomon_live::program::{KnownEntry, secrets};
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, index};
+use rashomon_system_file::{KnownEntry, secrets};
 use rashomon_workloads::Workload;
 use thiserror::Error;
 

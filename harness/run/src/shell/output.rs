@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
-use rashomon_live::program::secrets;
+use rashomon_system_file::secrets;
 
 /// The result without its node and time, as `until` sees it, and the text to print: `ok 7 (n3, 4 ms)`.
 ///

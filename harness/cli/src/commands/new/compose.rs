@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use rashomon_live::program::Service;
+use rashomon_system_file::Service;
 
 /// A protocol: its usual port, a word in the name of its images, its workload, and its table.
 type Protocol = (u16, &'static str, &'static str, &'static str);

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use rashomon_live::program::Project;
+use rashomon_system_file::Project;
 
 use super::plan::{program, quoted};
 use crate::args::NewArguments;
@@ -58,7 +58,7 @@ pub(crate) fn run(arguments: &NewArguments) -> Exit {
 
 /// `rashomon schema`.
 pub(crate) fn schema() -> Exit {
-    out!("{}", rashomon_live::program::SCHEMA);
+    out!("{}", rashomon_system_file::SCHEMA);
     Exit::Valid
 }
 

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use rashomon_core::Class;
+use rashomon_live::program::Recipe;
 use rashomon_results::RunFolder;
 use rashomon_results::report::BugReport;
 use rashomon_run::portable::SHRUNK_PLAN;
@@ -27,7 +28,8 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
         |row: &&rashomon_core::Verdict| row.checker == finding.checker && !row.anomalies.is_empty();
     let class = checkers.iter().find(is_source).map(|row| row.class).unwrap_or_default();
     let program = plan.system.kind.program();
-    let recipe = program.map(|program| program.recipe(plan.nodes, RUN.as_ref(), quoted)).unwrap_or_default();
+    let recipe =
+        program.map(|program| Recipe::new(program, plan.nodes, RUN.as_ref(), quoted)).unwrap_or_default();
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let is_custom =
         program.is_some_and(|program| program.custom_workloads.iter().any(|own| own.name == plan.workload));
@@ -52,7 +54,7 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
     let text = report.render(&run, &history(&run)?).context("the run for the bug report cannot be read")?;
     let text = text.replace(&*std::path::absolute(run.path())?.to_string_lossy(), RUN);
     let file = summary.file.with_file_name("bug-report.md");
-    std::fs::write(&file, rashomon_live::program::secrets::redact(&text))
+    std::fs::write(&file, rashomon_system_file::secrets::redact(&text))
         .with_context(|| format!("writing {}", file.display()))?;
     Ok(file)
 }

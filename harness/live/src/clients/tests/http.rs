@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use super::*;
-use crate::program::tests::parse;
+use rashomon_system_file::testing::parse;
 
 /// How a server ends a connection after its replies.
 #[derive(Clone, Copy)]

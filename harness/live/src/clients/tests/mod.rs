@@ -8,15 +8,14 @@ use std::time::Duration;
 
 use rashomon_adapters::LastSeen;
 use rashomon_core::client::Outcome;
+use rashomon_system_file::{NodeAddresses, Program};
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
 
 use super::*;
-use crate::address::NodeAddresses;
 use crate::lines::lines;
 use crate::machine::{Isolation, Machine};
-use crate::program::Program;
 
 mod command;
 mod http;

@@ -5,7 +5,7 @@ use std::io::Read;
 use rashomon_core::rpc::{ErrorCode, RpcError};
 
 use super::*;
-use crate::program::tests::parse;
+use rashomon_system_file::testing::parse;
 
 /// A message of the server: its kind, its length and its body.
 fn message(kind: char, body: &[u8]) -> Vec<u8> {

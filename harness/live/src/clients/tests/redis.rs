@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use super::*;
-use crate::program::tests::parse;
+use rashomon_system_file::testing::parse;
 
 /// The outcome of one call to a server that expects this command and returns this reply.
 fn outcome(request: &Value, command: &str, reply: &'static str) -> Outcome {

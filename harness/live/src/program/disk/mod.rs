@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::Seed;
 use rashomon_disk::{Class, Control, Crash, Server};
+use rashomon_system_file::secrets;
 use rustix::fs::CWD;
 use rustix::io::Errno;
 use rustix::mount::{
@@ -25,7 +26,6 @@ use rustix::mount::{
     open_tree, unmount,
 };
 
-use super::secrets;
 use crate::machine::Machine;
 use crate::node::{NodeError, doing};
 pub(crate) use crate::tun::namespace::own_mounts;

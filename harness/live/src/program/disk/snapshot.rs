@@ -5,10 +5,10 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
+use rashomon_system_file::secrets;
 use rustix::fs::OFlags;
 
 use crate::program::damage::{open_below, open_folder};
-use crate::program::secrets;
 
 const CHUNK: usize = 128 * 1024;
 

@@ -11,11 +11,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rashomon_adapters::secrets;
+use rashomon_system_file::{Description, Engine, doing};
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
-use super::doing;
-use super::engine::{Description, Engine};
 use super::unpack::{EXPORTER, Export};
 use crate::program::command_line::PROGRAM_VARIABLE;
 use crate::tun::{self, Ids};
@@ -71,12 +70,8 @@ pub fn clear() -> io::Result<()> {
 }
 
 /// The folder with the files of an image, and the lock that keeps it. Exports the image if necessary.
-pub(super) fn files(
-    engine: &Engine,
-    name: &str,
-    image: &Description,
-    ids: Ids,
-) -> io::Result<(PathBuf, File)> {
+pub fn files(engine: &Engine, name: &str, image: &Description) -> io::Result<(PathBuf, File)> {
+    let ids = Ids::of_user();
     let entry = create()?.join(image.id.trim_start_matches("sha256:"));
     let open = || {
         let lock = File::open(&entry)?;

@@ -1,224 +1,57 @@
-//! The container of a role: its image, with the settings of the Compose service and of the system file.
+//! The commands and volumes of a container on this machine.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
 
-use rashomon_adapters::Template;
-use rashomon_adapters::fields::{Field, ProgramError, Table};
-use rashomon_core::NodeId;
+use rashomon_system_file::{Container, DEFAULT_CAPABILITIES, DIR, Mount, Source, open_inside};
 use rustix::fs::OFlags;
 use rustix::thread::CapabilitySet;
 
-use super::enter::{DEFAULT_CAPABILITIES, Entry, Limit};
-use super::mount::{Mount, Source};
-use super::root::{open_inside, path_of};
-use super::user::ImageUser;
-use super::{HealthCheck, Image};
+use super::enter::Entry;
+use super::root::path_of;
 use crate::program::command_line::CommandLine;
-use crate::program::file::commands::CommandTemplate;
 use crate::tun::Ids;
 
-/// The value of `{dir}` in a container. It is a volume.
-pub(crate) const DIR: &str = "/rashomon/dir";
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// How long a node may take to get ready, unless its health check allows more.
-const TIMEOUT: Duration = Duration::from_mins(1);
 
-/// The settings that only a Compose service can have.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Options {
-    /// The image, if Compose has built it.
-    pub(crate) built: Option<Arc<Image>>,
-    /// Whether nothing says if the service is a job or keeps running.
-    pub(crate) may_be_job: bool,
-    pub(crate) mounts: Vec<Mount>,
-    pub(crate) working_dir: Option<String>,
-    pub(crate) groups: Vec<String>,
-    pub(crate) health: HealthCheck,
-    pub(crate) is_read_only: bool,
-    /// The size of `/dev/shm` in bytes.
-    pub(crate) shared_memory: Option<u64>,
-    pub(crate) limits: Vec<Limit>,
-    pub(crate) dropped_capabilities: Option<CapabilitySet>,
-    /// More lines for `/etc/hosts`.
-    pub(crate) hosts: String,
+/// The folder of the image that a new volume at this mount starts with.
+pub(crate) fn contents_of(container: &Container, mount: &Mount) -> Option<PathBuf> {
+    let Source::Volume { starts_empty: false, .. } = mount.source else { return None };
+    let folder =
+        open_inside(&File::open(&container.image.root).ok()?, &mount.target, OFlags::DIRECTORY).ok()?;
+    std::fs::read_link(path_of(&folder)).ok()
 }
 
-/// Everything that is needed to run a command of a role in its image.
-#[derive(Clone, Debug)]
-pub(crate) struct Container {
-    pub(crate) image: Arc<Image>,
-    /// The mounts include the image's volumes and `{dir}`, parents first.
-    pub(crate) options: Options,
-    pub(crate) user: ImageUser,
-    /// Replaces the entrypoint and the command of the image.
-    entrypoint: Option<Vec<Template>>,
-    /// Whether the health check is the image's, while the command is not.
-    pub(crate) has_foreign_check: bool,
+/// The owner of an empty folder for this mount, as the harness sees it.
+pub(crate) fn owner_of(container: &Container, mount: &Mount) -> (u32, u32) {
+    let (uid, gid) =
+        if mount.target == Path::new(DIR) { (container.user.uid, container.user.gid) } else { (0, 0) };
+    Ids::of_user().outside(uid, gid)
 }
 
-/// A node that mounts a volume or a path.
-pub(crate) struct MountUser<'a> {
-    pub(crate) node: NodeId,
-    /// False if the node runs once.
-    pub(crate) stays: bool,
-    pub(crate) container: &'a Container,
-    pub(crate) mount: &'a Mount,
-}
-
-impl Container {
-    pub(in crate::program) const KEYS: [&str; 3] = ["image", "entrypoint", "volumes"];
-
-    /// Takes the keys of a container, and `user`, from the table of a role. Exports the image if necessary.
-    pub(in crate::program) fn read(
-        image: &Field,
-        table: &mut Table,
-        mut options: Options,
-    ) -> Result<Container, ProgramError> {
-        let entrypoint = table.read("entrypoint", |field| {
-            if field.raw()?.is_empty() { Ok(Vec::new()) } else { field.command(&[]) }
-        })?;
-        let mut mounts = Vec::new();
-        for volume in table.read("volumes", Field::list)?.unwrap_or_default() {
-            mounts.push(
-                Mount::parse(&volume.checked_text()?, &table.scope.folder)
-                    .map_err(|reason| volume.error(reason))?,
-            );
-        }
-        let (field, name) = (image, image.checked_text()?);
-        let image = options
-            .built
-            .take()
-            .map_or_else(|| Image::named(&name), Ok)
-            .map_err(|error| field.error(error))?;
-        mounts.append(&mut options.mounts);
-        options.may_be_job &= !table.has("once");
-        for target in image.config.volumes.iter().flatten().map(|(target, _)| target.as_str()).chain([DIR]) {
-            mounts.push(Mount::anonymous(target).map_err(|reason| field.error(reason))?);
-        }
-        // Of several mounts with the same target, the first one stays.
-        mounts.sort_by(|one, other| one.target.cmp(&other.target));
-        mounts.dedup_by(|later, first| later.target == first.target);
-        let own = table.take("user");
-        let user = own.as_ref().map(Field::checked_text).transpose()?.or(image.config.user.clone());
-        let user = image.user(&user.unwrap_or_default(), &options.groups);
-        let user = user.map_err(|reason| own.as_ref().unwrap_or(field).error(reason))?;
-        let has_foreign_check =
-            options.health.test.is_empty() && (entrypoint.is_some() || table.has("command"));
-        Ok(Container { image, options: Options { mounts, ..options }, user, entrypoint, has_foreign_check })
+/// A command in a container whose root is mounted at `root`. `env` overrides the image's environment.
+pub(crate) fn command(
+    container: &Container,
+    words: Vec<String>,
+    env: Vec<(String, String)>,
+    host_name: &str,
+    root: PathBuf,
+) -> CommandLine {
+    let defaults = [("PATH", DEFAULT_PATH), ("HOSTNAME", host_name), ("HOME", &container.user.home)];
+    let of_image = container.image.config.env.iter().flatten().filter_map(|entry| entry.split_once('='));
+    let inherited =
+        defaults.into_iter().chain(of_image).map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let dropped = container.options.dropped_capabilities.unwrap_or(CapabilitySet::empty());
+    let entry = Entry {
+        root,
+        user: container.user.clone(),
+        ids: Ids::of_user(),
+        capabilities: (DEFAULT_CAPABILITIES - dropped).bits(),
+        limits: container.options.limits.clone(),
+    };
+    CommandLine {
+        env: inherited.chain(env).collect(),
+        container: Some(entry),
+        ..CommandLine::new(words, container.working_dir())
     }
-
-    pub(in crate::program) fn entrypoint(&self) -> Vec<Template> {
-        self.entrypoint.clone().unwrap_or_else(|| literal(self.image.config.entrypoint.as_deref()))
-    }
-
-    /// The command that starts a node: the entrypoint, followed by `command` or else the image's command.
-    pub(in crate::program) fn start_command(
-        &self,
-        image: &Field,
-        command: Option<&Field>,
-    ) -> Result<CommandTemplate, ProgramError> {
-        let mut words = self.entrypoint();
-        match command {
-            Some(command) if command.raw()?.is_empty() => {}
-            Some(command) => words.extend(command.command(&[])?),
-            None if self.entrypoint.is_some() => {}
-            None => words.extend(literal(self.image.config.cmd.as_deref())),
-        }
-        if words.is_empty() {
-            return Err(
-                image.error("it has neither an entrypoint nor a command, so the role needs `command`")
-            );
-        }
-        Ok(CommandTemplate::new(command.unwrap_or(image), words))
-    }
-
-    /// The health check of the service, completed by that of the image.
-    fn health(&self) -> HealthCheck {
-        let (own, image) = (&self.options.health, self.image.config.healthcheck.clone().unwrap_or_default());
-        let or = |own: u64, image: u64, default: u64| {
-            [own, image].into_iter().find(|value| *value > 0).unwrap_or(default)
-        };
-        HealthCheck {
-            test: if own.test.is_empty() { image.test } else { own.test.clone() },
-            interval: or(own.interval, image.interval, 30_000_000_000),
-            start_period: or(own.start_period, image.start_period, 0),
-            retries: or(own.retries.into(), image.retries.into(), 3) as u32,
-        }
-    }
-
-    /// The command of the health check, if there is one.
-    pub(crate) fn health_command(&self) -> Option<CommandTemplate> {
-        let words: Vec<String> = match self.health().test.split_first()? {
-            (kind, words) if kind == "CMD" && !words.is_empty() => words.to_vec(),
-            (kind, script) if kind == "CMD-SHELL" => vec!["/bin/sh".into(), "-c".into(), script.join(" ")],
-            _ => return None,
-        };
-        Some(CommandTemplate::literal("the health check, which `ready` can replace,", &words))
-    }
-
-    /// The default for how long a node may take to get ready: at least as long as Docker would wait.
-    pub(in crate::program) fn timeout(&self) -> Duration {
-        let HealthCheck { interval, start_period, retries, .. } = self.health();
-        let allowed =
-            Duration::from_nanos(interval.saturating_mul(retries.into()).saturating_add(start_period));
-        self.health_command().map_or(TIMEOUT, |_| allowed.clamp(TIMEOUT, Duration::from_hours(1)))
-    }
-
-    /// The same container with another user.
-    pub(crate) fn as_user(&self, user: &str) -> Result<Container, String> {
-        Ok(Container { user: self.image.user(user, &self.options.groups)?, ..self.clone() })
-    }
-
-    /// The folder of the image that a new volume at this mount starts with.
-    pub(crate) fn contents_of(&self, mount: &Mount) -> Option<PathBuf> {
-        let Source::Volume { starts_empty: false, .. } = mount.source else { return None };
-        let folder =
-            open_inside(&File::open(&self.image.root).ok()?, &mount.target, OFlags::DIRECTORY).ok()?;
-        std::fs::read_link(path_of(&folder)).ok()
-    }
-
-    /// The owner of an empty folder for this mount, as the harness sees it.
-    pub(crate) fn owner_of(&self, mount: &Mount) -> (u32, u32) {
-        let (uid, gid) = if mount.target == Path::new(DIR) { (self.user.uid, self.user.gid) } else { (0, 0) };
-        Ids::of_user().outside(uid, gid)
-    }
-
-    pub(super) fn working_dir(&self) -> PathBuf {
-        let own = self.options.working_dir.as_ref().or(self.image.config.working_dir.as_ref());
-        Path::new("/").join(own.map_or("", String::as_str))
-    }
-
-    /// A command in the container whose root is mounted at `root`. `env` overrides the image's environment.
-    pub(crate) fn command(
-        &self,
-        words: Vec<String>,
-        env: Vec<(String, String)>,
-        host_name: &str,
-        root: PathBuf,
-    ) -> CommandLine {
-        let defaults = [("PATH", DEFAULT_PATH), ("HOSTNAME", host_name), ("HOME", &self.user.home)];
-        let of_image = self.image.config.env.iter().flatten().filter_map(|entry| entry.split_once('='));
-        let inherited =
-            defaults.into_iter().chain(of_image).map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let dropped = self.options.dropped_capabilities.unwrap_or(CapabilitySet::empty());
-        let entry = Entry {
-            root,
-            user: self.user.clone(),
-            ids: Ids::of_user(),
-            capabilities: (DEFAULT_CAPABILITIES - dropped).bits(),
-            limits: self.options.limits.clone(),
-        };
-        CommandLine {
-            env: inherited.chain(env).collect(),
-            container: Some(entry),
-            ..CommandLine::new(words, self.working_dir())
-        }
-    }
-}
-
-fn literal(words: Option<&[String]>) -> Vec<Template> {
-    words.unwrap_or_default().iter().map(|word| Template::literal(word)).collect()
 }

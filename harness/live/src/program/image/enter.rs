@@ -11,15 +11,14 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rashomon_system_file::{ImageUser, Limit, doing, open_inside};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_move, unmount};
 use rustix::process::{Gid, Pid, Uid, WaitOptions, waitpid};
 use rustix::thread::{self, CapabilitySet, CapabilitySets};
 use serde::{Deserialize, Serialize};
 
-use super::doing;
-use super::root::{READ_ONLY, attach, clone_tree, open_inside};
-use super::user::ImageUser;
+use super::root::{READ_ONLY, attach, clone_tree};
 use crate::program::command_line::{CommandLine, PROGRAM_VARIABLE};
 use crate::sdk;
 use crate::tun::{Ids, namespace};
@@ -29,29 +28,11 @@ pub const CONTAINER: &str = "program-container";
 /// The file in a container to which an SDK writes.
 pub(super) const SDK_FILE: &str = "/rashomon/sdk.jsonl";
 
-/// Docker's default capabilities, except `MKNOD`: no cgroup restricts the devices of a node.
-pub(crate) const DEFAULT_CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
-    .union(CapabilitySet::DAC_OVERRIDE)
-    .union(CapabilitySet::FSETID)
-    .union(CapabilitySet::FOWNER)
-    .union(CapabilitySet::NET_RAW)
-    .union(CapabilitySet::SETGID)
-    .union(CapabilitySet::SETUID)
-    .union(CapabilitySet::SETFCAP)
-    .union(CapabilitySet::SETPCAP)
-    .union(CapabilitySet::NET_BIND_SERVICE)
-    .union(CapabilitySet::SYS_CHROOT)
-    .union(CapabilitySet::KILL)
-    .union(CapabilitySet::AUDIT_WRITE);
-
 /// The parts of `/proc` through which root could change or read the whole machine, even without capabilities.
 const READ_ONLY_PROC: [&str; 8] = ["sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi", "asound"];
 const HIDDEN_PROC: [&str; 4] = ["kcore", "keys", "timer_list", "latency_stats"];
 /// The limit of open files, unless a service sets one.
 const OPEN_FILES: u64 = 1 << 20;
-
-/// A resource limit: its number for `setrlimit`, the soft limit and the hard limit.
-pub(crate) type Limit = (u32, u64, u64);
 
 /// How a command enters its container.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -17,14 +17,12 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use rashomon_disk::LAYERS;
-use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
+use rashomon_system_file::{Container, Mount, Source, doing, open_inside};
+use rustix::fs::{CWD, Mode, OFlags};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags};
 
-use super::container::Container;
-use super::doing;
 use super::enter::SDK_FILE;
-use super::mount::{Mount, Source};
 
 pub(super) const READ_ONLY: u64 = libc::MOUNT_ATTR_RDONLY;
 const HARMLESS: u64 = libc::MOUNT_ATTR_NOSUID | libc::MOUNT_ATTR_NODEV;
@@ -227,18 +225,6 @@ fn mount_devices(root: &File, shared_memory: u64) -> io::Result<()> {
         ("ptmx", "pts/ptmx"),
     ];
     Ok(links.into_iter().try_for_each(|(name, target)| rustix::fs::symlinkat(target, &folder, name))?)
-}
-
-/// Opens a path as a process with this root would.
-pub(super) fn open_inside(root: &File, path: &Path, flags: OFlags) -> io::Result<File> {
-    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
-    loop {
-        match rustix::fs::openat2(root, path, flags | OFlags::CLOEXEC, Mode::empty(), resolve) {
-            // Any rename or mount on this machine interrupts a lookup that contains `..`.
-            Err(Errno::AGAIN) => {}
-            result => return Ok(result?.into()),
-        }
-    }
 }
 
 /// Like [`open_inside`], but creates a missing folder or file. `links` counts the links followed so far.

@@ -8,14 +8,13 @@ use std::io::{self, BufReader, Read};
 use std::path::{Component, Path, PathBuf};
 
 use indicatif::{ProgressBar, ProgressStyle};
+use rashomon_system_file::{Engine, doing, progress};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use tar::{Archive, Entry, EntryType};
 
 use super::cache::{self, CachedImage};
-use super::doing;
-use super::engine::{Engine, progress};
 use crate::program::command_line::PROGRAM_VARIABLE;
 use crate::program::damage::{open_below, open_folder};
 use crate::tun::{Ids, namespace};

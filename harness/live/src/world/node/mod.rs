@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rashomon_core::{NodeId, Time};
+use rashomon_system_file::Program;
 
 use super::evidence::Evidence;
 use super::job::Job;
@@ -18,7 +19,6 @@ use super::operational::Stopping;
 use crate::log_watch::LogWatch;
 use crate::machine::Machine;
 use crate::process::NodeProcess;
-use crate::program::Program;
 use membership::Membership;
 use orders::Orders;
 use startup::Startup;

@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use rashomon_core::{Anomaly, Cause, History, NodeId, Problem, Time, Validity, Verdict};
-use rashomon_live::program::KnownEntry;
 use rashomon_results::{Ended, EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
+use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
 use super::{EXPERIMENT, InjectedFault};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{Anomaly, FaultKind, History, Kind, NodeId, Op, Time, Value};
-use rashomon_live::program::KnownEntry;
+use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
 use super::signature::crash_summary;

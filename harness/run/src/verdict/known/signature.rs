@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use rashomon_core::{Anomaly, FaultKind, Value};
-use rashomon_live::program::KnownEntry;
 use rashomon_results::{assertions, cause};
+use rashomon_system_file::KnownEntry;
 
 use super::NO_RECOVERY;
 use super::occurrence::Occurrence;

@@ -37,11 +37,7 @@ pub struct Selection {
 
 impl Folder {
     /// The folder of a system file on disk. `built_in` returns the folder of the built-in program of a name.
-    pub(in crate::program) fn on_disk(
-        path: &Path,
-        file: &str,
-        built_in: fn(&str) -> Option<Folder>,
-    ) -> Folder {
+    pub(crate) fn on_disk(path: &Path, file: &str, built_in: fn(&str) -> Option<Folder>) -> Folder {
         let files = Folder::Disk(path.to_owned(), Vec::new()).with_base_names(file);
         let base = files.iter().skip(1).find_map(|base| built_in(split_variant(base).0));
         Folder::Disk(path.to_owned(), base.map(|folder| folder.embedded().to_vec()).unwrap_or_default())
@@ -54,20 +50,20 @@ impl Folder {
     }
 
     /// The name and the text of each file in memory.
-    pub(in crate::program) fn embedded(&self) -> &[(String, String)] {
+    pub(crate) fn embedded(&self) -> &[(String, String)] {
         let (Folder::Disk(_, files) | Folder::Embedded(files)) = self;
         files
     }
 
     /// The text of a file in memory, unless a file on disk overrides it.
-    pub(in crate::program) fn embedded_file(&self, name: &str) -> Option<&str> {
+    pub(crate) fn embedded_file(&self, name: &str) -> Option<&str> {
         let (_, text) = self.embedded().iter().find(|(known, _)| known == name)?;
         let is_overridden = matches!(self, Folder::Disk(folder, _) if folder.join(name).exists());
         (!is_overridden).then_some(text)
     }
 
     /// The name of a file for messages, and its text.
-    pub(in crate::program) fn read(&self, name: &str) -> Result<(String, String), ProgramError> {
+    pub fn read(&self, name: &str) -> Result<(String, String), ProgramError> {
         let (origin, text) = match (self.embedded_file(name), self) {
             (Some(text), _) => (name.to_owned(), Ok(text.to_owned())),
             (None, Folder::Disk(folder, _)) => {
@@ -79,7 +75,7 @@ impl Folder {
     }
 
     /// Its absolute path; the root for embedded files.
-    pub(in crate::program) fn path(&self) -> PathBuf {
+    pub(crate) fn path(&self) -> PathBuf {
         let Folder::Disk(folder, _) = self else { return "/".into() };
         std::env::current_dir().unwrap_or_default().join(folder)
     }

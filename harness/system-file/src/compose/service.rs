@@ -5,10 +5,9 @@ use rustix::thread::CapabilitySet;
 use serde_json::{Value, json};
 
 use super::keys::{self, NO_EFFECT, NO_LIMITS, NO_PRIVILEGES, ONE_NETWORK};
-use crate::program::image::HealthCheck;
-use crate::program::image::container::Options;
-use crate::program::image::enter::DEFAULT_CAPABILITIES;
-use crate::program::image::mount::{Mount, Source};
+use crate::image::HealthCheck;
+use crate::image::container::{DEFAULT_CAPABILITIES, Options};
+use crate::image::mount::{Mount, Source};
 
 /// Capabilities that programs ask for to run faster, and can do without.
 const OPTIONAL_CAPABILITIES: [&str; 5] = ["IPC_LOCK", "MKNOD", "SYS_NICE", "SYS_PTRACE", "SYS_RESOURCE"];

@@ -7,19 +7,22 @@ use std::path::Path;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 
-use super::Image;
-use super::root::open_inside;
+use super::{Image, open_inside};
 
 /// Maximum size of `/etc/passwd` and `/etc/group` in bytes.
 const MAX_FILE: u64 = 1 << 20;
 
 /// The user of a process, with the ids that it has inside its container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ImageUser {
-    pub(super) uid: u32,
-    pub(super) gid: u32,
-    pub(super) groups: Vec<u32>,
-    pub(super) home: String,
+pub struct ImageUser {
+    /// The user id.
+    pub uid: u32,
+    /// The id of its primary group.
+    pub gid: u32,
+    /// The ids of all its groups.
+    pub groups: Vec<u32>,
+    /// Its home folder.
+    pub home: String,
 }
 
 impl Image {

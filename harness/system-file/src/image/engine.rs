@@ -10,8 +10,7 @@ use rashomon_adapters::secrets;
 use serde::{Deserialize, Serialize};
 
 use super::{HealthCheck, ImageConfig, doing};
-use crate::output::excerpt;
-use crate::process::describe;
+use crate::exit::{describe, excerpt};
 
 /// The variable that names the engine.
 const VARIABLE: &str = "RASHOMON_ENGINE";
@@ -29,16 +28,17 @@ exit $status"#;
 
 /// The path of `docker` or `podman`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Engine(pub(crate) PathBuf);
+pub struct Engine(pub PathBuf);
 
 /// What the engine knows of an image.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Description {
-    pub(super) id: String,
+pub struct Description {
+    /// `sha256:` and 64 hexadecimal digits.
+    pub id: String,
     /// Bytes; an estimate of the size of the exported files.
     #[serde(default)]
-    pub(super) size: u64,
+    pub size: u64,
     #[serde(default)]
     architecture: String,
     #[serde(default)]
@@ -80,7 +80,7 @@ impl Engine {
     }
 
     /// Starts a process that prints the files of an image as a tar archive.
-    pub(super) fn export(&self, id: &str) -> io::Result<Child> {
+    pub fn export(&self, id: &str) -> io::Result<Child> {
         let mut shell = Command::new("sh");
         shell.args(["-c", EXPORT]).arg(&self.0).arg(id).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()
     }
@@ -136,7 +136,8 @@ pub(crate) fn with_progress<T>(what: &str, work: impl FnOnce() -> T) -> T {
     result
 }
 
-pub(super) fn progress(bar: ProgressBar, what: &str) -> ProgressBar {
+/// Adds a message to a progress bar. Prints the message if standard error is no terminal.
+pub fn progress(bar: ProgressBar, what: &str) -> ProgressBar {
     let what = secrets::redact(what);
     if !io::stderr().is_terminal() {
         // The work goes on without standard error.

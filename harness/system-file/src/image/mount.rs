@@ -4,18 +4,26 @@ use std::path::{Component, Path, PathBuf};
 
 /// A volume, a folder or file of the user, or memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Mount {
+pub struct Mount {
     /// The absolute path in the container.
-    pub(crate) target: PathBuf,
-    pub(crate) source: Source,
-    pub(crate) is_read_only: bool,
+    pub target: PathBuf,
+    /// Where its files come from.
+    pub source: Source,
+    /// Whether the container cannot change the files.
+    pub is_read_only: bool,
 }
 
+/// Where the files of a mount come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub enum Source {
     /// A folder that starts with the image's files at its target, unless it `starts_empty`. Nodes share it
     /// if they use the same name.
-    Volume { name: Option<String>, starts_empty: bool },
+    Volume {
+        /// `None` for a volume that only one node has.
+        name: Option<String>,
+        /// Whether it does not get the image's files.
+        starts_empty: bool,
+    },
     /// A folder or file of this machine. Changes go to a copy.
     Bind(PathBuf),
     /// A file with this text and these permissions.
@@ -67,7 +75,7 @@ impl Mount {
     }
 
     /// The name or path by which other nodes can mount the same files.
-    pub(crate) fn origin(&self) -> Option<&str> {
+    pub fn origin(&self) -> Option<&str> {
         match &self.source {
             Source::Volume { name, .. } => name.as_deref(),
             Source::Bind(path) => path.to_str(),

@@ -1,9 +1,6 @@
 //! The configuration files of a node, which are Jinja templates.
 
-use std::fs::{File, Permissions};
-use std::io::{self, Write};
 use std::net::Ipv4Addr;
-use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,11 +9,9 @@ use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value};
 use rashomon_adapters::fields::{Field, ProgramError, Scope};
 use rashomon_adapters::{Template, secrets};
 use rashomon_core::NodeId;
-use rustix::fs::{Mode, OFlags, mkdirat};
 use serde::{Deserialize, Serialize};
 
-use super::context::NodeContext;
-use super::damage::{open_below, open_folder};
+use super::context::{NodeAddresses, NodeContext};
 use super::definition::Program;
 use super::file::Folder;
 
@@ -25,15 +20,16 @@ const FUEL: u64 = 1_000_000;
 
 /// An entry of `files`.
 #[derive(Clone, Debug)]
-pub(crate) struct FileTemplate {
-    pub(crate) path: Template,
+pub struct FileTemplate {
+    /// Its path in the data folder.
+    pub path: Template,
     /// The name of the template, unless the system file contains its text.
     pub(super) name: Option<String>,
     text: String,
     /// The file that contains the template, with a line number if it is the system file.
     source: ProgramError,
     /// Whether the file is written only into an empty data folder, because the program modifies the file.
-    pub(super) once: bool,
+    pub once: bool,
     mode: u32,
 }
 
@@ -74,7 +70,8 @@ impl FileTemplate {
         Ok(FileTemplate { path, name, text, source, once, mode: mode.unwrap_or(0o644) })
     }
 
-    pub(super) fn render(&self, context: NodeContext<'_>) -> Result<RenderedFile, ProgramError> {
+    /// Renders the file for a node.
+    pub fn render(&self, context: NodeContext<'_>) -> Result<RenderedFile, ProgramError> {
         let mut jinja = Environment::new();
         jinja.set_undefined_behavior(UndefinedBehavior::Strict);
         jinja.set_auto_escape_callback(|_| AutoEscape::None);
@@ -101,7 +98,7 @@ impl FileTemplate {
 }
 
 /// Addresses for nodes that do not run.
-pub(super) fn example_addresses(nodes: u16) -> crate::address::NodeAddresses {
+pub fn example_addresses(nodes: u16) -> NodeAddresses {
     (1..=nodes).map(|node| (NodeId(node), Ipv4Addr::new(10, 77, 0, node as u8))).collect()
 }
 
@@ -117,36 +114,13 @@ pub(super) fn try_out(program: &Program) -> Result<(), ProgramError> {
 
 /// A file for the data folder of a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RenderedFile {
-    pub(super) path: PathBuf,
-    pub(super) text: String,
-    mode: u32,
-}
-
-impl RenderedFile {
-    /// Writes the file and creates its parent folders. Never follows links.
-    pub(super) fn write(&self, dir: &Path, owner: Option<(u32, u32)>) -> io::Result<()> {
-        let give = |file: &File| fchown(file, owner.map(|(uid, _)| uid), owner.map(|(_, gid)| gid));
-        let root = open_folder(dir)?;
-        let mut folder = root.try_clone()?;
-        for name in self.path.parent().into_iter().flatten() {
-            let is_new = mkdirat(&folder, name, Mode::from_raw_mode(0o755)).is_ok();
-            folder = open_below(&folder, Path::new(name), OFlags::DIRECTORY)?;
-            if is_new {
-                give(&folder)?;
-            }
-        }
-        // Remove the old file, whose mode may forbid writing.
-        let _ = rustix::fs::unlinkat(
-            &folder,
-            self.path.file_name().unwrap_or_default(),
-            rustix::fs::AtFlags::empty(),
-        );
-        let mut file = open_below(&root, &self.path, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
-        give(&file)?;
-        file.set_permissions(Permissions::from_mode(self.mode))?;
-        file.write_all(self.text.as_bytes())
-    }
+pub struct RenderedFile {
+    /// Its path in that folder.
+    pub path: PathBuf,
+    /// Its contents.
+    pub text: String,
+    /// Its permissions.
+    pub mode: u32,
 }
 
 /// A setting, as templates see it.

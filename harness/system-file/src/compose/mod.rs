@@ -20,7 +20,7 @@ use rashomon_core::unknown;
 use regex_lite::Regex;
 use serde_json::{Value, json};
 
-use super::image::{Image, Memo};
+use super::image::{ExportImage, Image, Memo};
 pub use service::Service;
 use tool::Compose;
 
@@ -94,7 +94,7 @@ impl Project {
     }
 
     /// Builds the images of the services for which `is_wanted` holds.
-    fn build(&mut self, is_wanted: impl Fn(&Service) -> bool) -> io::Result<()> {
+    fn build(&mut self, export: ExportImage, is_wanted: impl Fn(&Service) -> bool) -> io::Result<()> {
         static BUILDS: Memo<BTreeMap<String, Arc<Image>>> = Memo::new();
         let built: Vec<&Service> =
             self.services.iter().filter(|service| service.is_built && is_wanted(service)).collect();
@@ -105,7 +105,10 @@ impl Project {
         // Two variants may build different images under one name, so a build keeps its own results.
         let images = BUILDS.get(&format!("{:?} {names:?}", self.compose), || {
             self.compose.build(&names)?;
-            built.iter().map(|service| Ok((service.image.clone(), Image::load(&service.image)?))).collect()
+            built
+                .iter()
+                .map(|service| Ok((service.image.clone(), Image::load(&service.image, export)?)))
+                .collect()
         })?;
         for service in self.services.iter_mut().filter(|service| is_wanted(service)) {
             // A service may use the image that another service builds.
@@ -129,7 +132,11 @@ fn with_override(files: &[PathBuf]) -> Vec<PathBuf> {
 
 /// Takes the key `compose` out of a system file, and puts a role for each service below the file's `roles`.
 /// Builds the images of the project. `text` is that of the system file and its bases.
-pub(super) fn merge(file: &mut Table, text: &str) -> Result<Option<Project>, ProgramError> {
+pub(super) fn merge(
+    file: &mut Table,
+    text: &str,
+    export: ExportImage,
+) -> Result<Option<Project>, ProgramError> {
     let Some(field) = file.take("compose") else { return Ok(None) };
     if let Some(other) = ["node", "nodes"].into_iter().find_map(|key| file.take(key)) {
         return Err(other.error("with `compose`, each service is a role, which [roles.NAME] can change"));
@@ -172,7 +179,7 @@ pub(super) fn merge(file: &mut Table, text: &str) -> Result<Option<Project>, Pro
             .error(format!("{origin} cannot be tested as it is:\n  {}\n{advice}", refusals.join("\n  "))));
     }
     project
-        .build(|service| keys(service).is_none_or(|keys| !keys.has("image")))
+        .build(export, |service| keys(service).is_none_or(|keys| !keys.has("image")))
         .map_err(|error| field.error(error))?;
 
     // Once the file names roles that get requests, the other services get none.

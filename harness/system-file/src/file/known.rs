@@ -20,7 +20,7 @@ pub struct KnownEntry {
 }
 
 impl KnownEntry {
-    pub(in crate::program) const KEYS: [&str; 4] = ["anomaly", "fault", "log", "reason"];
+    pub(crate) const KEYS: [&str; 4] = ["anomaly", "fault", "log", "reason"];
 
     /// Whether the entry is about anomalies of this name.
     pub fn names(&self, anomaly: &str) -> bool {

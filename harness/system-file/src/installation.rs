@@ -1,12 +1,11 @@
 //! Whether a program is installed, and which version of it.
 
 use std::io::{BufRead, BufReader, Read};
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use rashomon_adapters::fields::{Field, ProgramError};
-
-use super::command_line::CommandLine;
 
 /// Maximum length of a version string in bytes.
 const MAX_VERSION: u64 = 200;
@@ -40,16 +39,13 @@ impl Installation {
     }
 
     /// Looks for the program. `expand` completes a command.
-    pub(super) fn check(
-        &self,
-        expand: impl Fn(&[String]) -> CommandLine,
-    ) -> Result<Option<&str>, ProgramError> {
+    pub(super) fn check(&self, expand: impl Fn(&[String]) -> Command) -> Result<Option<&str>, ProgramError> {
         let result = self.result.get_or_init(|| {
             let result = match (&self.missing, &self.version) {
                 (Some(missing), _) => Err(missing.clone()),
                 (None, None) => Ok(None),
                 (None, Some((command, unanswered))) => {
-                    first_line(&expand(command)).map(Some).ok_or_else(|| unanswered.clone())
+                    first_line(expand(command)).map(Some).ok_or_else(|| unanswered.clone())
                 }
             };
             result.map_err(|error| match &self.install {
@@ -63,9 +59,21 @@ impl Installation {
     }
 }
 
+/// A command of this machine that runs in `folder`. The folders in `path` come before those of `PATH`.
+pub fn local_command(words: &[String], folder: &Path, path: &[PathBuf]) -> Command {
+    let name = words.first().map_or("", String::as_str);
+    let mut command = Command::new(if name.contains('/') { folder.join(name) } else { name.into() });
+    command.args(words.iter().skip(1)).current_dir(folder);
+    if !path.is_empty() {
+        let inherited = std::env::var_os("PATH").unwrap_or_default();
+        let path = std::env::join_paths(path.iter().cloned().chain(std::env::split_paths(&inherited)));
+        command.env("PATH", path.unwrap_or(inherited));
+    }
+    command
+}
+
 /// The first line that a command prints, unless it is empty.
-fn first_line(line: &CommandLine) -> Option<String> {
-    let mut command = line.command();
+fn first_line(mut command: Command) -> Option<String> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn().ok()?;
     let mut line = Vec::new();

@@ -4,13 +4,12 @@ use std::path::Path;
 
 use rashomon_core::{FaultKind, NodeId, Serves, Wipes};
 
-use super::context::NodeContext;
+use super::context::{NodeAddresses, NodeContext};
 use super::file::launch::Launch;
 use super::file::roles::Role;
 use super::image::container::MountUser;
 use super::image::mount::Mount;
 use super::{BackendCapabilities, Program, secrets};
-use crate::address::NodeAddresses;
 
 impl Program {
     /// The program's roles. The node count can vary only if there is a single role and the harness starts its
@@ -84,7 +83,7 @@ impl Program {
 
     /// All mounts of the same named volume or path in a cluster of this size, before or after an upgrade.
     /// They are sorted by node.
-    pub(crate) fn users_of(&self, mount: &Mount, nodes: u16) -> Vec<MountUser<'_>> {
+    pub fn users_of(&self, mount: &Mount, nodes: u16) -> Vec<MountUser<'_>> {
         let (addresses, mut users) = (NodeAddresses::new(), Vec::new());
         for node in NodeId::first(nodes).into_iter().filter(|_| mount.origin().is_some()) {
             for program in std::iter::once(self).chain(self.upgrade.as_deref()) {

@@ -8,14 +8,15 @@ use rashomon_core::FaultKind;
 use regex_lite::Regex;
 
 use super::roles::{self, Role};
-use crate::program::user::User;
+use crate::user::User;
 
 /// A command with placeholders.
 #[derive(Clone, Debug)]
 pub struct CommandTemplate {
-    pub(crate) words: Vec<Template>,
+    /// The program and its arguments.
+    pub words: Vec<Template>,
     /// Its file, line and key.
-    pub(crate) place: String,
+    pub place: String,
     /// Why the command cannot be executed.
     pub(super) missing: Option<ProgramError>,
 }
@@ -38,7 +39,7 @@ impl CommandTemplate {
     }
 
     /// A command of an image, which has no placeholders.
-    pub(in crate::program) fn literal(place: &str, words: &[String]) -> CommandTemplate {
+    pub(crate) fn literal(place: &str, words: &[String]) -> CommandTemplate {
         CommandTemplate {
             words: words.iter().map(|word| Template::literal(word)).collect(),
             place: place.to_owned(),
@@ -46,14 +47,14 @@ impl CommandTemplate {
         }
     }
 
-    pub(in crate::program) fn new(field: &Field, words: Vec<Template>) -> CommandTemplate {
+    pub(crate) fn new(field: &Field, words: Vec<Template>) -> CommandTemplate {
         CommandTemplate { missing: field.check_executable(&words[0]).err(), words, place: field.place() }
     }
 }
 
 /// A regular expression with placeholders, whose values match literally.
 #[derive(Clone, Debug)]
-pub(crate) struct Pattern {
+pub struct Pattern {
     template: Template,
     /// The expression for no particular node.
     pub(crate) example: Regex,
@@ -76,10 +77,14 @@ impl Pattern {
 
 /// How a node shows that it is ready, or that it leads.
 #[derive(Clone, Debug)]
-pub(crate) enum NodeCondition {
+pub enum NodeCondition {
+    /// A URL answers with a status below 400.
     Http(Template, Option<Tls>),
+    /// An address accepts connections.
     Tcp(Template),
+    /// A line of output matches.
     Log(Pattern),
+    /// A command exits with 0.
     Command(CommandTemplate),
 }
 
@@ -112,19 +117,23 @@ impl NodeCondition {
 
 /// A table in `[faults]`.
 #[derive(Clone, Debug)]
-pub(crate) struct CustomFault {
-    pub(crate) kind: FaultKind,
+pub struct CustomFault {
+    /// The name of the fault.
+    pub kind: FaultKind,
     /// The position of the role whose nodes it targets; `None` for all.
-    pub(crate) role: Option<usize>,
-    pub(crate) start: CommandTemplate,
-    pub(crate) heal: Option<CommandTemplate>,
+    pub role: Option<usize>,
+    /// The command that begins the fault.
+    pub start: CommandTemplate,
+    /// The command that ends the fault.
+    pub heal: Option<CommandTemplate>,
     /// Replaces the user of the role.
-    pub(crate) user: Option<User>,
-    pub(crate) timeout: Duration,
+    pub user: Option<User>,
+    /// How long each command may take.
+    pub timeout: Duration,
 }
 
 impl CustomFault {
-    pub(in crate::program) const KEYS: [&str; 5] = ["role", "start", "heal", "user", "timeout"];
+    pub(crate) const KEYS: [&str; 5] = ["role", "start", "heal", "user", "timeout"];
 
     fn targets(role: Option<usize>, all: &[Role]) -> impl Iterator<Item = &Role> {
         all.iter()
@@ -134,7 +143,7 @@ impl CustomFault {
     }
 
     /// Its user, if that must be an account of this machine.
-    pub(in crate::program) fn local_user(&self, roles: &[Role]) -> Option<&User> {
+    pub(crate) fn local_user(&self, roles: &[Role]) -> Option<&User> {
         self.user
             .as_ref()
             .filter(|_| CustomFault::targets(self.role, roles).any(|role| role.launch.container().is_none()))

@@ -1,5 +1,5 @@
-//! The keys of a role that say where its nodes come from. Each [`Launch`] has a backend in
-//! `world/backend.rs`.
+//! The keys of a role that say where its nodes come from. Each [`Launch`] has a backend in the
+//! live world.
 
 use std::time::Duration;
 
@@ -9,13 +9,16 @@ use rashomon_core::{Wipes, unknown};
 
 use super::commands::{CommandTemplate, Pattern};
 use super::layers::Folder;
-use crate::address::MAX_NODES;
-use crate::program::image::container::{Container, Options};
-use crate::program::templates::FileTemplate;
-use crate::program::user::User;
+use crate::image::ExportImage;
+use crate::image::container::{Container, Options};
+use crate::templates::FileTemplate;
+use crate::user::User;
+
+/// Maximum number of nodes. The upper half of a run's /24 is for its relays.
+pub const MAX_NODES: u16 = 100;
 
 /// The keys of a role whose nodes the harness starts.
-pub(in crate::program) const PROCESS_KEYS: [&str; 18] = [
+pub(crate) const PROCESS_KEYS: [&str; 18] = [
     "command",
     "once",
     "hostname",
@@ -49,7 +52,7 @@ const SIGNALS: [(&str, i32); 9] = [
 
 /// How the nodes of a role are started.
 #[derive(Clone, Debug)]
-pub(crate) enum Launch {
+pub enum Launch {
     /// The harness runs a command on this machine.
     Command(Box<ProcessSpec>),
     /// The harness runs a command in the files of an image.
@@ -73,9 +76,11 @@ pub struct BackendCapabilities {
 }
 
 impl BackendCapabilities {
-    pub(crate) const LOCAL: Self = Self { supervised: true, exclusive: false, tun: true, loopback: true };
+    /// Those of commands on this machine.
+    pub const LOCAL: Self = Self { supervised: true, exclusive: false, tun: true, loopback: true };
     pub(crate) const IMAGE: Self = Self { loopback: false, ..Self::LOCAL };
-    pub(crate) const HOSTS: Self = Self { supervised: false, exclusive: true, tun: false, loopback: true };
+    /// Those of nodes that run already.
+    pub const HOSTS: Self = Self { supervised: false, exclusive: true, tun: false, loopback: true };
 }
 
 impl Launch {
@@ -96,7 +101,7 @@ impl Launch {
                 let process = ProcessSpec::read(table, command, libc::SIGTERM, count, common, folder)?;
                 return Ok((Launch::Command(Box::new(process)), count));
             };
-            let container = Container::read(&image, table, service)?;
+            let container = Container::read(&image, table, service, common.export)?;
             let command = container.start_command(&image, table.take("command").as_ref())?;
             let of_image = container
                 .image
@@ -123,7 +128,8 @@ impl Launch {
         Ok((Launch::Hosts(hosts), nodes))
     }
 
-    pub(crate) fn capabilities(&self) -> BackendCapabilities {
+    /// The capabilities of its backend.
+    pub fn capabilities(&self) -> BackendCapabilities {
         match self {
             Launch::Command(_) => BackendCapabilities::LOCAL,
             Launch::Image(..) => BackendCapabilities::IMAGE,
@@ -132,14 +138,15 @@ impl Launch {
     }
 
     /// The settings of the process, if the harness starts one.
-    pub(crate) fn process(&self) -> Option<&ProcessSpec> {
+    pub fn process(&self) -> Option<&ProcessSpec> {
         match self {
             Launch::Command(process) | Launch::Image(process, _) => Some(process),
             Launch::Hosts(_) => None,
         }
     }
 
-    pub(crate) fn container(&self) -> Option<&Container> {
+    /// The container, if the role has an image.
+    pub fn container(&self) -> Option<&Container> {
         match self {
             Launch::Image(_, container) => Some(container),
             Launch::Command(_) | Launch::Hosts(_) => None,
@@ -147,7 +154,7 @@ impl Launch {
     }
 
     /// The fixed addresses of the nodes. Empty if the fabric assigns them.
-    pub(crate) fn addresses(&self) -> &[String] {
+    pub fn addresses(&self) -> &[String] {
         match self {
             Launch::Command(_) | Launch::Image(..) => &[],
             Launch::Hosts(hosts) => hosts,
@@ -157,31 +164,34 @@ impl Launch {
 
 /// How the harness runs a node's process. The fields are keys in `docs/reference/system-files.md`.
 #[derive(Clone, Debug)]
-pub(crate) struct ProcessSpec {
-    pub(crate) command: CommandTemplate,
-    pub(crate) runs_once: bool,
-    pub(crate) first_command: Option<CommandTemplate>,
-    pub(crate) restart_command: Option<CommandTemplate>,
-    pub(crate) init: Vec<CommandTemplate>,
-    pub(crate) files: Vec<FileTemplate>,
-    pub(crate) user: Option<User>,
-    pub(crate) events: Vec<(String, Pattern)>,
-    pub(crate) restart: Restart,
-    pub(crate) fatal_log: Option<Pattern>,
-    pub(crate) stop_signal: i32,
-    pub(crate) stop_timeout: Duration,
-    pub(crate) join: Option<CommandTemplate>,
-    pub(crate) leave: Option<CommandTemplate>,
+#[expect(missing_docs, reason = "the fields are keys of the file")]
+pub struct ProcessSpec {
+    pub command: CommandTemplate,
+    pub runs_once: bool,
+    pub first_command: Option<CommandTemplate>,
+    pub restart_command: Option<CommandTemplate>,
+    pub init: Vec<CommandTemplate>,
+    pub files: Vec<FileTemplate>,
+    pub user: Option<User>,
+    pub events: Vec<(String, Pattern)>,
+    pub restart: Restart,
+    pub fatal_log: Option<Pattern>,
+    pub stop_signal: i32,
+    pub stop_timeout: Duration,
+    pub join: Option<CommandTemplate>,
+    pub leave: Option<CommandTemplate>,
     pub(crate) survives_wipes: Wipes,
-    pub(crate) data_files: Option<Pattern>,
+    pub data_files: Option<Pattern>,
 }
 
 /// After which exits a node is started again. Any other exit is a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Restart {
+pub enum Restart {
+    /// After none.
     Never,
     /// After a signal, or a status other than 0.
     OnFailure,
+    /// After any exit.
     Always,
 }
 
@@ -190,6 +200,7 @@ pub(super) struct Common {
     pub(super) count: u16,
     pub(super) restart: Restart,
     pub(super) fatal_log: Option<Pattern>,
+    pub(super) export: ExportImage,
 }
 
 impl ProcessSpec {

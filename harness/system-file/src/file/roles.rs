@@ -8,40 +8,41 @@ use rashomon_core::{Value, unknown};
 
 use super::Folder;
 use super::commands::{CommandTemplate, NodeCondition, Pattern};
-use super::launch::{Common, Launch, PROCESS_KEYS, ProcessSpec, Restart, count, restart};
-use crate::address::MAX_NODES;
-use crate::program::Service;
-use crate::program::definition::WorkloadRequests;
-use crate::program::image::container::{Container, Options};
-use crate::program::image::mount::Mount;
-use crate::program::templates::FileTemplate;
-use crate::program::user::User;
+use super::launch::{Common, Launch, MAX_NODES, PROCESS_KEYS, ProcessSpec, Restart, count, restart};
+use crate::Service;
+use crate::definition::WorkloadRequests;
+use crate::image::ExportImage;
+use crate::image::container::{Container, Options};
+use crate::image::mount::Mount;
+use crate::templates::FileTemplate;
+use crate::user::User;
 
 /// The keys that every role can have.
-pub(in crate::program) const KEYS: [&str; 11] =
+pub(crate) const KEYS: [&str; 11] =
     ["hosts", "aliases", "count", "clients", "serves", "after", "env", "peer", "ready", "timeout", "leader"];
 
 /// A role. Its fields are the keys in `docs/reference/system-files.md`.
 #[derive(Clone, Debug)]
-pub(crate) struct Role {
-    pub(crate) name: String,
-    pub(crate) count: u16,
-    pub(crate) launch: Launch,
-    pub(crate) clients: bool,
+#[expect(missing_docs, reason = "the fields are keys of the file")]
+pub struct Role {
+    pub name: String,
+    pub count: u16,
+    pub launch: Launch,
+    pub clients: bool,
     /// The request types that the role serves; `None` for all.
     pub(crate) serves: Option<Vec<String>>,
-    pub(crate) faults: bool,
+    pub faults: bool,
     /// The positions of the roles that must be ready before this role starts.
-    pub(crate) after: Vec<usize>,
+    pub after: Vec<usize>,
     /// The positions of the roles that must only have started.
-    pub(crate) after_start: Vec<usize>,
-    pub(crate) host_name: Option<Template>,
+    pub after_start: Vec<usize>,
+    pub host_name: Option<Template>,
     pub(crate) aliases: Vec<Template>,
-    pub(crate) env: Vec<(String, Template)>,
+    pub env: Vec<(String, Template)>,
     pub(crate) peer: Option<Template>,
-    pub(crate) ready: Option<NodeCondition>,
-    pub(crate) timeout: Duration,
-    pub(crate) leader: Option<NodeCondition>,
+    pub ready: Option<NodeCondition>,
+    pub timeout: Duration,
+    pub leader: Option<NodeCondition>,
 }
 
 /// Takes the roles out of a file.
@@ -51,6 +52,7 @@ pub(super) fn read(
     client: &ClientProtocol,
     workloads: &[WorkloadRequests<'_>],
     services: &[Service],
+    export: ExportImage,
 ) -> Result<Vec<Role>, ProgramError> {
     let mut fields = file.entries("roles")?;
     let is_short = fields.is_empty();
@@ -65,6 +67,7 @@ pub(super) fn read(
         count: total.filter(|_| fields.len() == 1).unwrap_or(if is_short { 3 } else { 1 }),
         restart: file.read("restart", restart)?.unwrap_or(Restart::Never),
         fatal_log: file.read("fatal-log", Pattern::read)?,
+        export,
     };
     let (mut roles, mut orders, mut sum) = (Vec::new(), Vec::new(), 0);
     let names: Vec<&str> = fields.iter().map(|field| field.name.as_str()).collect();
@@ -226,15 +229,18 @@ impl Role {
         table.end(&[&KEYS[..], &PROCESS_KEYS, &Container::KEYS].concat()).map(|()| role)
     }
 
-    pub(crate) fn user(&self) -> Option<&User> {
+    /// The user of the role's commands, if it is an account of this machine.
+    pub fn user(&self) -> Option<&User> {
         self.launch.process()?.user.as_ref()
     }
 
-    pub(crate) fn files(&self) -> &[FileTemplate] {
+    /// The templates of its files.
+    pub fn files(&self) -> &[FileTemplate] {
         self.launch.process().map_or(&[], |process| &process.files)
     }
 
-    pub(crate) fn mounts(&self) -> &[Mount] {
+    /// The mounts of its container.
+    pub fn mounts(&self) -> &[Mount] {
         self.launch.container().map_or(&[], |container| &container.options.mounts)
     }
 
@@ -243,7 +249,7 @@ impl Role {
     }
 
     /// The commands that start the role's nodes; empty if the role has its own `PATH` or an image.
-    pub(in crate::program) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
         let all = self.launch.process().into_iter().flat_map(ProcessSpec::commands);
         all.filter(|_| self.launch.container().is_none() && self.env.iter().all(|(name, _)| name != "PATH"))
     }

@@ -15,6 +15,7 @@ use rashomon_adapters::{ClientProtocol, ValueSize};
 use rashomon_core::unknown;
 
 use super::definition::{Durable, PlanDefault, Program, WorkloadRequests};
+use super::image::ExportImage;
 use super::installation::Installation;
 use super::templates;
 use commands::{CommandTemplate, CustomFault};
@@ -58,11 +59,12 @@ pub(super) fn parse(
     name: &str,
     selection: &Selection,
     known: &[WorkloadRequests<'_>],
+    export: ExportImage,
 ) -> Result<Program, ProgramError> {
-    let (mut program, upgrade) = parse_variant(folder, name, selection, known)?;
+    let (mut program, upgrade) = parse_variant(folder, name, selection, known, export)?;
     if let Some(field) = upgrade {
         let selection = Selection { variant: Some(field.checked_text()?), ..selection.clone() };
-        let (upgrade, _) = parse_variant(folder, name, &selection, known)
+        let (upgrade, _) = parse_variant(folder, name, &selection, known, export)
             .map_err(|error| if error.line.is_none() { field.error(error.reason) } else { error })?;
         let shape = |role: &roles::Role| (role.name.clone(), role.count, role.launch.addresses().to_vec());
         if !program.roles.iter().map(shape).eq(upgrade.roles.iter().map(shape)) {
@@ -78,6 +80,7 @@ fn parse_variant(
     name: &str,
     selection: &Selection,
     known: &[WorkloadRequests<'_>],
+    export: ExportImage,
 ) -> Result<(Program, Option<Field>), ProgramError> {
     let Selected { table: mut file, suffix, scalars } = layers::select(folder, name, selection)?;
     let strings = file.clone().rest().flat_map(|field| super::sources::strings(&field)).collect();
@@ -89,7 +92,7 @@ fn parse_variant(
     }
     let text: String =
         system_files.iter().flat_map(|name| folder.read(name)).map(|(_, text)| text + "\n").collect();
-    let project = super::compose::merge(&mut file, &text)?;
+    let project = super::compose::merge(&mut file, &text, export)?;
     let scope = file.scope.clone();
     let name = file.need("name")?;
     let name = plain_name(&name, &public(&name)?)? + &suffix;
@@ -124,6 +127,7 @@ fn parse_variant(
         &client,
         &workloads,
         project.as_ref().map_or(&[], |project| &project.services),
+        export,
     )?;
     let missing =
         roles.iter().flat_map(roles::Role::commands).find_map(|command| command.missing.clone()).or(missing);

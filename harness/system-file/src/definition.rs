@@ -13,7 +13,8 @@ use super::file::commands::{CommandTemplate, CustomFault};
 use super::file::roles::Role;
 use super::file::workload::CustomWorkload;
 use super::file::{self, Folder, Selection};
-use super::installation::Installation;
+use super::image::{ExportImage, no_images};
+use super::installation::{Installation, local_command};
 use super::templates;
 
 /// A workload that a system file may name.
@@ -90,27 +91,33 @@ pub struct Program {
     /// The variant that a rolling upgrade starts.
     pub upgrade: Option<Arc<Program>>,
     /// The folder of the file, in which all commands run.
-    pub(super) folder: Folder,
+    pub folder: Folder,
     /// The names of the system file and of its bases.
-    pub(super) system_files: Vec<String>,
+    pub system_files: Vec<String>,
     /// All strings of the selected variant, which may name more files.
     pub(super) strings: Vec<Template>,
-    pub(super) path: Vec<PathBuf>,
+    /// The folders that come before those of `PATH`.
+    pub path: Vec<PathBuf>,
     pub(super) settings: Vec<templates::Setting>,
     /// The node placeholders that requests use.
-    pub(crate) in_requests: Vec<String>,
-    pub(crate) roles: Vec<Role>,
-    pub(crate) faults: Vec<Arc<CustomFault>>,
-    pub(crate) setup: Vec<CommandTemplate>,
-    pub(crate) setup_timeout: Option<Duration>,
-    pub(crate) client: ClientProtocol,
+    pub in_requests: Vec<String>,
+    /// The roles, in the order in which their nodes are numbered.
+    pub roles: Vec<Role>,
+    /// The faults that the file defines.
+    pub faults: Vec<Arc<CustomFault>>,
+    /// The commands that run when all nodes are ready.
+    pub setup: Vec<CommandTemplate>,
+    /// How long those commands may take; `None` for the default.
+    pub setup_timeout: Option<Duration>,
+    /// How clients send requests.
+    pub client: ClientProtocol,
     pub(super) installation: Installation,
 }
 
 impl Program {
-    /// Reads a system file. `known` are the workloads that it may name.
+    /// Reads a system file that has no image. `known` are the workloads that it may name.
     pub fn read(path: &Path, known: &[WorkloadRequests<'_>]) -> Result<Program, ProgramError> {
-        Program::read_selected(path, &Selection::default(), known, |_| None)
+        Program::read_selected(path, &Selection::default(), known, |_| None, no_images)
     }
 
     /// Like [`Program::read`], with a variant or other settings. `built_in` finds the built-in program that
@@ -120,10 +127,11 @@ impl Program {
         selection: &Selection,
         known: &[WorkloadRequests<'_>],
         built_in: fn(&str) -> Option<Folder>,
+        export: ExportImage,
     ) -> Result<Program, ProgramError> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let folder = Folder::on_disk(path.parent().unwrap_or(path), &name, built_in);
-        Program::parse(&folder, &name, selection, known)
+        Program::parse(&folder, &name, selection, known, export)
     }
 
     /// Like [`Program::read_selected`], for a named file in a [`Folder`].
@@ -132,8 +140,9 @@ impl Program {
         name: &str,
         selection: &Selection,
         known: &[WorkloadRequests<'_>],
+        export: ExportImage,
     ) -> Result<Program, ProgramError> {
-        file::parse(folder, name, selection, known)
+        file::parse(folder, name, selection, known, export)
     }
 
     /// The files on disk that define the test: the system file, its bases, its templates, and the files that
@@ -167,14 +176,14 @@ impl Program {
     /// Checks that the program is installed. Returns its version, if the file has a command that prints it.
     pub fn installed(&self) -> Result<Option<&str>, ProgramError> {
         let version =
-            self.installation.check(|words| self.command_line(words.to_vec(), self.folder.path()))?;
+            self.installation.check(|words| local_command(words, &self.folder.path(), &self.path))?;
         let mut users = self
             .roles
             .iter()
             .map(Role::user)
             .chain(self.faults.iter().map(|fault| fault.local_user(&self.roles)))
             .flatten();
-        users.try_for_each(|user| user.account().map(drop))?;
+        users.try_for_each(|user| user.ids().map(drop))?;
         Ok(version)
     }
 }

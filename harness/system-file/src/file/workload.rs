@@ -55,7 +55,7 @@ pub enum Domain {
 }
 
 impl CustomWorkload {
-    pub(in crate::program) const KEYS: [&str; 7] =
+    pub(crate) const KEYS: [&str; 7] =
         ["operations", "reads", "retry", "check", "model", "generator", "timeout"];
 
     pub(super) fn read(field: &Field) -> Result<CustomWorkload, ProgramError> {

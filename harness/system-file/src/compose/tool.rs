@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde_json::{Value, json};
 
-use crate::program::image::doing;
-use crate::program::image::engine::{Engine, output, with_progress};
+use crate::image::doing;
+use crate::image::engine::{Engine, output, with_progress};
 
 /// Compose, for the files of one project.
 #[derive(Clone, Debug)]

@@ -1,0 +1,130 @@
+//! Container images: how they ask to be run, and what a role changes about that.
+
+pub(crate) mod engine;
+
+pub(crate) mod container;
+pub(crate) mod mount;
+pub(crate) mod user;
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use rustix::fs::{Mode, OFlags, ResolveFlags};
+use rustix::io::Errno;
+use serde::Deserialize;
+
+use engine::{Description, Engine};
+
+/// Puts the files of an image into a folder. Returns the folder, and a lock that keeps it.
+pub type ExportImage = fn(&Engine, &str, &Description) -> io::Result<(PathBuf, File)>;
+
+/// An [`ExportImage`] that refuses every image.
+pub(crate) fn no_images(_: &Engine, _: &str, _: &Description) -> io::Result<(PathBuf, File)> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// An image whose files are in the cache.
+#[derive(Debug)]
+pub struct Image {
+    /// The name that the system file or Compose uses.
+    pub name: String,
+    /// `sha256:` and 64 hexadecimal digits.
+    pub id: String,
+    /// How it asks to be run.
+    pub config: ImageConfig,
+    /// The folder with its files.
+    pub root: PathBuf,
+    /// Keeps other processes from removing that folder.
+    _lock: File,
+}
+
+/// How an image asks to be run, in the format of `docker image inspect`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct ImageConfig {
+    user: Option<String>,
+    /// Its variables, as `NAME=VALUE`.
+    pub env: Option<Vec<String>>,
+    entrypoint: Option<Vec<String>>,
+    cmd: Option<Vec<String>>,
+    working_dir: Option<String>,
+    volumes: Option<BTreeMap<String, serde_json::Value>>,
+    pub(crate) healthcheck: Option<HealthCheck>,
+    pub(crate) stop_signal: Option<String>,
+}
+
+/// A health check. Times are in nanoseconds, and 0 stands for the default.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct HealthCheck {
+    /// `NONE`, `CMD` with the words of a command, or `CMD-SHELL` with a script. Empty to inherit the check.
+    pub(crate) test: Vec<String>,
+    pub(crate) interval: u64,
+    pub(crate) start_period: u64,
+    pub(crate) retries: u32,
+}
+
+impl Image {
+    /// The image of this name, which is pulled if the engine lacks it. A name keeps its meaning until this
+    /// process ends, so all runs of a search test the same image.
+    pub fn named(name: &str, export: ExportImage) -> io::Result<Arc<Image>> {
+        static IMAGES: Memo<Arc<Image>> = Memo::new();
+        IMAGES.get(name, || Image::load(name, export))
+    }
+
+    /// The image that has this name now.
+    pub(crate) fn load(name: &str, export: ExportImage) -> io::Result<Arc<Image>> {
+        let engine = Engine::find()?;
+        let description = engine.inspect_or_pull(name)?;
+        let (root, lock) = export(&engine, name, &description)?;
+        let (name, id, config) = (name.to_owned(), description.id, description.config);
+        Ok(Arc::new(Image { name, id, config, root, _lock: lock }))
+    }
+}
+
+/// Checks that images can be exported and run on this machine. Returns the version of the engine.
+pub fn check_engine() -> io::Result<String> {
+    Engine::find()?.version()
+}
+
+/// Results of an engine by key. A search reads its system file again for each seed, in a user namespace in
+/// which an engine may not work.
+pub(crate) struct Memo<T>(Mutex<BTreeMap<String, T>>);
+
+impl<T: Clone> Memo<T> {
+    pub(crate) const fn new() -> Memo<T> {
+        Memo(Mutex::new(BTreeMap::new()))
+    }
+
+    pub(crate) fn get(&self, key: &str, compute: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        let mut results = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if !results.contains_key(key) {
+            results.insert(key.to_owned(), compute()?);
+        }
+        Ok(results[key].clone())
+    }
+}
+
+/// Adds context to the error of a system call.
+pub fn doing<E: Into<io::Error>>(context: impl Display) -> impl FnOnce(E) -> io::Error {
+    move |error| {
+        let error = error.into();
+        io::Error::new(error.kind(), format!("{context}: {error}"))
+    }
+}
+
+/// Opens a path as a process with this root would.
+pub fn open_inside(root: &File, path: &Path, flags: OFlags) -> io::Result<File> {
+    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
+    loop {
+        match rustix::fs::openat2(root, path, flags | OFlags::CLOEXEC, Mode::empty(), resolve) {
+            // Any rename or mount on this machine interrupts a lookup that contains `..`.
+            Err(Errno::AGAIN) => {}
+            result => return Ok(result?.into()),
+        }
+    }
+}

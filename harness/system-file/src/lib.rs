@@ -1,0 +1,53 @@
+//! System files, which describe external programs.
+//!
+//! A TOML file describes a program: how to start a node, when it is ready, and how clients express their
+//! requests. `docs/reference/system-files.md` documents it for users. [`Program::read`] checks everything
+//! that can be checked before a run, so the rest of the harness never meets an unknown placeholder or a
+//! request that the client cannot express.
+//!
+//! The crate starts no node. It runs only the tools that reading a file needs: Compose, the engine of images,
+//! and the command that prints a version.
+
+mod definition;
+mod description;
+mod installation;
+mod sources;
+
+mod compose;
+mod file;
+mod image;
+mod user;
+
+mod context;
+mod templates;
+
+mod exit;
+pub mod testing;
+
+pub use compose::{Project, Service};
+pub use context::{NodeAddresses, NodeContext};
+pub use definition::{Durable, PlanDefault, Program, WorkloadRequests};
+pub use exit::{describe, excerpt, fatal_signal};
+pub use file::commands::{CommandTemplate, CustomFault, NodeCondition, Pattern};
+pub use file::known::KnownEntry;
+pub use file::launch::{BackendCapabilities, Launch, MAX_NODES, ProcessSpec, Restart};
+pub use file::roles::Role;
+pub use file::workload::{CustomOperation, CustomWorkload, Domain};
+pub use file::{Folder, Selection};
+pub use image::container::{Container, DEFAULT_CAPABILITIES, DIR, Limit, MountUser, Options};
+pub use image::engine::{Description, Engine, progress};
+pub use image::mount::{Mount, Source};
+pub use image::user::ImageUser;
+pub use image::{ExportImage, HealthCheck, Image, ImageConfig, check_engine, doing, open_inside};
+pub use installation::local_command;
+pub use rashomon_adapters::fields::ProgramError;
+pub use rashomon_adapters::{ValueSize, plain, secrets};
+pub use sources::Sources;
+pub use templates::{FileTemplate, RenderedFile, example_addresses};
+pub use user::User;
+
+/// The JSON Schema of system files.
+pub const SCHEMA: &str = include_str!("file/schema.json");
+
+#[cfg(test)]
+mod tests;
