@@ -13,7 +13,7 @@ use std::time::Duration;
 use rashomon_core::{Map, OptionInfo, Seed, Unit, Validity, Value};
 use rashomon_run::plan::PlanFile;
 use rashomon_run::registry::{self, Extensions};
-use rashomon_run::sweep::{check, is_vacuous, plan_of};
+use rashomon_run::search::sweep::{check, is_vacuous, plan_of};
 use rashomon_run::{System, side_by_side};
 use rashomon_sim::Config;
 

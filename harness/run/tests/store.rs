@@ -10,10 +10,10 @@ use rashomon_core::{
     Validity, Value,
 };
 use rashomon_results::RunVerdict;
-use rashomon_run::check::Limits;
 use rashomon_run::in_memory;
 use rashomon_run::plan::{Faults, Plan, parse};
 use rashomon_run::registry::{Extensions, extend};
+use rashomon_run::verdict::check::Limits;
 use serde_json::json;
 
 /// One durable node, whose log is the list of requests that changed something.

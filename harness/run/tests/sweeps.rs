@@ -3,10 +3,11 @@
 use std::sync::Once;
 
 use rashomon_core::Validity;
+use rashomon_run::interpreter::scenarios;
 use rashomon_run::plan::{self, Faults};
 use rashomon_run::registry::{self, Extensions};
-use rashomon_run::sweep::check;
-use rashomon_run::{Plan, System, scenarios};
+use rashomon_run::search::sweep::check;
+use rashomon_run::{Plan, System};
 
 /// Parses a plan. Its default seed is 1.
 fn plan(text: &str) -> Plan {

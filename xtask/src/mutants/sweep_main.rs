@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use rashomon_core::{Cause, Class, Validity};
 use rashomon_results::{Case, RunInfo, Suite};
-use rashomon_run::check::Limits;
+use rashomon_run::verdict::check::Limits;
 use rashomon_run::plan::{self, PlanFile};
 use rashomon_run::registry::{Extensions, extend};
-use rashomon_run::sweep::plan_of;
+use rashomon_run::search::sweep::plan_of;
 use serde_json::json;
 
 #[global_allocator]

@@ -14,7 +14,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use rashomon_results::Shard;
-use rashomon_run::regression::FailureRate;
+use rashomon_run::search::failure_rate::FailureRate;
 
 pub(crate) use compare::CompareArguments;
 use history::per_mille;

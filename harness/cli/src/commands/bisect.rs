@@ -10,7 +10,7 @@ use rashomon_core::Validity;
 use rashomon_results::RunVerdict;
 use rashomon_run::plan::Environment;
 use rashomon_run::registry::{self, Program};
-use rashomon_run::regression::Bisection;
+use rashomon_run::search::failure_rate::Bisection;
 
 use super::driver::Driver;
 use super::plan::PlanRequest;

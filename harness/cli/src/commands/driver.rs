@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use rashomon_results::RunInfo;
-use rashomon_run::check::Limits;
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::Observer;
+use rashomon_run::verdict::check::Limits;
 use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, Settings, side_by_side};
 
 use crate::args::OutputArguments;

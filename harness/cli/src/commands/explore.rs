@@ -7,7 +7,7 @@ use rashomon_core::FaultKind;
 use rashomon_results::{Case, RunVerdict, SearchSpace, Status, Suite, counted};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::sweep::{Experience, describe, not_run};
+use rashomon_run::search::sweep::{Experience, describe, not_run};
 use rashomon_run::{FabricKind, FinishedRun, Plan, RunError};
 
 use super::driver::{Driver, stop_if};

@@ -159,7 +159,7 @@ fn scenarios() -> Listing {
         summary: &'static str,
     }
     let rows = |system: &AnySystem| {
-        let scenarios = rashomon_run::scenarios::supported(&(*system).into()).into_iter();
+        let scenarios = rashomon_run::interpreter::scenarios::supported(&(*system).into()).into_iter();
         scenarios.map(|scenario| Row { scenario: scenario.name(), summary: scenario.summary() }).collect()
     };
     by_system(&["scenario", "the system"], rows, |row: &Row| vec![row.scenario.into(), row.summary.into()])

@@ -41,7 +41,7 @@ impl PlanRequest {
             && let Some(path) = path.map(Path::to_owned).or(replay.map(|run| run.join("plan.json")))
             && arguments.fields.system.as_deref().is_none_or(|system| !registry::is_program(system))
         {
-            for note in rashomon_run::portable::locate(file, &resolved(&path))? {
+            for note in rashomon_run::plan::portable::locate(file, &resolved(&path))? {
                 errln!("note: {note}");
             }
         }
@@ -108,7 +108,7 @@ impl PlanRequest {
 
     /// Like [`PlanRequest::drawn`], but draws no settings, and so does not read the system file again.
     pub(super) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
-        let drawn = rashomon_run::sweep::draw_for(
+        let drawn = rashomon_run::search::sweep::draw_for(
             &self.plan(None, seed)?,
             self.faults.environment,
             self.time_limit(),

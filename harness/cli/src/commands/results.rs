@@ -7,7 +7,7 @@ use std::path::Path;
 use rashomon_core::Validity;
 use rashomon_results::terminal::{Shown, render, wrap};
 use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdown, untested};
-use rashomon_run::sweep::{describe, is_vacuous};
+use rashomon_run::search::sweep::{describe, is_vacuous};
 use rashomon_run::{FinishedRun, Plan, RunError};
 
 use crate::args::{FileArguments, OutputArguments};

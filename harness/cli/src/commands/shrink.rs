@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rashomon_results::{Shrunk, Size};
 use rashomon_run::progress::NoObserver;
-use rashomon_run::shrink::{Effort, Progress, shrink, trace};
+use rashomon_run::shrink::sim::{Effort, Progress, shrink, trace};
 use rashomon_run::{FinishedRun, Plan, RunError};
 
 use super::driver::Driver;

@@ -6,7 +6,7 @@ use rashomon_core::Validity;
 use rashomon_results::{Status, Suite};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::sweep::{check, describe};
+use rashomon_run::search::sweep::{check, describe};
 use rashomon_run::{Plan, RunError};
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use rashomon_core::Validity;
 use rashomon_results::{Case, Suite, counted};
 use rashomon_run::plan::{Environment, PlanError};
 use rashomon_run::progress::{NoObserver, Observer};
-use rashomon_run::regression::FailureRate;
+use rashomon_run::search::failure_rate::FailureRate;
 use rashomon_run::{FabricKind, Plan, Schedule};
 
 use super::driver::{Driver, stop_if};

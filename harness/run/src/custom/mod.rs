@@ -16,7 +16,7 @@ use rashomon_system_file::{CommandTemplate, CustomWorkload, Program, secrets};
 use rashomon_workloads::Workload;
 
 use crate::Plan;
-use crate::check::Limits;
+use crate::verdict::check::Limits;
 use redactions::Redactions;
 
 pub(crate) use clients::syntax;

@@ -4,36 +4,18 @@
 //! and a completion after it has parsed the reply. It keeps open operations only, so its memory does not grow
 //! with the length of a run.
 //!
-//! A run is: start (`warm_up.rs`), the workload under faults, and then healing, scenarios and final reads
-//! (`ending.rs`).
+//! A run is: start, the workload under faults, and then healing, scenarios and final reads
+//! (`health`).
 
-mod first_start;
-mod warm_up;
-
-mod calls;
-mod pool;
-mod router;
-mod invariants;
-mod events;
-mod faults;
-mod breakpoints;
-mod leader;
-mod membership;
-mod observation;
-mod shell;
-
-mod ending;
-mod final_reads;
 mod health;
-mod known;
-mod writes;
-mod recovery;
+pub mod scenarios;
+pub mod shell;
 
-mod limits;
+mod clients;
+mod faults;
+mod observation;
 mod measure;
-mod returns;
 mod record;
-mod state;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -49,24 +31,25 @@ use rashomon_results::{Ended, StoreError};
 use rashomon_workloads::Workload;
 use thiserror::Error;
 
+use crate::interpreter::scenarios::ScenarioState;
 use crate::nemesis::{ClosedLoop, FaultCommand, FaultScheduler, Timeouts};
 use crate::plan::Plan;
 use crate::progress::{Event, Observer, Phase};
-use crate::scenarios::ScenarioState;
-use crate::starvation::Monitor;
-pub(crate) use ending::{Clients, RECOVERY, after, names};
-pub(crate) use events::event_view;
+use clients::pool::{ClientPool, Open};
+use clients::router::Router;
 pub use faults::Faults;
-pub(crate) use health::{Failure, Halt, Step};
-pub(crate) use invariants::Invariants;
+use health::writes::Writes;
+pub(crate) use health::{Clients, RECOVERY, after, names};
 pub use measure::STEADY_MARGIN;
-use pool::{ClientPool, Open};
+pub(crate) use observation::events::event_view;
+pub(crate) use observation::invariants::Invariants;
+use observation::{events, recovery};
 use record::HistoryLog;
+pub(crate) use record::failure::{Failure, Halt, Step};
+pub(crate) use record::starvation::Monitor;
+pub use record::state::StateRecorder;
 pub use record::{Files, Record, Sink};
-use router::Router;
 pub(crate) use shell::Shell;
-pub use state::StateRecorder;
-use writes::Writes;
 
 /// The interval at which the interpreter flushes the history and checks for an interruption.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
@@ -239,14 +222,14 @@ impl<'a> Interpreter<'a> {
             self.world.report_events();
         }
         if let Err(halt) = self.warm_up().and_then(|()| self.run_workload(shell)) {
-            self.halted(health::RECOVERY_CHECK, halt)?;
+            self.halted(record::failure::RECOVERY_CHECK, halt)?;
         }
         self.set_breakpoints(Vec::new())?;
         self.observer.event(&Event::Phase(Phase::Draining));
         self.drain()?;
         self.faults.stop();
         let recovered = self.end();
-        self.conclude(health::RECOVERY_CHECK, recovered)?;
+        self.conclude(record::failure::RECOVERY_CHECK, recovered)?;
         Ok(self.history.sink().flush()?)
     }
 

@@ -230,7 +230,7 @@ fn recorded_faults_count_from_the_moment_at_which_clients_begin() {
     let faults = |plan: &Plan, start: Duration| {
         let mut world = FakeWorld::new(|_, call| Some((MS, reply(call))));
         world.now = Time::ZERO + start;
-        crate::replay::recorded(&interpret(plan, &mut world, vec![]).1.schedule)
+        crate::plan::replay::recorded(&interpret(plan, &mut world, vec![]).1.schedule)
     };
     let first = faults(&plan, Duration::ZERO);
     plan.nemesis = crate::plan::Nemesis::Recorded(first.clone());

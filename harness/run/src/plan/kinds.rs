@@ -85,7 +85,7 @@ impl KindList {
         if world.crash_points.is_ok() && self.kinds.iter().copied().all(super::takes_point) {
             return;
         }
-        self.kinds = crate::sweep::draw_kinds(seed, std::mem::take(&mut self.kinds));
+        self.kinds = crate::search::sweep::draw_kinds(seed, std::mem::take(&mut self.kinds));
     }
 
     /// Removes the implied kinds that this cluster or its world does not support.

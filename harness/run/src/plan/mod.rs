@@ -12,8 +12,11 @@ mod input;
 mod kinds;
 mod machine;
 mod measure;
+pub mod portable;
 mod programs;
+pub(crate) mod replay;
 mod shell;
+pub(crate) mod system;
 mod timetable;
 mod values;
 
@@ -31,7 +34,7 @@ use rashomon_live::{DiskKind, FabricKind};
 use rashomon_results::UntestedFault;
 use rashomon_sim::Timing;
 
-use crate::sweep::{Feature, Profile};
+use crate::search::sweep::{Feature, Profile};
 use crate::{System, registry};
 pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
@@ -275,7 +278,7 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Fa
     }
     let has_sizes = asked.nodes.is_some() || asked.time_limit.is_some() || asked.liveness == Some(true);
     if is_plain && !has_faults && !has_load && !has_sizes && asked.keys.is_none() {
-        drawn = crate::sweep::with_extremes(drawn, system);
+        drawn = crate::search::sweep::with_extremes(drawn, system);
     }
     if let (Some(Nemesis::Random(random)), Some(nodes)) = (&mut drawn.nemesis, asked.nodes.or(drawn.nodes)) {
         random.kinds.retain(|kind| is_applicable(*kind, system, nodes));
@@ -393,7 +396,7 @@ impl Plan {
         }
         asked = onto_own_plans(asked, &system, base.is_some(), wrong)?;
         let system = Arc::clone(&system).with_options(&asked.options);
-        crate::scenarios::expand_groups(&mut asked);
+        crate::interpreter::scenarios::expand_groups(&mut asked);
         let bugs: BTreeSet<&String> = asked.bugs.iter().collect();
         if bugs.len() < asked.bugs.len() {
             return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
@@ -465,7 +468,7 @@ impl Plan {
             scenarios: Vec::new(),
             given: Box::new(asked),
         };
-        let scenarios = crate::scenarios::select(&plan)
+        let scenarios = crate::interpreter::scenarios::select(&plan)
             .map_err(|(name, reason)| wrong(&format!("\"{name}\""), reason))?;
         Ok(Plan { scenarios, ..plan })
     }

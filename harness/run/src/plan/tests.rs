@@ -264,7 +264,7 @@ fn all_and_none_select_groups_of_scenarios() {
     let names = |nodes: u16, group: &str| {
         let text = format!(r#"{{"version":1,"system":"raft","nodes":{nodes},"scenarios":["{group}"]}}"#);
         let seed = Profile::seeds("liveness").next().unwrap();
-        crate::sweep::plan_of(seed, &parse("plan", &text).unwrap()).unwrap().scenario_names()
+        crate::search::sweep::plan_of(seed, &parse("plan", &text).unwrap()).unwrap().scenario_names()
     };
     assert!(names(5, "none").is_empty());
     assert!(names(5, "all").contains(&"failover"));

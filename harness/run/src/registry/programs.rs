@@ -9,7 +9,8 @@ use rashomon_live::program::image::cache;
 use rashomon_system_file::{Durable, Folder, Program, ProgramError, Selection, WorkloadRequests};
 
 use super::{files, systems, workloads};
-use crate::{System, SystemKind, check};
+use crate::verdict::check;
+use crate::{System, SystemKind};
 
 /// The names of the programs with bundled system files.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {

@@ -16,8 +16,8 @@ use rashomon_results::{ScheduleEntry, Shrunk};
 use rashomon_sim::Override;
 use rashomon_workloads::Workload;
 
+use crate::plan::replay::recorded;
 use crate::plan::{Nemesis, Plan, RecordedFault};
-use crate::replay::recorded;
 pub(crate) use clients::ScheduledClients;
 pub use file::{is_schedule, parse, read};
 

@@ -6,8 +6,8 @@ use rashomon_core::{Cause, FaultKind, NodeId, Problem};
 use rashomon_results::{Ended, Note, NoteKind, UntestedFault};
 
 use super::{Guarantees, Work};
+use crate::execute::RunWorld;
 use crate::interpreter::Record;
-use crate::world::RunWorld;
 
 /// A run is vacuous if nodes executed fewer than one in this many operations, or writes.
 const MIN_EXECUTED: u64 = 20;

@@ -1,6 +1,6 @@
 //! Decides the verdict on a run.
 //!
-//! Worlds and the interpreter record facts and excuse nothing. [`decide`] is a pure function of those facts,
+//! Worlds and the interpreter record facts and excuse nothing. `decide` is a pure function of those facts,
 //! the guarantees of the system and the results of the checkers. Each exit of a program and each missed
 //! deadline is:
 //!
@@ -9,6 +9,7 @@
 //!   that;
 //! - a *violation* in every other case.
 
+pub mod check;
 mod observation;
 
 mod excuses;
@@ -22,7 +23,6 @@ use rashomon_checkers::registry::{find, noun};
 use rashomon_core::{Anomaly, Cause, Excuse, FaultKind, Problem, Validity, Verdict};
 use rashomon_results::{Note, NoteKind, RunVerdict, Status, UsedExcuse, counted};
 
-use crate::check;
 use crate::interpreter::Record;
 use crate::plan::Plan;
 pub(crate) use excuses::excuse;
@@ -49,7 +49,7 @@ impl Guarantees {
     pub(crate) fn of(plan: &Plan) -> Guarantees {
         Guarantees {
             is_black_box: plan.system.kind.is_black_box(),
-            may_avoid_faults: matches!(plan.system.kind, crate::system::SystemKind::Maelstrom),
+            may_avoid_faults: matches!(plan.system.kind, crate::SystemKind::Maelstrom),
             availability: None,
         }
     }
@@ -153,7 +153,7 @@ fn settle(
 ) -> Option<(String, Option<FaultKind>)> {
     let fails_again =
         experiment.checkers.iter().any(|row| row.valid == Validity::Invalid && row.class == symptom.class());
-    let passes = experiment.status <= Status::Known || crate::sweep::is_vacuous(experiment);
+    let passes = experiment.status <= Status::Known || crate::search::sweep::is_vacuous(experiment);
     let hangs = matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), .. }));
     match used.fault {
         Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),

@@ -87,7 +87,7 @@ fn assert_row(kind: FaultKind, symptom: &Symptom, valid: Validity, excuse: Optio
         let verdict = verdict(record, None);
         let used = verdict.excuses.first().map(|used| used.excuse);
         assert_eq!((verdict.valid, used), (valid, excuse), "{kind} and {other}: {symptom:?}");
-        assert!(!crate::sweep::is_vacuous(&verdict), "a suite would drop it");
+        assert!(!crate::search::sweep::is_vacuous(&verdict), "a suite would drop it");
     }
 }
 

@@ -6,9 +6,9 @@ mod script;
 use std::io::{self, IsTerminal};
 
 use rashomon_results::counted;
+use rashomon_run::interpreter::shell::{Console, no_faults};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::{Event, Observer, Phase};
-use rashomon_run::shell::{Console, no_faults};
 
 use super::driver::Driver;
 use super::plan::{self, PlanRequest};

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, Read};
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 
-use rashomon_run::shell::{Console, Input};
+use rashomon_run::interpreter::shell::{Console, Input};
 
 use crate::terminal;
 

@@ -7,7 +7,7 @@ use rashomon_core::Class;
 use rashomon_live::program::Recipe;
 use rashomon_results::RunFolder;
 use rashomon_results::report::BugReport;
-use rashomon_run::portable::SHRUNK_PLAN;
+use rashomon_run::plan::portable::SHRUNK_PLAN;
 use rashomon_run::shrink::live::{history, sentence};
 use rashomon_run::{Plan, registry};
 

@@ -9,7 +9,7 @@ use rashomon_core::Map;
 use rashomon_results::{Case, RunInfo, Suite, index};
 use rashomon_run::plan::Environment;
 use rashomon_run::registry;
-use rashomon_run::zoo::{Effort, Examination, SearchResult, Subject, Variant, ZooOutcome};
+use rashomon_run::search::zoo::{Effort, Examination, SearchResult, Subject, Variant, ZooOutcome};
 
 use super::driver::{Driver, stop_if};
 use super::plan::program;
@@ -149,8 +149,8 @@ fn suite(
             (None, Some(seed)) if arguments.black_box => {
                 // The first seed of a search draws no workload by itself.
                 let entry = rashomon_run::registry::system(system).ok();
-                let workload =
-                    entry.and_then(|entry| rashomon_run::sweep::draw(seed, &entry.into(), None).workload);
+                let workload = entry
+                    .and_then(|entry| rashomon_run::search::sweep::draw(seed, &entry.into(), None).workload);
                 ("explore", format!("--workload {} --seed {seed} --seeds 1", workload.unwrap_or_default()))
             }
             (None, Some(seed)) => ("test", format!("--seed {seed}")),

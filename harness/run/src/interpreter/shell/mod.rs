@@ -1,8 +1,9 @@
-//! Carries out the commands of a [shell](crate::shell), in place of the workload's generator and the nemesis.
+//! Carries out the commands of a shell, in place of the workload's generator and the nemesis.
 //!
 //! The interpreter goes on handling events while it waits for a line, so invariants and crashes are seen at
 //! once.
 
+pub(crate) mod language;
 mod faults;
 mod requests;
 
@@ -15,7 +16,8 @@ use rashomon_core::{Cause, Event, FaultId, Kind, NodeId, Outcome, Time, Value};
 use rashomon_results::{Ended, Note, NoteKind, counted};
 
 use super::{Completed, Halt, Interpreter, Step, TICK};
-use crate::shell::{Command, Console, Input, Language, describe};
+use language::{Command, Language, describe};
+pub use language::{Console, Input, no_faults};
 
 /// The interval at which the shell looks for a line, or for the end of what it waits for.
 const POLL: Duration = Duration::from_millis(10);

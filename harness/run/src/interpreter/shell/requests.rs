@@ -6,8 +6,8 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, NodeId};
 
 use super::{Shell, Stop};
+use crate::interpreter::shell::language::{Destination, Request, shows};
 use crate::interpreter::{Halt, Interpreter, TICK, names};
-use crate::shell::{Destination, Request, shows};
 
 /// How long `until` repeats a request.
 const UNTIL: Duration = Duration::from_secs(30);

@@ -10,10 +10,10 @@ use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Sta
 use super::Trial;
 use super::candidate::{Candidate, TimedFault};
 use super::script::Layout;
-use crate::check::{HistoryFile, Limits};
+use crate::plan::replay::{recorded, waited};
 use crate::plan::{self, Environment, Faults, Plan, PlanError, is_first_start};
-use crate::replay::{recorded, waited};
-use crate::shrink::search::found_at;
+use crate::shrink::sim::search::found_at;
+use crate::verdict::check::{HistoryFile, Limits};
 
 /// Extra run time, in case the violation that ended the original run occurs later.
 const MARGIN: Duration = Duration::from_secs(2);
@@ -53,7 +53,7 @@ impl Original {
         let schedule =
             folder.schedule().map_err(unreadable)?.ok_or_else(|| wrong("the run has no schedule"))?;
         let (mut file, _) = plan::read(&folder.plan_file())?;
-        crate::portable::locate(&mut file, &folder.plan_file())?.into_iter().for_each(note);
+        crate::plan::portable::locate(&mut file, &folder.plan_file())?.into_iter().for_each(note);
         let faults = Faults { environment: Environment::Processes, ..Faults::default() };
         let plan = Plan::assemble(file, None, None, faults, 0).map_err(|error| wrong(&error.reason))?;
         // The history only decides which faults are tried first.

@@ -11,7 +11,7 @@ use rashomon_core::{Anomaly, Cause, History, Kind, Map, Op, Process, Validity, V
 
 use super::occurrence::{Occurrence, impossible};
 use super::{MAX_MATCHED, Triage};
-use crate::check::is_by_key;
+use crate::verdict::check::is_by_key;
 
 /// The checker of registers.
 pub(super) const REGISTER: &str = "linearizable-register";

@@ -6,8 +6,8 @@ use rashomon_results::Totals;
 use serde_json::json;
 
 use super::*;
-use crate::check::{Limits, ask};
 use crate::interpreter::Failure;
+use crate::verdict::check::{Limits, ask};
 
 fn time(seconds: u64) -> Time {
     Duration::from_secs(seconds).into()

@@ -1,0 +1,97 @@
+//! Reads logs and repeats checks, so that the verdict can match `[[known]]` entries.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use rashomon_core::{History, NodeId, Time, Verdict};
+use rashomon_live::LogFindings;
+use rashomon_results::logs;
+use regex_lite::Regex;
+
+use crate::Plan;
+use crate::custom::CustomTest;
+use crate::verdict::check::{self, Limits};
+use crate::verdict::{Evidence, MAX_MATCHED};
+
+/// Maximum length of a fatal line in a verdict, in characters.
+const MAX_LINE: usize = 1000;
+
+pub(super) struct RunEvidence<'a> {
+    folder: &'a Path,
+    plan: &'a Plan,
+    rules: Option<&'a CustomTest>,
+    logs: &'a BTreeMap<NodeId, LogFindings>,
+    /// The limits of all repeated checks together. `None` if the history does not fit into memory.
+    limits: Option<Limits>,
+    cache: RefCell<Cache>,
+}
+
+#[derive(Default)]
+struct Cache {
+    /// The times of the matching lines, for each node and pattern.
+    matches: BTreeMap<(NodeId, String), Vec<Time>>,
+    /// The time that repeated checks have taken.
+    spent: Duration,
+}
+
+impl<'a> RunEvidence<'a> {
+    pub(super) fn new(
+        folder: &'a Path,
+        plan: &'a Plan,
+        rules: Option<&'a CustomTest>,
+        logs: &'a BTreeMap<NodeId, LogFindings>,
+        limits: Option<Limits>,
+    ) -> Self {
+        RunEvidence { folder, plan, rules, logs, limits, cache: RefCell::default() }
+    }
+
+    fn matching_lines(&self, node: NodeId, pattern: &Regex) -> impl Iterator<Item = (Time, String)> {
+        let file = File::open(self.folder.join(format!("nodes/{node}/stderr.log")));
+        let lines = file.into_iter().flat_map(|file| BufReader::new(file).split(b'\n').map_while(Result::ok));
+        lines.filter_map(|line| {
+            let line = String::from_utf8_lossy(&line);
+            let (time, text) = logs::split(&line);
+            Some((time.filter(|_| pattern.is_match(text))?, format!("{text:.MAX_LINE$}")))
+        })
+    }
+}
+
+impl Evidence for RunEvidence<'_> {
+    fn has_line(&self, node: NodeId, pattern: &Regex, span: RangeInclusive<Time>) -> bool {
+        let matches = &mut self.cache.borrow_mut().matches;
+        let read = || self.matching_lines(node, pattern).map(|(time, _)| time).collect();
+        matches.entry((node, pattern.to_string())).or_insert_with(read).iter().any(|time| span.contains(time))
+    }
+
+    fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>> {
+        let mut lines = Vec::new();
+        for (node, log) in self.logs.iter().filter(|(_, log)| log.fatal.count > 0) {
+            let pattern = Regex::new(log.fatal_pattern.as_ref()?).ok()?;
+            let matching = self.matching_lines(*node, &pattern).take(MAX_MATCHED - lines.len());
+            lines.extend(matching.map(|(time, line)| (*node, time, line)));
+        }
+        (lines.len() as u64 >= self.logs.values().map(|log| log.fatal.count).sum()).then_some(lines)
+    }
+
+    fn check(&self, checker: &str, history: &History) -> Verdict {
+        let Some(limits) = self.limits else {
+            return Verdict::unknown(checker, "the history is too long to check again");
+        };
+        let spent = &mut self.cache.borrow_mut().spent;
+        let Some(time) = limits.time.checked_sub(*spent) else {
+            return Verdict::unknown(checker, "the time for checking the history again ran out");
+        };
+        let (limits, begun) = (Limits { time, ..limits }, Instant::now());
+        let is_model = checker == rashomon_checkers::custom::MODEL;
+        let custom = self.rules.filter(|_| is_model).and_then(|rules| rules.model_verdict(history, limits));
+        let verdict =
+            custom.unwrap_or_else(|| check::ask(&[checker], self.plan.isolation, history, limits).remove(0));
+        *spent += begun.elapsed();
+        verdict
+    }
+}

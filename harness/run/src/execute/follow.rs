@@ -1,0 +1,237 @@
+//! Checks the history of a run while it is recorded, so that the run can end at its first violation.
+
+use std::collections::BTreeSet;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rashomon_checkers::isolation::Level;
+use rashomon_checkers::process_crash::is_power_failure;
+use rashomon_checkers::registry::find;
+use rashomon_core::{History, Op, Process, Validity};
+
+use crate::progress::{Event, Observer};
+use crate::verdict::check::{self, Limits};
+
+/// Minimum pause between two checks of the history.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Maximum number of events in memory.
+const MAX_EVENTS: usize = 40_000;
+/// Maximum number of forgotten keys whose names are kept.
+const MAX_FORGOTTEN: usize = 1_000;
+/// A history that takes longer to check is checked at the end of the run only.
+const LONGEST: Duration = Duration::from_secs(1);
+
+/// An observer that reports violations as soon as the history shows them, and then ends the run.
+pub(crate) struct Follower<'a> {
+    observer: &'a mut dyn Observer,
+    history: Sender<Op>,
+    violations: Receiver<String>,
+    has_violation: bool,
+}
+
+impl<'a> Follower<'a> {
+    /// Forwards every event to `observer`, and runs the checkers that support incomplete histories.
+    pub(crate) fn new(
+        observer: &'a mut dyn Observer,
+        checkers: &[&'static str],
+        isolation: Option<Level>,
+    ) -> Follower<'a> {
+        let (history, received) = channel();
+        let (report, violations) = channel();
+        let checkers: Vec<&str> = checkers
+            .iter()
+            .copied()
+            .filter(|name| find(name).is_some_and(|entry| entry.is_conclusive))
+            .collect();
+        // The thread ends soon after the run, when no more events can come.
+        thread::spawn(move || {
+            if let Some(violation) = first_violation(&received, &checkers, isolation) {
+                let _ = report.send(violation);
+            }
+        });
+        Follower { observer, history, violations, has_violation: false }
+    }
+}
+
+impl Observer for Follower<'_> {
+    fn event(&mut self, event: &Event<'_>) {
+        match event {
+            // Sending fails once the history is too long to follow, which is harmless.
+            Event::Op(op) => drop(self.history.send((*op).clone())),
+            Event::Violation(_) => self.has_violation = true,
+            Event::Tick(_) => {
+                if let Ok(violation) = self.violations.try_recv() {
+                    self.has_violation = true;
+                    self.observer.event(&Event::Violation(&violation));
+                }
+            }
+            Event::Phase(_) | Event::Injected(..) | Event::Healed(_) | Event::Problem(_) => {}
+        }
+        self.observer.event(event);
+    }
+
+    fn has_violation(&self) -> bool {
+        self.has_violation
+    }
+}
+
+/// Checks the events received so far, again and again, until they show a violation or no more can come.
+fn first_violation(received: &Receiver<Op>, checkers: &[&str], isolation: Option<Level>) -> Option<String> {
+    let mut window = Window::default();
+    let mut checkers = checkers.to_vec();
+    loop {
+        window.extend([received.recv().ok()?].into_iter().chain(received.try_iter()));
+        if window.ops.len() > MAX_EVENTS {
+            window.forget_keys();
+            checkers.retain(|checker| check::is_by_key(checker));
+        }
+        if checkers.is_empty() {
+            return None;
+        }
+        let begun = Instant::now();
+        let history = History::excerpt(window.ops.clone()).ok()?;
+        let limits = Limits { time: LONGEST, ..Limits::default() };
+        let verdicts = check::ask(&checkers, isolation, &history, limits);
+        let invalid = verdicts.iter().find(|verdict| verdict.valid == Validity::Invalid);
+        if let Some(verdict) = invalid {
+            return Some(verdict.summary.clone());
+        }
+        let taken = begun.elapsed();
+        if taken >= LONGEST {
+            return None;
+        }
+        // Leave most of the CPU time to the nodes.
+        thread::sleep(PAUSE.max(taken * 9));
+    }
+}
+
+/// The latest events of a history. The window holds all events of a key or none: a key that was forgotten
+/// stays forgotten.
+#[derive(Default)]
+struct Window {
+    ops: Vec<Op>,
+    forgotten: BTreeSet<Key>,
+    /// All keys up to this one count as forgotten, so that `forgotten` stays small.
+    horizon: Option<Key>,
+}
+
+/// A key with its length in front. Workloads number their keys, and so older keys come first.
+type Key = (usize, Option<String>);
+
+fn key(op: &Op) -> Key {
+    (op.key.as_ref().map_or(0, String::len), op.key.clone())
+}
+
+impl Window {
+    fn extend(&mut self, events: impl Iterator<Item = Op>) {
+        let is_known = |key: Key| !self.forgotten.contains(&key) && Some(key) > self.horizon;
+        self.ops.extend(
+            events.filter(|op| (op.process != Process::Nemesis || is_power_failure(op)) && is_known(key(op))),
+        );
+    }
+
+    /// Forgets the keys without an event in the newer half, which have usually retired. Forgets all keys if
+    /// that is not enough.
+    fn forget_keys(&mut self) {
+        let mut ops = std::mem::take(&mut self.ops);
+        // From now on only checkers of single keys run, and they ignore faults.
+        ops.retain(|op| op.process != Process::Nemesis);
+        let recent: BTreeSet<Key> = ops[ops.len() / 2..].iter().map(key).collect();
+        self.forgotten.extend(ops.extract_if(.., |op| !recent.contains(&key(op))).map(|op| key(&op)));
+        if ops.len() > MAX_EVENTS * 3 / 4 {
+            self.forgotten.extend(recent);
+        }
+        while self.forgotten.len() > MAX_FORGOTTEN {
+            self.horizon = self.forgotten.pop_first();
+        }
+        self.extend(ops.into_iter());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{Kind, Time, Value};
+
+    use super::*;
+    use crate::progress::NoObserver;
+
+    fn op(index: u64, kind: Kind, f: &str, value: Value) -> Op {
+        Op {
+            index,
+            time: Time(index),
+            kind,
+            process: Process::Client(0),
+            f: f.to_owned(),
+            value,
+            key: Some("0".to_owned()),
+            error: None,
+            node: None,
+        }
+    }
+
+    #[test]
+    fn a_violation_ends_the_run_before_its_history_is_complete() {
+        let mut observer = NoObserver;
+        let mut follower = Follower::new(&mut observer, &["linearizable-register", "set"], None);
+        let ops = [
+            op(0, Kind::Invoke, "write", 1.into()),
+            op(1, Kind::Ok, "write", 1.into()),
+            op(2, Kind::Invoke, "read", Value::Null),
+            op(3, Kind::Ok, "read", 7.into()),
+            op(4, Kind::Invoke, "write", 2.into()),
+        ];
+        for op in &ops {
+            follower.event(&Event::Op(op));
+        }
+        while !follower.has_violation() {
+            follower.event(&Event::Tick(Time::ZERO));
+            thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn checkers_see_power_failures() {
+        for (fault, is_violation) in [("kill", true), ("power-off", false)] {
+            let text = format!(
+                "0 invoke write 1\n0 ok write 1\nnemesis info start-{fault}\n0 invoke read\n0 ok read"
+            );
+            let (sender, received) = channel();
+            rashomon_checkers::notation::history(&text)
+                .ops()
+                .iter()
+                .for_each(|op| sender.send(op.clone()).unwrap());
+            drop(sender);
+            assert_eq!(first_violation(&received, &["process-crash-register"], None).is_some(), is_violation);
+        }
+    }
+
+    #[test]
+    fn only_keys_that_are_known_from_their_first_event_are_checked() {
+        let mut window = Window::default();
+        let event =
+            |index: u64, key: u64| Op { key: Some(key.to_string()), ..op(index, Kind::Ok, "read", 7.into()) };
+        let keys =
+            |window: &Window| window.ops.iter().filter_map(|op| op.key.clone()).collect::<BTreeSet<_>>();
+        // 100 events on each key, one key after the other.
+        let mut events = (0..).map(|index| event(index, index / 100));
+        for _ in 0..10 {
+            window.extend(events.by_ref().take(MAX_EVENTS / 2 + 1));
+            if window.ops.len() > MAX_EVENTS {
+                window.forget_keys();
+            }
+            assert!(window.ops.len() <= MAX_EVENTS);
+        }
+        assert!(keys(&window).len() > 100, "recent keys are kept");
+        assert_eq!(window.forgotten.len(), MAX_FORGOTTEN);
+        window.extend([event(0, 3), event(0, 1500)].into_iter());
+        assert!(!keys(&window).contains("1500"));
+        assert!(!keys(&window).contains("3"), "a key that returns is not taken for a new one");
+        // A key that is always in use eventually exceeds the window.
+        let mut window = Window::default();
+        window.extend((0..=MAX_EVENTS as u64).map(|index| event(index, 1)));
+        window.forget_keys();
+        window.extend([event(0, 1), event(1, 2)].into_iter());
+        assert_eq!(keys(&window), ["2".to_owned()].into());
+    }
+}

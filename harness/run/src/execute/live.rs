@@ -1,0 +1,150 @@
+//! Runs against real processes.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use rashomon_core::client::Policy;
+use rashomon_core::erased::ProbeParser;
+use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, RunId, Validity, WorldError};
+use rashomon_live::logging::{self, OrLog};
+use rashomon_live::{Config, LiveWorld};
+use rashomon_results::RunFolder;
+
+use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
+use crate::SystemKind;
+use crate::custom::CustomTest;
+use crate::execute::follow::Follower;
+use crate::interpreter::Shell;
+use crate::interpreter::shell::language::{Console, Language};
+use crate::plan::Plan;
+use crate::progress::{Logged, Observer};
+
+/// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its
+/// failure. A run on an exclusive cluster first waits for the end of any other.
+pub fn live(
+    plan: &Plan,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    static CLUSTER: Mutex<()> = Mutex::new(());
+    let _exclusive = plan.is_exclusive().then(|| CLUSTER.lock().unwrap_or_else(PoisonError::into_inner));
+    // A failure may have two suspected causes, and each repetition removes one.
+    run(plan, 2, None, settings, &mut Logged(observer), interrupted)
+}
+
+/// Runs the commands of a console against real processes. Of the plan's workload, only the closing phase and
+/// the final reads are used.
+pub fn shell(
+    plan: &Plan,
+    console: Box<dyn Console>,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    let shell = Shell::new(console, Language::of(plan));
+    run(plan, 0, Some(shell), settings, &mut Logged(observer), interrupted)
+}
+
+pub(super) fn run(
+    plan: &Plan,
+    repeats: u8,
+    shell: Option<Shell>,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+    let _log = start_log(&folder)?;
+    let rules = CustomTest::new(plan, folder.path(), &settings.executable);
+    let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
+    // A shell may inject any fault.
+    let kinds = if shell.is_some() { plan.possible_kinds().into_iter().collect() } else { plan.kinds() };
+    let subject = Subject { repeats, shell, ..subject };
+    let mut follower;
+    let observer = if settings.full_length {
+        observer
+    } else {
+        // Only the whole history shows whether an anomaly is known, and a known one must not end the run.
+        let may_match =
+            |entry: &rashomon_system_file::KnownEntry| entry.fault.is_none_or(|fault| kinds.contains(&fault));
+        let may_be_allowed = subject.shell.is_some() && plan.allows_lost_writes();
+        let checkers =
+            if may_be_allowed || settings.known(plan).iter().any(may_match) { &[] } else { subject.checkers };
+        follower = Follower::new(observer, checkers, plan.isolation);
+        &mut follower
+    };
+    let outcome = execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |folder| {
+        let (parse_probe, program): (ProbeParser, _) = match &plan.system.kind {
+            SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => {
+                (system.parse_probe, None)
+            }
+            SystemKind::Program { program, .. } => (AnyProbe::parse::<()>, Some(program)),
+            SystemKind::Maelstrom => unreachable!("programs for Maelstrom run in their own world"),
+        };
+        let run = fresh_id(plan);
+        let (name, folder) = (&plan.system.name, folder.to_owned());
+        let config = Config::named(name, parse_probe, plan.nodes, plan.seed, run, folder);
+        let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
+        let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {
+            let attempt = program.timeout;
+            (Policy { deadline: attempt, attempt, ..policy }, program.start_timeout)
+        });
+        let config = Config {
+            bugs: plan.bugs.clone(),
+            options: plan.options.clone(),
+            program: program.cloned(),
+            disk: (program.is_some() && needs_own_disk(plan, &kinds)).then_some(plan.disk),
+            copies_crashes: plan.measure.is_none(),
+            policy,
+            ready_timeout,
+            crash_points: plan.nemesis.has_crash_points(),
+            defers_setup: plan.crashes_in_first_start(),
+            fabric: plan.fabric,
+            keep_packets: settings.keep_packets,
+            executable: settings.executable.clone(),
+            ..config
+        };
+        Ok(Box::new(LiveWorld::start_unless(config, interrupted)?))
+    });
+    let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
+    if outcome.verdict.valid == Validity::Valid && !settings.keep_data {
+        let nodes = NodeId::first(plan.nodes).into_iter().map(|node| outcome.folder.node(node));
+        for folder in nodes.chain(outcome.folder.crash_folders()) {
+            for path in ["data", "wal"].map(|name| folder.join(name)).iter().filter(|path| path.exists()) {
+                std::fs::remove_dir_all(path).or_log(path.display());
+            }
+        }
+    }
+    Ok(outcome)
+}
+
+/// Logs to the run's folder until the guard is dropped.
+pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::DefaultGuard, RunError> {
+    logging::start(folder.path()).map_err(|source| RunError::Start {
+        source: WorldError::Io { context: "creating harness.log".to_owned(), source },
+        folder: folder.path().to_owned(),
+    })
+}
+
+fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
+    // Without one, the files of containers are in memory.
+    let has_images = plan.system.kind.program().is_some_and(|program| !program.images().is_empty());
+    plan.nemesis.has_crash_points()
+        || has_images && plan.disk.check().is_ok()
+        || kinds.iter().copied().map(FaultKind::spec).any(|spec| {
+            matches!(spec.needs, Need::Power | Need::Space)
+                || spec.destroys == DataLoss::Unsynced && plan.disk.check().is_ok()
+        })
+}
+
+/// The id of a new run.
+///
+/// Runs with the same seed may overlap, in one process or in several, so each needs its own: a node drops
+/// messages that carry the id of another run.
+pub(super) fn fresh_id(plan: &Plan) -> RunId {
+    static RUNS: AtomicU64 = AtomicU64::new(0);
+    let number = RUNS.fetch_add(1, Ordering::Relaxed) << 32;
+    RunId(plan.seed.split("run").0 ^ number ^ u64::from(std::process::id()))
+}

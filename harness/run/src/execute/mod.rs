@@ -1,0 +1,498 @@
+//! One run, from creating its folder to writing its report, against processes or simulated.
+
+mod assertions;
+mod evidence;
+mod experiment;
+mod follow;
+mod live;
+mod maelstrom;
+mod notes;
+mod simulated;
+mod threads;
+mod watchdog;
+mod world;
+
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+use rashomon_core::{
+    AnyProbe, Cause, FaultKind, History, Invariant, NodeId, Problem, Roles, Setup, Time, Value, Verdict,
+    WorldError,
+};
+use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, index};
+use rashomon_system_file::{KnownEntry, secrets};
+use rashomon_workloads::Workload;
+use thiserror::Error;
+
+use crate::custom::CustomTest;
+use crate::interpreter::Monitor;
+use crate::interpreter::shell::language::SCRIPT_FILE;
+use crate::interpreter::{Files, Interpreter, InterpreterError, Record, Shell, StateRecorder, event_view};
+use crate::nemesis::Learned;
+use crate::plan::{Nemesis, Plan};
+use crate::progress::{Event, Observer, Phase};
+use crate::schedule::Schedule;
+use crate::verdict::check::{self, HistoryFile, Limits};
+use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide};
+use crate::{SystemKind, registry};
+pub use live::{live, shell};
+pub use maelstrom::{MaelstromTest, maelstrom};
+pub(crate) use simulated::{SimulatedRun, simulate};
+pub use simulated::{in_memory, scheduled, scheduled_in, simulated};
+pub use threads::{Threads, side_by_side};
+pub use world::{Finished, RunWorld};
+
+/// Settings of a run that do not affect what happens in it.
+#[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
+pub struct Settings {
+    /// The folder in which the run's folder is created.
+    pub out: PathBuf,
+    /// The program that runs a node when called with `node SYSTEM --config FILE`.
+    pub executable: PathBuf,
+    /// The command that repeats the run, shown in the report.
+    pub command: String,
+    /// The version of the system under test, shown in the report.
+    pub system_version: String,
+    /// Whether every packet on the `tun` fabric is written to `packets.pcapng`.
+    pub keep_packets: bool,
+    /// Whether a run against real processes goes on after its first violation.
+    pub full_length: bool,
+    /// Whether the `[[known]]` entries of a system file apply.
+    pub use_known: bool,
+    /// Limits on the checkers' time and memory.
+    pub limits: Limits,
+    /// Whether the data of real nodes is kept after a valid run.
+    pub keep_data: bool,
+}
+
+impl Settings {
+    /// The `[[known]]` entries that apply to a run.
+    fn known<'a>(&self, plan: &'a Plan) -> &'a [KnownEntry] {
+        plan.system.kind.program().filter(|_| self.use_known).map_or(&[], |program| &program.known)
+    }
+
+    /// The limits of the checkers. Every anomaly must be described to be matched with an entry.
+    fn limits(&self, plan: &Plan) -> Limits {
+        if self.known(plan).is_empty() {
+            self.limits
+        } else {
+            Limits { described: MAX_MATCHED, ..self.limits }
+        }
+    }
+}
+
+/// The result of a run.
+#[derive(Debug)]
+pub struct FinishedRun {
+    /// The run's folder.
+    pub folder: RunFolder,
+    /// The plan as stored in the folder, with the command that repeats it.
+    pub plan: Value,
+    /// The verdict.
+    pub verdict: RunVerdict,
+    /// The history, read back from the folder. For a very long history, only the operations around its
+    /// anomalies.
+    pub history: History,
+    /// The error that stopped the harness before the end of the run, if any.
+    pub failure: Option<InterpreterError>,
+    /// The observations of a closed loop, for the next runs of a search.
+    pub learned: Learned,
+}
+
+/// Why a run has no outcome.
+#[derive(Debug, Error)]
+pub enum RunError {
+    /// The run's folder cannot be written or read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The system did not start. The output of its nodes is in the folder.
+    #[error("the system did not start: {source}\nits output is in {}", folder.display())]
+    Start {
+        /// The cause.
+        source: WorldError,
+        /// The folder with the nodes' output.
+        folder: PathBuf,
+    },
+    /// The world may have caused a failure of the system, so the run has no verdict.
+    #[error("{source}\nthe run has no verdict; its output is in {}", folder.display())]
+    World {
+        /// The cause.
+        source: WorldError,
+        /// The folder with the nodes' output.
+        folder: PathBuf,
+    },
+    /// The system started, but no request succeeded before the first fault.
+    #[error("{reason}\nthe whole output is in {}", folder.display())]
+    NoService {
+        /// The last request, its error and the output around it.
+        reason: String,
+        /// The folder with the output of nodes and clients.
+        folder: PathBuf,
+    },
+}
+
+impl RunError {
+    /// Whether the description of the system is wrong. Otherwise the harness or the machine has failed.
+    pub fn is_usage(&self) -> bool {
+        matches!(
+            self,
+            RunError::NoService { .. }
+                | RunError::Start { source: WorldError::Node { .. }, .. }
+                | RunError::World { source: WorldError::Node { .. }, .. }
+        )
+    }
+}
+
+/// Where the operations and faults of a run come from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Source<'a> {
+    /// They are generated from a plan and its seed.
+    Plan(&'a Plan),
+    /// They are listed in a schedule.
+    Schedule(&'a Schedule),
+}
+
+impl Source<'_> {
+    /// The plan to store in the run's folder.
+    fn plan(&self) -> &Plan {
+        match self {
+            Source::Plan(plan) => plan,
+            Source::Schedule(schedule) => &schedule.plan,
+        }
+    }
+
+    /// The plan for the interpreter, which includes the faults of a schedule.
+    fn interpreter_plan(&self) -> Plan {
+        match self {
+            Source::Plan(plan) => (*plan).clone(),
+            Source::Schedule(schedule) => schedule.script(),
+        }
+    }
+
+    /// The workload, which replays the operations of a schedule if there is one.
+    fn workload(&self, generated: Box<dyn Workload>) -> Box<dyn Workload> {
+        match self {
+            Source::Schedule(schedule) if !schedule.generated => Box::new(schedule.workload(generated)),
+            Source::Plan(_) | Source::Schedule(_) => generated,
+        }
+    }
+
+    /// Limits the interpreter to the clients of a schedule.
+    fn with_clients<'i>(&self, interpreter: Interpreter<'i>) -> Interpreter<'i> {
+        match self {
+            Source::Schedule(schedule) if !schedule.generated => {
+                interpreter.with_clients(&schedule.clients())
+            }
+            Source::Plan(_) | Source::Schedule(_) => interpreter,
+        }
+    }
+}
+
+/// The workload of a run and its checks.
+pub(crate) struct Subject {
+    /// The invariants of the system.
+    invariants: Vec<Invariant<AnyProbe>>,
+    /// The workload.
+    clients: Box<dyn Workload>,
+    /// The names of the checkers.
+    checkers: &'static [&'static str],
+    /// The fraction of operations that must succeed, if there is one.
+    availability: Option<f64>,
+    /// The check and the model of a custom workload.
+    rules: Option<CustomTest>,
+    /// How often an inconclusive run may be repeated, against real processes.
+    repeats: u8,
+    /// The shell that supplies the operations and faults, if there is one.
+    shell: Option<Shell>,
+}
+
+impl Subject {
+    /// The command that repeats the run in this folder.
+    fn command(&self, settings: &Settings, folder: &RunFolder) -> String {
+        if self.shell.is_none() {
+            return settings.command.clone();
+        }
+        let script = folder.path().join(SCRIPT_FILE).display().to_string();
+        format!("{} < {}", settings.command, shlex::try_quote(&script).unwrap_or_default())
+    }
+
+    /// A workload that a system file defines.
+    fn custom(rules: CustomTest) -> Subject {
+        Subject {
+            invariants: Vec::new(),
+            clients: rules.clients(),
+            checkers: &["stats", "availability"],
+            availability: None,
+            rules: Some(rules),
+            repeats: 0,
+            shell: None,
+        }
+    }
+
+    /// The plan's workload and checks. Recovery and timing invariants need a simulation; timing invariants
+    /// also need a plan without timing faults.
+    fn of(plan: &Plan, is_simulated: bool) -> Subject {
+        let kinds = plan.kinds();
+        let timely = is_simulated && !kinds.contains(&FaultKind::Pause) && !kinds.contains(&FaultKind::Clock);
+        let mut invariants = if let SystemKind::Reference(system) = &plan.system.kind {
+            (system.invariants)()
+        } else {
+            Vec::new()
+        };
+        invariants.retain(|invariant| {
+            (timely || !invariant.needs_timely_nodes) && (is_simulated || !invariant.needs_recovery())
+        });
+        let workload = registry::workload(&plan.workload).expect("a plan names a workload that exists");
+        let mut clients = (workload.make)();
+        if let Some(input) = &plan.input {
+            clients
+                .set_input(&input.text)
+                .and_then(Result::ok)
+                .expect("the input of a plan fits its workload");
+        }
+        if plan.system.kind.is_program() {
+            clients.test_storage();
+        }
+        if let (Some(keys), Some(sizes)) = (clients.keys(), plan.key_sizes()) {
+            keys.resize(sizes);
+        }
+        Subject {
+            invariants,
+            clients,
+            checkers: check::allowing_rollbacks(workload.checkers, plan.nodes)
+                .filter(|_| plan.may_lose_writes())
+                .unwrap_or(workload.checkers),
+            availability: None,
+            rules: None,
+            repeats: 0,
+            shell: None,
+        }
+    }
+}
+
+/// Runs `source` in the world that `start` creates, checks the history, and writes the results to `folder`.
+fn execute(
+    source: Source<'_>,
+    subject: Subject,
+    folder: RunFolder,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+    start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
+) -> Result<FinishedRun, RunError> {
+    let begun = Instant::now();
+    let (mut plan, command) = (source.interpreter_plan(), subject.command(settings, &folder));
+    let mut stored_plan = write_plan(source.plan(), &command, &folder)?;
+    crate::plan::portable::store(&plan, &folder)?;
+    let (history, schedule) = (folder.history_writer()?, folder.schedule_writer()?);
+    let mut sink = Files { history, schedule, state: StateRecorder::default() };
+
+    observer.event(&Event::Phase(Phase::Starting));
+    let mut world = start(folder.path())
+        .map_err(|source| RunError::Start { source, folder: folder.path().to_owned() })?;
+    let roles =
+        Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
+    let Subject { invariants, clients, mut checkers, availability, rules, repeats, mut shell } = subject;
+    sink.state = state_recorder(&plan, world.nodes());
+    let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
+    let mut clients = source.workload(clients);
+    let monitor = world.is_real().then(|| start_monitor(&plan, &folder));
+    let interpreter = Interpreter::new(
+        world.as_mut(),
+        clients.as_mut(),
+        &plan,
+        invariants,
+        &mut sink,
+        observer,
+        interrupted,
+    );
+    let (entries, limits) = (settings.known(source.plan()), settings.limits(&plan));
+    let (mut record, failure) =
+        source.with_clients(interpreter).with_monitor(monitor).with_known(entries).run_with(shell.as_mut());
+    let learned = std::mem::take(&mut record.learned);
+    let state = std::mem::take(&mut sink.state).finish();
+    drop(sink);
+    if let Some(Shell { script, .. }) = shell {
+        // What the system promises may depend on the faults, so the plan gets those that were typed.
+        folder.write_result(SCRIPT_FILE, &secrets::redact(&script))?;
+        plan = with_injected_faults(plan, &record, &folder)?;
+        stored_plan = write_plan(&plan, &command, &folder)?;
+        checkers = if rules.is_none() { Subject::of(&plan, false).checkers } else { checkers };
+    }
+    if !state.is_empty() {
+        folder.write_state(state)?;
+    }
+    if let Some((name, text)) = clients.result_file() {
+        folder.write_result(name, &text)?;
+    }
+    world.check().map_err(|source| RunError::World { source, folder: folder.path().to_owned() })?;
+    if let Some(InterpreterError::NoService(reason)) = failure {
+        return Err(RunError::NoService { reason, folder: folder.path().to_owned() });
+    }
+
+    let mut untested = plan.impossible_faults.clone();
+    untested.extend(crate::verdict::untested_data(&record, world.as_mut()));
+    write_trace(world.as_mut(), &folder)?;
+
+    observer.event(&Event::Phase(Phase::Stopping));
+    let finished = world.finish();
+    let logs = world.logs();
+    drop(world);
+    record.notes.extend(plan.unused_value_size());
+    record.notes.extend(notes::ignored_keys(&plan));
+    assertions::check(&logs, &mut record);
+    notes::logs(logs.clone(), &mut record);
+    let server_messages = record_end(finished, &roles, &folder, &mut record)?;
+
+    observer.event(&Event::Phase(Phase::Checking));
+    let (mut verdicts, history, is_excerpt) =
+        check_history(&folder, &plan, &record, checkers, rules.as_ref(), limits)?;
+    verdicts
+        .extend(server_messages.map(|messages| notes::efficiency(messages, record.totals.ops, &verdicts)));
+    if record.violations.is_empty()
+        && !record.has_failed
+        && verdicts.iter().chain(&record.checks).all(|verdict| verdict.anomalies.is_empty())
+    {
+        notes::little_tested(&plan, &mut record);
+    }
+    verdicts.splice(..0, (!promises.is_empty()).then(|| check::invariants(&promises, &record)));
+    let guarantees = Guarantees { availability, ..Guarantees::of(&plan) };
+    let again = (!is_excerpt).then_some(limits);
+    let evidence = &evidence::RunEvidence::new(folder.path(), &plan, rules.as_ref(), &logs, again);
+    let triage = Triage { entries, faults: &record.faults, history: &history, nodes: plan.nodes, evidence };
+    let conclude = |experiment: Option<&RunVerdict>| {
+        let verdict = decide(verdicts.clone(), record.clone(), guarantees, experiment);
+        if plan.system.kind.is_program() { triage.apply(verdict, experiment) } else { verdict }
+    };
+    let mut verdict = conclude(None);
+    if let Some(second) = experiment::run(&plan, repeats, &verdict, &folder, settings, observer, interrupted)?
+    {
+        verdict = conclude(Some(&second));
+    }
+    let info = RunInfo {
+        run: Some(folder.path().display().to_string()),
+        command: Some(command),
+        system_version: Some(settings.system_version.clone()),
+        ..notes::with_seeded_bugs(info(source.plan()), &plan)
+    };
+    let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);
+    let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict };
+
+    observer.event(&Event::Phase(Phase::Reporting));
+    write_results(&folder, &verdict, is_excerpt.then_some(&history), &settings.out)?;
+    Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned })
+}
+
+/// A program could excuse itself by saturating the disk. Other nodes write only through the harness's log.
+fn start_monitor(plan: &Plan, folder: &RunFolder) -> Monitor {
+    let uses_log = matches!(plan.system.kind, SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_));
+    Monitor::start(uses_log.then(|| folder.path()))
+}
+
+fn state_recorder(plan: &Plan, nodes: &[NodeId]) -> StateRecorder {
+    let SystemKind::Reference(system) = &plan.system.kind else {
+        return StateRecorder::new(vec![event_view()]);
+    };
+    let setup = Setup::new(&system.info, nodes.to_vec(), plan.bugs.clone(), plan.options.clone());
+    StateRecorder::new(setup.map(|setup| (system.state_views)(&setup)).unwrap_or_default())
+}
+
+/// Stores a plan with the command that repeats it.
+fn write_plan(plan: &Plan, command: &str, folder: &RunFolder) -> Result<Value, StoreError> {
+    let file = crate::plan::PlanFile { command: Some(command.to_owned()), ..plan.to_file() };
+    let stored = serde_json::to_value(file).expect("a plan is plain data");
+    folder.write_plan(&stored).map(|()| stored)
+}
+
+/// The plan that injects the faults of a finished run at their times, and lasts as long.
+fn with_injected_faults(plan: Plan, record: &Record, folder: &RunFolder) -> Result<Plan, StoreError> {
+    let entries = folder.schedule()?.map(|schedule| schedule.entries).unwrap_or_default();
+    let faults = crate::plan::replay::recorded_since(&entries, record.totals.start.since(Time::ZERO));
+    let time_limit = Duration::from_secs(record.totals.tested.since(Time::ZERO).as_secs() + 1);
+    Ok(Plan { nemesis: Nemesis::Recorded(faults), time_limit, ..plan })
+}
+
+fn write_trace(world: &mut dyn RunWorld, folder: &RunFolder) -> Result<(), StoreError> {
+    let trace = world.take_trace();
+    if !trace.events.is_empty() {
+        folder.write_trace(trace)?;
+    }
+    Ok(())
+}
+
+/// Writes the verdict and the reports. `excerpt` replaces a history that is too long to draw.
+fn write_results(
+    folder: &RunFolder,
+    verdict: &RunVerdict,
+    excerpt: Option<&History>,
+    out: &Path,
+) -> Result<(), StoreError> {
+    folder.write_verdict(verdict)?;
+    folder.write_junit(verdict)?;
+    excerpt.map_or_else(|| folder.write_report(), |excerpt| folder.write_report_on(excerpt))?;
+    index::write(out).map(drop)
+}
+
+/// Runs the checkers. Returns their verdicts, the history, and whether that is only an excerpt of a long
+/// history.
+fn check_history(
+    folder: &RunFolder,
+    plan: &Plan,
+    record: &Record,
+    checkers: &[&str],
+    rules: Option<&CustomTest>,
+    limits: Limits,
+) -> Result<(Vec<Verdict>, History, bool), StoreError> {
+    let long = HistoryFile::longer_than(limits.in_memory, folder.history_file()).filter(|_| rules.is_none());
+    let (mut verdicts, history) = if let Some(file) = &long {
+        let durability = check::durability(checkers, plan, record);
+        let streamed = check::ask_file(checkers, plan.isolation, durability.as_ref(), file, limits)
+            .map_err(|error| StoreError::history(&folder.history_file(), error))?;
+        (streamed.verdicts, streamed.excerpt)
+    } else {
+        let history = folder.history()?.unwrap_or_default();
+        (check::ask_run(checkers, plan, record, &history, limits), history)
+    };
+    verdicts.splice(..0, rules.iter().flat_map(|rules| rules.verdicts(&history, limits)));
+    Ok((verdicts, history, long.is_some()))
+}
+
+/// Records the counters of a world. Returns the messages between servers, if it has Maelstrom's services.
+fn record_end(
+    finished: Result<Finished, WorldError>,
+    roles: &Roles,
+    folder: &RunFolder,
+    record: &mut Record,
+) -> Result<Option<u64>, StoreError> {
+    let Finished { network, service_messages } = match finished {
+        Ok(finished) => finished,
+        Err(error) => {
+            record
+                .problems
+                .push(Problem::new(Cause::Harness, format!("the nodes did not end in order: {error}")));
+            return Ok(None);
+        }
+    };
+    let between_nodes = network.links.iter().filter(|report| !report.link.is_of_clients());
+    let messages: u64 = between_nodes.map(|report| report.counts.sent).sum();
+    record.messages = Some(messages);
+    folder.write_network(&network.with_roles(roles))?;
+    Ok(service_messages.map(|more| messages + more))
+}
+
+/// The parts of a run's description that follow from its plan.
+pub fn info(plan: &Plan) -> RunInfo {
+    RunInfo {
+        system: Some(plan.system.name.clone()),
+        workload: Some(plan.workload.clone()),
+        seed: Some(plan.seed.0),
+        bugs: plan.bugs.clone(),
+        images: plan.system.images(),
+        ..RunInfo::default()
+    }
+}

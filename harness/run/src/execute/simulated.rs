@@ -1,0 +1,219 @@
+//! Runs in virtual time.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::AtomicBool;
+
+use rashomon_core::client::Policy;
+use rashomon_core::{History, Op, Time, Trace, WorldError};
+use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError};
+use rashomon_sim::Config;
+
+use super::watchdog::watch;
+use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
+use crate::interpreter::{Interpreter, Sink};
+use crate::plan::Plan;
+use crate::progress::{NoObserver, Observer};
+use crate::schedule::Schedule;
+use crate::verdict::check::{self, Limits};
+use crate::verdict::{Guarantees, decide};
+
+/// The maximum number of events in a trace.
+const MAX_TRACE_EVENTS: usize = 60_000;
+/// The maximum number of ops for which memory is reserved in advance.
+const MAX_RESERVED_OPS: usize = 100_000;
+
+/// Runs the plan in virtual time and writes the same folder as a run against processes.
+pub fn simulated(
+    plan: &Plan,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+    let source = Source::Plan(plan);
+    let start = |_: &Path| plan.system.simulate(config(source));
+    execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
+}
+
+/// Runs the schedule in virtual time and writes the same folder, plus the schedule and a trace.
+pub fn scheduled(
+    schedule: &Schedule,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    let folder = RunFolder::create_fresh(&settings.out, &schedule.plan.system.name)?;
+    scheduled_in(folder, schedule, settings, observer, interrupted)
+}
+
+/// Like [`scheduled`], in an existing folder.
+pub fn scheduled_in(
+    folder: RunFolder,
+    schedule: &Schedule,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    folder.write_shrunk(&schedule.to_text())?;
+    let source = Source::Schedule(schedule);
+    let subject = Subject::of(&schedule.script(), true);
+    execute(source, subject, folder, settings, observer, interrupted, |_| {
+        schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, ..config(source) })
+    })
+}
+
+/// Runs the plan in virtual time and checks it, without writing files.
+pub fn in_memory(plan: &Plan, limits: Limits, interrupted: &AtomicBool) -> Result<RunVerdict, WorldError> {
+    simulate(Source::Plan(plan), limits, None, &mut NoObserver, interrupted).map(|run| run.verdict)
+}
+
+/// The result of a simulated run that wrote no files.
+#[derive(Debug)]
+pub(crate) struct SimulatedRun {
+    /// The verdict.
+    pub(crate) verdict: RunVerdict,
+    /// The history of the clients' operations.
+    pub(crate) history: History,
+    /// The faults that the nemesis injected.
+    pub(crate) schedule: Vec<ScheduleEntry>,
+    /// The trace of events, empty unless tracing was on.
+    pub(crate) trace: Trace,
+    /// The counters of the network.
+    pub(crate) network: Network,
+}
+
+/// Runs `source` in virtual time and checks it, without writing files. Traces events from `trace_from` on, if
+/// given.
+pub(crate) fn simulate(
+    source: Source<'_>,
+    limits: Limits,
+    trace_from: Option<Time>,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<SimulatedRun, WorldError> {
+    let plan = source.interpreter_plan();
+    let Subject { invariants, clients, checkers, .. } = Subject::of(&plan, true);
+    let trace = trace_from.map_or(0, |_| MAX_TRACE_EVENTS);
+    let config = Config { trace, trace_from: trace_from.unwrap_or_default(), ..config(source) };
+    let mut world = plan.system.simulate(config)?;
+    let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
+    let mut clients = source.workload(clients);
+    let mut memory = Memory::for_plan(&plan);
+    // A failure of the harness is in the record.
+    let (record, _) = watch(&plan, observer, |observer| {
+        let (world, clients) = (world.as_mut(), clients.as_mut());
+        let interpreter =
+            Interpreter::new(world, clients, &plan, invariants, &mut memory, observer, interrupted);
+        source.with_clients(interpreter).run()
+    });
+    let trace = world.take_trace();
+    let network = world.finish()?.network;
+    let history = History::new(memory.ops).expect("the interpreter pairs its ops");
+    let mut verdicts = check::ask_run(checkers, &plan, &record, &history, limits);
+    verdicts.splice(..0, (!promises.is_empty()).then(|| check::invariants(&promises, &record)));
+    let verdict = decide(verdicts, record, Guarantees::of(&plan), None);
+    Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network })
+}
+
+fn config(source: Source<'_>) -> Config {
+    let plan = source.plan();
+    Config {
+        bugs: plan.bugs.clone(),
+        options: plan.options.clone(),
+        policy: Policy { sessions: plan.system.sessions, ..Policy::default() },
+        overrides: match source {
+            Source::Plan(_) => BTreeMap::new(),
+            Source::Schedule(schedule) => schedule.messages.clone(),
+        },
+        timing: plan.simulation.timing,
+        through_json: plan.simulation.through_json,
+        small_limits: plan.simulation.small_limits,
+        stale_duplicates: plan.simulation.stale_duplicates,
+        ..Config::new(plan.nodes, plan.seed)
+    }
+}
+
+/// Keeps the history and the schedule in memory.
+#[derive(Default)]
+struct Memory {
+    ops: Vec<Op>,
+    schedule: Vec<ScheduleEntry>,
+}
+
+impl Memory {
+    /// Reserves memory for the number of ops that the plan's rate and time limit allow.
+    fn for_plan(plan: &Plan) -> Memory {
+        let invocations = u64::from(plan.rate).saturating_mul(plan.time_limit.as_secs() + 1);
+        let ops = usize::try_from(invocations * 2).unwrap_or(MAX_RESERVED_OPS).min(MAX_RESERVED_OPS);
+        Memory { ops: Vec::with_capacity(ops), schedule: Vec::new() }
+    }
+}
+
+impl Sink for Memory {
+    fn op(&mut self, op: &Op) -> Result<(), StoreError> {
+        self.ops.push(op.clone());
+        Ok(())
+    }
+
+    fn schedule(&mut self, entry: &ScheduleEntry) -> Result<(), StoreError> {
+        self.schedule.push(entry.clone());
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use rashomon_core::Validity;
+
+    use super::*;
+    use crate::plan::{Faults, PlanFile};
+    use crate::progress::NoObserver;
+
+    /// Simulates a seed, and checks a history in memory only if its file is at most this long.
+    fn checked(bugs: &[&str], in_memory: u64) -> FinishedRun {
+        let bugs = bugs.iter().map(|bug| (*bug).to_owned()).collect();
+        let (system, workload) = (Some("raft".to_owned()), Some("register".to_owned()));
+        let flags = PlanFile { version: 1, system, workload, bugs, ..PlanFile::default() };
+        let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
+        let out = tempfile::tempdir().unwrap();
+        let settings = Settings {
+            keep_data: false,
+            out: out.path().to_owned(),
+            executable: PathBuf::new(),
+            command: String::new(),
+            system_version: String::new(),
+            keep_packets: false,
+            full_length: true,
+            use_known: false,
+            limits: Limits { in_memory, ..Limits::default() },
+        };
+        let outcome = simulated(&plan, &settings, &mut NoObserver, &AtomicBool::new(false)).unwrap();
+        assert!(outcome.folder.report_file().exists());
+        outcome
+    }
+
+    #[test]
+    fn a_history_that_is_too_long_for_memory_gets_the_same_verdicts() {
+        for bugs in [&[][..], &["retry-not-deduplicated"]] {
+            let (short, long) = (checked(bugs, u64::MAX), checked(bugs, 0));
+            let verdicts = |outcome: &FinishedRun| -> Vec<(String, Validity)> {
+                let checkers = outcome.verdict.checkers.iter();
+                checkers.map(|verdict| (verdict.checker.clone(), verdict.valid)).collect()
+            };
+            assert_eq!(verdicts(&long), verdicts(&short));
+            let register =
+                verdicts(&long).into_iter().find(|(checker, _)| checker == "linearizable-register");
+            let expected = if bugs.is_empty() { Validity::Valid } else { Validity::Invalid };
+            assert_eq!(register.map(|(_, valid)| valid), Some(expected));
+            assert!(long.history.ops().len() < short.history.ops().len(), "an excerpt");
+            assert_eq!(long.history.ops().is_empty(), bugs.is_empty());
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Whole runs in virtual time: faults take effect, and only the seed decides what happens.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
+
+use rashomon_core::{Counter, FaultKind, Time, Validity};
+use serde_json::json;
+
+use super::{SimulatedRun, Source, simulate};
+use crate::plan::{self, Faults, Plan};
+use crate::progress::NoObserver;
+use crate::verdict::check::Limits;
+
+fn plan(system: &str, seed: u64, kinds: &[FaultKind], interval: &str) -> Plan {
+    let file = json!({
+        "version": 1, "system": system, "time-limit": "20s", "rate": 50, "seed": seed,
+        "nemesis": {"kinds": kinds, "interval": interval},
+    });
+    Plan::assemble(plan::parse("test", &file.to_string()).unwrap(), None, None, Faults::default(), 0).unwrap()
+}
+
+/// A plan with all faults that Raft can have in a simulation.
+fn all_faults(seed: u64) -> Plan {
+    let mut kinds: Vec<FaultKind> = FaultKind::general().collect();
+    kinds.retain(|kind| !matches!(kind, FaultKind::FullDisk | FaultKind::Wipe));
+    plan("raft", seed, &kinds, "300ms")
+}
+
+fn run(plan: &Plan, trace_from: Option<Time>) -> SimulatedRun {
+    simulate(Source::Plan(plan), Limits::default(), trace_from, &mut NoObserver, &AtomicBool::new(false))
+        .unwrap()
+}
+
+fn text(run: &SimulatedRun) -> String {
+    json!([run.history.ops(), run.schedule, run.network]).to_string()
+}
+
+#[test]
+fn the_correct_system_is_valid_under_faults() {
+    use FaultKind::{Kill, Partition, Pause, PowerOff, SlowDisk};
+    let mut lost_bytes = 0;
+    for seed in 0..20 {
+        let verdict =
+            run(&plan("raft", seed, &[Partition, Kill, Pause, PowerOff, SlowDisk], "700ms"), None).verdict;
+        // A valid verdict implies that every kind of fault took effect.
+        assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {}", verdict.summary);
+        assert!(verdict.totals.ok > 100, "seed {seed}");
+        lost_bytes += verdict.coverage.iter().map(|fault| fault.counts.get(Counter::LostBytes)).sum::<u64>();
+    }
+    assert!(lost_bytes > 0, "no power failure lost anything");
+}
+
+#[test]
+fn a_seed_gives_the_same_run_every_time() {
+    // Raft does not survive the loss of a disk.
+    let plans: Vec<Plan> =
+        (0..5).map(all_faults).chain([plan("mapreduce", 0, &[FaultKind::Wipe], "1s")]).collect();
+    let texts = || plans.iter().map(|plan| text(&run(plan, None))).collect::<BTreeSet<_>>();
+    let first = texts();
+    assert!(first == texts());
+    assert_eq!(first.len(), plans.len(), "other seeds give other runs");
+}
+
+#[test]
+fn encoding_messages_and_records_changes_nothing() {
+    for seed in 0..3 {
+        let [plain, encoded] = [false, true].map(|through_json| {
+            let mut plan = all_faults(seed);
+            plan.simulation.through_json = through_json;
+            text(&run(&plan, None))
+        });
+        assert!(plain == encoded, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_trace_changes_nothing() {
+    let traced = run(&all_faults(3), Some(Time::ZERO));
+    assert!(text(&traced) == text(&run(&all_faults(3), None)));
+    for kind in ["message", "request", "answer", "timer", "durable", "boot"] {
+        assert!(traced.trace.events.iter().any(|event| json!(event)["what"] == kind), "{kind}");
+    }
+}

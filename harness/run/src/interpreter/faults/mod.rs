@@ -1,0 +1,483 @@
+//! Carries out the nemesis's commands, and records what the faults did.
+
+mod breakpoints;
+mod first_start;
+mod membership;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rashomon_core::{
+    AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, Impact, Kind, Link, NodeId, Op,
+    Outcome, Process, Roles, Skew, SyncBegins, Time, Value, World,
+};
+use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption};
+
+use super::{InterpreterError, Record, Sink};
+use crate::System;
+use crate::nemesis::{FaultCommand, FaultScheduler};
+use crate::plan::{is_first_start, takes_point};
+use crate::progress::{Event, Observer};
+use crate::verdict::InjectedFault;
+use breakpoints::Breakpoints;
+use membership::Membership;
+
+/// Polling interval while a fault is still ending.
+const ENDING_POLL: Duration = Duration::from_millis(20);
+
+/// The nemesis, the active faults, and the state of the cluster.
+pub struct Faults {
+    pub(super) scheduler: FaultScheduler,
+    /// When a fault last began or ended.
+    pub(super) changed: Time,
+    /// When a fault or a membership change last disturbed the system.
+    disturbed: Option<Time>,
+    stopped: bool,
+    /// How often a node was started again.
+    pub(super) restarts: u64,
+    nodes: Vec<NodeId>,
+    /// All nodes as a set, to describe partitions as groups.
+    pub(super) all: BTreeSet<NodeId>,
+    /// See [`SystemInfo::leads`](rashomon_core::SystemInfo::leads).
+    leads: Option<fn(&AnyProbe) -> Option<u64>>,
+    pub(super) roles: Roles,
+    pub(super) breakpoints: Breakpoints,
+    /// The active faults that began at a crash point.
+    at_points: BTreeSet<FaultId>,
+    /// The highest term that each node reported to lead.
+    leaders: BTreeMap<NodeId, u64>,
+    /// Every term that had a leader.
+    terms: BTreeSet<u64>,
+    pub(super) active: BTreeMap<FaultId, Disruption>,
+    /// The highest fault id so far.
+    last_id: Option<FaultId>,
+    membership: Membership,
+    /// The latest arrival time of a request that a fault delayed.
+    late_until: Option<Time>,
+    /// The latest arrival time of any message that a fault delayed.
+    last_arrival: Time,
+    /// The faults that are due to be healed, but still in progress, and when to ask again.
+    ending: (Vec<FaultId>, Time),
+}
+
+impl Faults {
+    pub(super) fn new(
+        scheduler: FaultScheduler,
+        nodes: Vec<NodeId>,
+        system: &System,
+        roles: Roles,
+    ) -> Faults {
+        Faults {
+            scheduler,
+            changed: Time::ZERO,
+            disturbed: None,
+            stopped: true,
+            restarts: 0,
+            all: nodes.iter().copied().collect(),
+            membership: Membership::new(nodes.clone()),
+            nodes,
+            leads: system.leads,
+            roles,
+            breakpoints: Breakpoints::default(),
+            at_points: BTreeSet::new(),
+            leaders: BTreeMap::new(),
+            terms: BTreeSet::new(),
+            active: BTreeMap::new(),
+            last_id: None,
+            late_until: None,
+            last_arrival: Time::ZERO,
+            ending: (Vec::new(), Time::ZERO),
+        }
+    }
+
+    pub(super) fn next_due(&self) -> Option<Time> {
+        self.scheduler
+            .next_due()
+            .into_iter()
+            .chain(self.membership.next_due())
+            .chain((!self.ending.0.is_empty()).then_some(self.ending.1))
+            .min()
+            .filter(|_| !self.stopped)
+    }
+
+    /// Lets the nemesis begin.
+    pub(crate) fn start(&mut self, now: Time) {
+        self.scheduler.start(now);
+        self.stopped = false;
+    }
+
+    /// Start of the current fault-free period. `None` before the first fault, and during a fault.
+    pub(super) fn calm_since(&self) -> Option<Time> {
+        let is_calm = self.membership.is_settled()
+            && self.active.values().all(|fault| is_instant(fault) || is_mild(fault));
+        self.disturbed.filter(|_| is_calm)
+    }
+
+    /// An active fault under which a recovery is still watched.
+    pub(super) fn active_mild_fault(&self) -> Option<&Disruption> {
+        self.active.values().find(|fault| is_mild(fault))
+    }
+
+    /// Number of active faults that can end a process. A custom fault may do anything.
+    pub(super) fn active_crashes(&self) -> usize {
+        let kinds = self.active.values().map(Disruption::kind);
+        kinds
+            .filter(|kind| kind.ends_process() || matches!(kind, rashomon_core::FaultKind::Custom(_)))
+            .count()
+    }
+
+    /// Records that a fault disturbs the system until this time.
+    pub(super) fn disturb(&mut self, until: Time) {
+        self.disturbed = self.disturbed.max(Some(until));
+    }
+
+    /// Keeps a fault for the verdict.
+    fn record_injection(&self, id: FaultId, disruption: &Disruption, from: Time, record: &mut Record) {
+        let kind = disruption.kind();
+        let mut fault = InjectedFault {
+            id,
+            kind,
+            nodes: disruption.nodes().to_vec(),
+            from,
+            until: Time::MAX,
+            sets_back: Duration::ZERO,
+        };
+        match disruption {
+            Disruption::Clock { skew: Skew::Ahead(by) | Skew::Strobe { by, .. }, .. } => {
+                fault.sets_back = *by;
+            }
+            Disruption::Membership { steps } => {
+                fault.nodes.extend(
+                    self.nodes.iter().filter(|node| steps.iter().any(|members| !members.contains(node))),
+                );
+            }
+            _ => {}
+        }
+        record.faults.push(fault);
+    }
+
+    /// Treats the cluster as if it had never had a fault.
+    pub(super) fn forget_disturbance(&mut self) {
+        (self.changed, self.disturbed) = (Time::ZERO, None);
+    }
+
+    /// The kind of an active fault.
+    pub(super) fn kind(&self, id: FaultId) -> Option<rashomon_core::FaultKind> {
+        self.active.get(&id).map(Disruption::kind)
+    }
+
+    /// Completes the intent of a crash whose node waits at a crash point, and counts the crash.
+    fn record_point(&mut self, entry: &mut ScheduleEntry, disruption: &Disruption, record: &mut Record) {
+        let (kind, reached) = (disruption.kind(), &mut self.breakpoints.reached);
+        let reached = reached.take_if(|(node, _)| takes_point(kind) && disruption.nodes().contains(node));
+        let Some((_, point)) = reached else { return };
+        self.at_points.insert(entry.id);
+        record.crash_points.record(&point, Tries::crash(kind));
+        if let Some(search) = self.scheduler.crash_search() {
+            search.hit(&point, kind);
+        }
+        entry.waited =
+            (!is_first_start(Some(&point))).then(|| entry.time.since(self.breakpoints.since).into());
+        entry.point = Some(point);
+    }
+
+    /// Whether the nemesis has not begun, or has ended.
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stopped
+    }
+
+    /// Stops the nemesis.
+    pub(crate) fn stop(&mut self) {
+        self.stopped = true;
+    }
+
+    /// Lets random faults begin again, after all were healed. Returns false if the plan has none.
+    pub(crate) fn resume(&mut self, now: Time) -> bool {
+        self.stopped = !self.scheduler.resume(now, self.unused_id());
+        !self.stopped
+    }
+
+    /// Replaces the scheduler, and returns the previous scheduler.
+    pub(crate) fn replace(&mut self, scheduler: FaultScheduler) -> FaultScheduler {
+        std::mem::replace(&mut self.scheduler, scheduler)
+    }
+
+    pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
+        if let Some(term) = self.leads.and_then(|leads| leads(probe)) {
+            self.leaders.insert(node, term);
+            self.terms.insert(term);
+        }
+        self.scheduler.observe(now, node, probe);
+    }
+
+    /// Whether a fault may wait for a sync.
+    pub(super) fn triggers_on_syncs(&self) -> bool {
+        self.scheduler.triggers_on_syncs()
+    }
+
+    pub(super) fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins) {
+        self.scheduler.observe_sync(now, node, sync);
+    }
+
+    /// The number of leader changes; `None` for a system without leaders.
+    pub(crate) fn leader_changes(&self) -> Option<u64> {
+        (self.leads.is_some() || !self.terms.is_empty()).then(|| (self.terms.len() as u64).saturating_sub(1))
+    }
+
+    /// Records a leader that was inferred, and returns its term.
+    pub(super) fn set_leader(&mut self, node: NodeId) -> u64 {
+        let term = self.terms.len() as u64 + 1;
+        self.terms.insert(term);
+        self.leaders = [(node, term)].into();
+        term
+    }
+
+    /// Whether a partition or a pause puts two nodes on different sides.
+    pub(super) fn separate(&self, from: NodeId, to: NodeId) -> bool {
+        self.active.values().any(|disruption| match disruption {
+            Disruption::Links { links, rule, .. } => rule.cut && links.contains(&Link { from, to }),
+            Disruption::Pause { nodes } => nodes.contains(&from) != nodes.contains(&to),
+            _ => false,
+        })
+    }
+
+    /// The leader of the latest term among `nodes`.
+    pub(crate) fn leader(&self, nodes: &[NodeId]) -> Option<NodeId> {
+        nodes.iter().filter_map(|node| Some((self.leaders.get(node)?, *node))).max().map(|(_, node)| node)
+    }
+
+    /// A fault id that the run has not used.
+    pub(crate) fn unused_id(&self) -> FaultId {
+        FaultId(self.last_id.map_or(0, |id| id.0.wrapping_add(1)))
+    }
+
+    /// The nemesis's commands for now.
+    pub(super) fn due(&mut self, now: Time, world: &mut dyn World) -> Vec<FaultCommand> {
+        let running = world.running();
+        // A closed loop waits for the successor of a dead leader, and must not mistake an earlier leader for
+        // the successor.
+        let leader = self.leader(if self.scheduler.closed_loop().is_some() { &self.nodes } else { &running });
+        let is_settled = self.ending.0.is_empty() && self.membership.is_settled();
+        self.scheduler.observe_ready(is_settled, || world.ready());
+        let cluster =
+            Cluster { nodes: &self.nodes, roles: &self.roles, running: &running, leader, source: None };
+        let mut commands = self.scheduler.due(now, &cluster);
+        commands.splice(..0, self.ending.0.drain(..).map(|id| FaultCommand::Heal { id }));
+        self.ending.1 = now + ENDING_POLL;
+        commands
+    }
+
+    /// Filters a nemesis command while operational faults are in progress. Their healing is deferred, and a
+    /// node never gets the same fault twice at once.
+    pub(super) fn admit(&mut self, command: FaultCommand, world: &mut dyn World) -> Option<FaultCommand> {
+        match command {
+            FaultCommand::Heal { id } if !world.prepare_heal(id) => {
+                self.ending.0.push(id);
+                None
+            }
+            FaultCommand::Inject { id, fault, disruption: Disruption::Operational { kind, mut nodes } } => {
+                for active in
+                    self.active.values().filter(|active| active.kind() == kind && !kind.damages_files())
+                {
+                    nodes.retain(|node| !active.nodes().contains(node));
+                }
+                Some(if nodes.is_empty() {
+                    FaultCommand::Skip { id, fault }
+                } else {
+                    FaultCommand::Inject { id, fault, disruption: Disruption::Operational { kind, nodes } }
+                })
+            }
+            other => Some(other),
+        }
+    }
+
+    /// The error of the last membership change, if it got no answer.
+    pub(super) fn membership_error(&self) -> Option<&str> {
+        self.membership.error.as_deref()
+    }
+
+    /// When the next membership change is due.
+    pub(super) fn change_due(&self) -> Option<Time> {
+        self.membership.next_due()
+    }
+
+    /// Requests the membership change that is due.
+    pub(super) fn administer(&mut self, world: &mut dyn World) {
+        self.membership.act(world);
+    }
+
+    /// Handles the end of a call. Returns false if a client made it.
+    pub(super) fn completed(&mut self, now: Time, process: u64, outcome: &Outcome) -> bool {
+        let is_change = self.membership.completed(now, process, outcome);
+        if is_change {
+            self.disturb(now);
+        }
+        is_change
+    }
+
+    /// Whether the membership matches the target of the active faults.
+    pub(super) fn membership_is_settled(&self) -> bool {
+        self.membership.is_settled()
+    }
+
+    /// If requests to leave may have been delayed, marks their nodes to be added again and returns the latest
+    /// arrival time.
+    pub(super) fn expect_late_changes(&mut self) -> Option<Time> {
+        self.late_until.take().filter(|_| self.membership.forget_answers())
+    }
+
+    /// When the last message delayed by a healed fault arrives. The fault has an effect until then.
+    pub(super) fn last_arrival(&self) -> Time {
+        self.last_arrival
+    }
+
+    /// The longest message delay of the active faults, on the links that `counts` selects.
+    fn longest_delay(&self, counts: fn(&Link) -> bool) -> Duration {
+        let delay = |disruption: &Disruption| match disruption {
+            Disruption::Links { links, rule, .. } if links.iter().any(counts) => rule.longest_delay(),
+            _ => Duration::ZERO,
+        };
+        self.active.values().map(delay).sum()
+    }
+
+    /// The active faults.
+    pub(crate) fn active(&self) -> Vec<FaultId> {
+        self.active.keys().copied().collect()
+    }
+
+    fn retry(&mut self, kind: rashomon_core::FaultKind, record: &Record) {
+        if record.coverage.get(&kind).is_some_and(|fault| fault.took_effect == 0) {
+            self.scheduler.retry(kind);
+        }
+    }
+
+    /// Carries out a command, and returns the events for the history. The schedule contains the intent before
+    /// the action.
+    pub(super) fn carry_out(
+        &mut self,
+        order: FaultCommand,
+        world: &mut dyn World,
+        sink: &mut dyn Sink,
+        observer: &mut dyn Observer,
+        record: &mut Record,
+    ) -> Result<Vec<Op>, InterpreterError> {
+        let (FaultCommand::Skip { id, .. } | FaultCommand::Inject { id, .. } | FaultCommand::Heal { id }) =
+            order;
+        self.last_id = self.last_id.max(Some(id));
+        self.changed = world.now();
+        match order {
+            FaultCommand::Skip { id, fault } => {
+                self.retry(fault.kind(), record);
+                let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Skipped);
+                entry.fault = Some(fault);
+                entry.note = Some("no node was left to target".to_owned());
+                sink.schedule(&entry)?;
+                Ok(Vec::new())
+            }
+            FaultCommand::Inject { id, fault, disruption } => {
+                let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Intent);
+                entry.fault = Some(fault);
+                entry.disruption = Some(disruption.clone());
+                entry.leader = self.leader(&self.nodes).filter(|leader| world.running().contains(leader));
+                self.record_point(&mut entry, &disruption, record);
+                sink.schedule(&entry)?;
+                let mut description = disruption::resolved(&disruption, &self.all);
+                description.extend(entry.point.iter().map(|point| format!(" at {point}")));
+                let begun = op(world.now(), "start", &disruption, &description);
+                // Active from the first attempt: an injection that fails half-way is healed as well.
+                self.active.insert(id, disruption.clone());
+                self.record_injection(id, &disruption, world.now(), record);
+                if let Err(error) = world.inject(id, &disruption) {
+                    let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Failed);
+                    entry.note = Some(error.to_string());
+                    sink.schedule(&entry)?;
+                    return Err(error.into());
+                }
+                if let Disruption::Membership { steps } = &disruption {
+                    self.membership.inject(id, steps);
+                }
+                sink.schedule(&ScheduleEntry::new(world.now(), id, ScheduleEvent::Injected))?;
+                if is_mild(&disruption) {
+                    self.disturbed = None;
+                } else {
+                    self.disturb(world.now());
+                }
+                observer.event(&Event::Injected(id, disruption.kind(), &description));
+                Ok(vec![begun, op(world.now(), "start", &disruption, &description)])
+            }
+            FaultCommand::Heal { id } => {
+                self.last_arrival = self.last_arrival.max(world.now() + self.longest_delay(|_| true));
+                let delay = self.longest_delay(|link| link.is_of_clients());
+                if !delay.is_zero() {
+                    self.late_until = self.late_until.max(Some(world.now() + delay));
+                }
+                let Some(disruption) = self.active.remove(&id) else { return Ok(Vec::new()) };
+                let description = disruption::resolved(&disruption, &self.all);
+                let begun = op(world.now(), "stop", &disruption, &description);
+                let mut impact = world.heal(id)?;
+                if self.at_points.remove(&id) {
+                    impact.counts.add(Counter::CrashPoints, 1);
+                    impact.took_effect = true;
+                }
+                if let Some(fault) = record.faults.iter_mut().rfind(|fault| fault.id == id) {
+                    fault.until = world.now();
+                }
+                if !is_instant(&disruption) {
+                    self.disturb(world.now().max(self.last_arrival));
+                }
+                if let Disruption::Membership { .. } = disruption {
+                    impact = Impact::new(disruption.kind(), [(Counter::Changes, self.membership.heal(id))]);
+                    if !self.roles.supporting(disruption.kind()).is_empty() {
+                        impact.details.extend(self.membership.error.clone());
+                    }
+                }
+                let kind = disruption.kind();
+                self.restarts += restarts(&disruption, &impact);
+                record.add_details(kind, &impact.details);
+                record.coverage.entry(kind).or_insert_with(|| Coverage::new(kind)).add(&impact);
+                self.retry(kind, record);
+                let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Healed);
+                entry.impact = Some(impact);
+                sink.schedule(&entry)?;
+                observer.event(&Event::Healed(id));
+                Ok(vec![begun, op(world.now(), "stop", &disruption, &description)])
+            }
+        }
+    }
+}
+
+/// The number of processes that a healed fault has ended and started again.
+fn restarts(disruption: &Disruption, impact: &Impact) -> u64 {
+    match disruption.kind().spec().downtime {
+        Downtime::UntilHealed | Downtime::Restart => disruption.nodes().len() as u64,
+        Downtime::Rolling => impact.counts.get(Counter::Stops),
+        Downtime::None | Downtime::Unreachable | Downtime::DiskError => 0,
+    }
+}
+
+/// Whether a fault is over as soon as it is injected.
+fn is_instant(disruption: &Disruption) -> bool {
+    disruption.kind().spec().downtime == Downtime::Restart
+}
+
+/// The event of a fault in the history: `start-kill` or `stop-kill`, before and after the action, as in
+/// Jepsen.
+fn op(time: Time, verb: &str, disruption: &Disruption, description: &str) -> Op {
+    Op {
+        index: 0,
+        time,
+        kind: Kind::Info,
+        process: Process::Nemesis,
+        f: format!("{verb}-{}", disruption.kind()),
+        value: Value::String(description.to_owned()),
+        key: None,
+        error: None,
+        node: None,
+    }
+}
+
+/// Whether a fault leaves every process, link and write working, as a wrong clock or a slow disk does.
+fn is_mild(disruption: &Disruption) -> bool {
+    let spec = disruption.kind().spec();
+    spec.downtime == Downtime::None && matches!(spec.family, Family::Clock | Family::Disk)
+}

@@ -1,0 +1,113 @@
+//! Measures when a node serves clients again after its fault.
+//!
+//! If every node executes requests, a node is back with its first successful operation. A follower that only
+//! refers clients to the leader has none. So it gets extra reads, which it must serve or refer. A node that
+//! clients cannot use is back when it is ready.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rashomon_core::rpc::Body;
+use rashomon_core::{Call, Fallback, NodeId, Outcome, Time, World};
+use rashomon_results::measurement::NodeReturn;
+
+use crate::interpreter::{ClientPool, Router};
+
+/// The pause between two extra reads at a node.
+const PAUSE: Duration = Duration::from_millis(10);
+
+#[derive(Default)]
+pub(crate) struct Returns {
+    done: Vec<NodeReturn>,
+    /// The nodes that are not back yet, and when their faults ended.
+    pending: Vec<(NodeId, Time)>,
+    /// The nodes that executed requests before the first fault, the number of these requests, and how many of
+    /// them were sent to another node first.
+    servers: BTreeSet<NodeId>,
+    executed: u64,
+    referred: u64,
+    /// The latest successful request without an effect.
+    pub(crate) read: Option<Body>,
+    readers: BTreeMap<NodeId, Reader>,
+}
+
+/// The client that sends the extra reads to one node.
+struct Reader {
+    process: u64,
+    sequence: u64,
+    due: Time,
+}
+
+impl Returns {
+    pub(crate) fn expect(&mut self, nodes: &[NodeId], healed: Time) {
+        self.pending.extend(nodes.iter().map(|node| (*node, healed)));
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Records a request before the first fault.
+    pub(crate) fn learn(&mut self, first: NodeId, executed_by: NodeId) {
+        self.servers.insert(executed_by);
+        self.executed += 1;
+        self.referred += u64::from(first != executed_by);
+    }
+
+    pub(crate) fn served(&mut self, node: NodeId, now: Time) {
+        let back = self.pending.extract_if(.., |(other, _)| *other == node);
+        self.done.extend(back.map(|(_, healed)| NodeReturn { node, healed, served: Some(now) }));
+    }
+
+    /// Checks the nodes whose return the workload would not show.
+    pub(crate) fn poll(&mut self, world: &mut dyn World, router: &Router, pool: &mut ClientPool) {
+        let now = world.now();
+        let all_execute =
+            self.referred * 10 < self.executed && self.servers.len() >= world.nodes().len().min(2);
+        for (node, _) in self.pending.clone() {
+            if all_execute && self.servers.contains(&node) || !world.ready().contains(&node) {
+                continue;
+            }
+            let nodes = self.read.as_ref().map(|read| router.serving(read)).unwrap_or_default();
+            let fallback = router.fallback(node);
+            let Some(read) =
+                self.read.as_ref().filter(|_| nodes.contains(&node) && fallback != Fallback::Always)
+            else {
+                self.served(node, now);
+                continue;
+            };
+            let reader = self.readers.entry(node).or_insert_with(|| Reader {
+                process: pool.new_process(),
+                sequence: 0,
+                due: now,
+            });
+            if reader.due <= now {
+                (reader.sequence, reader.due) = (reader.sequence + 1, Time::MAX);
+                let call = Call::new(reader.process, NodeId::starting_at(node, &nodes), read.clone());
+                world.call(Call {
+                    sequence: reader.sequence,
+                    read_only: true,
+                    fallback,
+                    reserved: true,
+                    ..call
+                });
+            }
+        }
+    }
+
+    /// Handles the end of any call.
+    pub(crate) fn completed(&mut self, now: Time, process: u64, outcome: &Outcome) {
+        if let Some((&node, reader)) = self.readers.iter_mut().find(|(_, reader)| reader.process == process) {
+            reader.due = now + PAUSE;
+            if matches!(outcome, Outcome::Ok(..)) {
+                self.served(node, now);
+            }
+        }
+    }
+
+    pub(crate) fn finish(self) -> Vec<NodeReturn> {
+        let pending =
+            self.pending.into_iter().map(|(node, healed)| NodeReturn { node, healed, served: None });
+        self.done.into_iter().chain(pending).collect()
+    }
+}

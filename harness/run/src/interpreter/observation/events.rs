@@ -1,0 +1,123 @@
+//! The probes of reference systems, and the events of systems that are known only from outside. Both trigger
+//! faults.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rashomon_core::{AnyProbe, Cause, NodeId, ProbeKind, ProbeRecord, StateView, Time};
+
+use crate::interpreter::Interpreter;
+use crate::plan::ProbeMatch;
+
+/// Maximum number of field names kept per event.
+const MAX_FIELDS: usize = 256;
+/// Maximum length of an event's fields in the timeline, in characters.
+const MAX_SHOWN: usize = 80;
+
+/// The names of the events that could have triggered a fault, each with the names of its fields.
+#[derive(Default)]
+pub(crate) struct SeenEvents(BTreeMap<String, BTreeSet<String>>);
+
+impl SeenEvents {
+    fn add(&mut self, event: &ProbeRecord) {
+        let fields = self.0.entry(event.probe.clone()).or_default();
+        fields.extend(event.fields.keys().take(MAX_FIELDS - fields.len()).cloned());
+    }
+
+    /// Describes the events that occurred instead of `on`, for the end of a message.
+    fn describe(&self, on: &ProbeMatch) -> String {
+        let (what, names): (_, Vec<String>) = match self.0.get(&on.probe) {
+            Some(fields) => (
+                "it came with other values or at other nodes, and has the fields",
+                fields.iter().cloned().collect(),
+            ),
+            None => ("seen", self.0.keys().cloned().collect()),
+        };
+        if names.is_empty() { String::new() } else { format!(" ({what}: {:.500})", names.join(", ")) }
+    }
+}
+
+/// The view with a lane for each node and name of an event.
+pub(crate) fn event_view() -> StateView<AnyProbe> {
+    let summary = "What the harness saw each node do, and the events of its log and its SDK.";
+    StateView::new("Events", summary, |node, probe: &AnyProbe, lanes| {
+        let Some(event) = probe.as_event() else { return };
+        let fields: Vec<String> =
+            event.fields.iter().map(|(name, value)| format!("{name} {value}")).collect();
+        lanes.mark(format!("{node} {}", event.probe), format!("{:.MAX_SHOWN$}", fields.join(", ")));
+    })
+}
+
+impl Interpreter<'_> {
+    /// Passes a probe to the nemesis, the views and the invariants.
+    pub(crate) fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
+        let now = self.world.now();
+        self.faults.observe(now, node, probe);
+        if let Some(meter) = &mut self.meter {
+            meter.count_leaders(at, self.faults.leader_changes());
+        }
+        if let Some(trigger) = &mut self.scenario.trigger {
+            trigger.observe(node, probe);
+        }
+        self.history.sink().probe(at, node, probe);
+        for violation in self.invariants.observe(at, node, probe, &mut self.record) {
+            self.record.is_unsafe = true;
+            self.violation(at, violation);
+        }
+    }
+
+    /// Passes an event to the nemesis and the timeline. Other probes are hidden in a black box.
+    pub(crate) fn observe_event(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
+        let Some(event) = probe.as_event() else { return };
+        self.history.sink().probe(at, node, probe);
+        // A warm-up event would trigger its fault at an unrelated moment. Only leader events stay relevant.
+        if self.faults.is_stopped() && event.probe != ProbeKind::LEADER.name {
+            return;
+        }
+        self.faults.observe(self.world.now(), node, probe);
+        // An inferred leader is noticed too late to time its election.
+        if let Some(meter) = self.meter.as_mut().filter(|_| self.plan.system.leads.is_some()) {
+            meter.count_leaders(at, self.faults.leader_changes());
+        }
+        self.events.add(event);
+    }
+
+    /// Reports the steps of the plan that never fired.
+    pub(crate) fn report_unfired_steps(&mut self) {
+        for step in self.faults.scheduler.unfired(
+            self.plan.time_limit,
+            |on| self.events.describe(on),
+            |point| self.seen_instead_of(point),
+        ) {
+            self.problem(Cause::Vacuous, &format!("vacuous: {step}"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::LaneState;
+
+    use super::*;
+
+    #[test]
+    fn events_are_alike_by_name_and_only_the_harness_names_the_leader() {
+        let event = |name| AnyProbe::event(ProbeRecord::new(name).with("term", 9));
+        assert!(event("leader").is_like(&AnyProbe::leader(1)) && !event("leader").is_like(&event("vote")));
+        assert_eq!((event("leader").leader_term(), AnyProbe::leader(1).leader_term()), (None, Some(1)));
+    }
+
+    #[test]
+    fn a_lane_of_many_events_keeps_their_count_and_their_pauses() {
+        let (mut view, millis) = (event_view(), |millis: u64| Time(millis * 1_000_000));
+        for at in (0..5_000).chain(6_000..9_000) {
+            view.observe(millis(at), NodeId(1), &AnyProbe::event(ProbeKind::SYNC.record()));
+        }
+        let burst = |from, count| {
+            (
+                millis(from),
+                Some(LaneState::Events { count, until: millis(from + count - 1), fields: String::new() }),
+            )
+        };
+        assert_eq!(view.finish().lanes[0].changes, [burst(0, 5_000), burst(6_000, 3_000)]);
+    }
+}

@@ -1,0 +1,59 @@
+//! The invariants of a reference system, and those that its controls violate on purpose.
+
+use std::collections::BTreeMap;
+
+use rashomon_core::{AnyProbe, Control, Invariant, NodeId, Time, Violation};
+
+use crate::interpreter::Record;
+
+#[derive(Default)]
+pub(crate) struct Invariants {
+    required: Vec<Invariant<AnyProbe>>,
+    /// Allowed behaviour that looks like a bug, each with the invariant that it violates.
+    controls: Vec<(&'static str, Invariant<AnyProbe>)>,
+}
+
+impl Invariants {
+    pub(crate) fn new(required: Vec<Invariant<AnyProbe>>, controls: &[Control]) -> Invariants {
+        let controls = controls.iter().map(|control| (control.name, (control.violates)())).collect();
+        Invariants { required, controls }
+    }
+
+    /// Checks a probe. Records the controls that it shows, and returns the violations.
+    pub(crate) fn observe(
+        &mut self,
+        at: Time,
+        node: NodeId,
+        probe: &AnyProbe,
+        record: &mut Record,
+    ) -> Vec<Violation> {
+        record.probes += 1;
+        for (control, invariant) in &mut self.controls {
+            if let Err(broken) = invariant.observe(at, node, probe) {
+                record.add_control(control, broken.because);
+            }
+        }
+        self.required.iter_mut().filter_map(|invariant| invariant.observe(at, node, probe).err()).collect()
+    }
+
+    /// The positions of the invariants that must hold again after a recovery.
+    pub(crate) fn about_recovery(&self) -> Vec<usize> {
+        (0..self.required.len()).filter(|position| self.required[*position].needs_recovery()).collect()
+    }
+
+    /// Removes the invariants that hold now from `pending`, and returns the violations of the others.
+    pub(crate) fn check_recovery(
+        &mut self,
+        pending: &mut Vec<usize>,
+        status: &BTreeMap<NodeId, AnyProbe>,
+    ) -> Vec<Violation> {
+        let status = status.iter().map(|(node, probe)| (*node, probe)).collect();
+        let mut violations = Vec::new();
+        pending.retain(|position| {
+            let Err(violation) = self.required[*position].check_recovery(&status) else { return false };
+            violations.push(violation);
+            true
+        });
+        violations
+    }
+}

@@ -1,0 +1,251 @@
+//! The record of a run, and the sinks for its events.
+
+pub(super) mod failure;
+mod known;
+pub(super) mod starvation;
+pub(super) mod state;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rashomon_core::{
+    Anomaly, AnyProbe, Assertion, Class, FaultKind, Kind, NodeId, Op, Problem, Process, Time, Validity,
+    Value, Verdict, Violation,
+};
+use rashomon_results::measurement::{Measurement, NodeReturn};
+use rashomon_results::{
+    Coverage, CrashCoverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, ScheduleEntry, ScheduleWriter,
+    SeenControl, StoreError, Totals,
+};
+
+use super::{MAX_KEPT, TICK};
+use crate::nemesis::Learned;
+use crate::verdict::{InjectedFault, Late, Observation, Work};
+use state::StateRecorder;
+
+/// Where the events of a run are written.
+pub trait Sink {
+    /// Writes an event of the history.
+    fn op(&mut self, op: &Op) -> Result<(), StoreError>;
+    /// Writes an entry of the schedule. It must be on disk when this returns.
+    fn schedule(&mut self, entry: &ScheduleEntry) -> Result<(), StoreError>;
+    /// Records a probe. The default ignores it.
+    fn probe(&mut self, _at: Time, _node: NodeId, _probe: &AnyProbe) {}
+    /// Writes everything that is still buffered.
+    fn flush(&mut self) -> Result<(), StoreError>;
+}
+
+/// Numbers the events of the history, and flushes them regularly.
+pub(super) struct HistoryLog<'a> {
+    sink: &'a mut dyn Sink,
+    next_index: u64,
+    last_flush: Time,
+}
+
+impl<'a> HistoryLog<'a> {
+    pub(super) fn new(sink: &'a mut dyn Sink) -> HistoryLog<'a> {
+        HistoryLog { sink, next_index: 0, last_flush: Time::ZERO }
+    }
+
+    pub(super) fn sink(&mut self) -> &mut dyn Sink {
+        self.sink
+    }
+
+    pub(super) fn next_index(&self) -> u64 {
+        self.next_index
+    }
+
+    pub(super) fn append(&mut self, op: &mut Op) -> Result<(), StoreError> {
+        op.index = self.next_index;
+        self.next_index += 1;
+        self.sink.op(op)
+    }
+
+    /// Flushes once for each [`TICK`]. Returns whether it did.
+    pub(super) fn flush_if_due(&mut self, now: Time) -> Result<bool, StoreError> {
+        if now.since(self.last_flush) < TICK {
+            return Ok(false);
+        }
+        self.last_flush = now;
+        self.sink.flush().map(|()| true)
+    }
+}
+
+/// The files of a run folder.
+pub struct Files {
+    /// `history.jsonl`.
+    pub history: HistoryWriter,
+    /// `schedule.jsonl`.
+    pub schedule: ScheduleWriter,
+    /// The probes from which `state.json` is built at the end.
+    pub state: StateRecorder,
+}
+
+impl Sink for Files {
+    fn op(&mut self, op: &Op) -> Result<(), StoreError> {
+        self.history.write(op)
+    }
+
+    fn schedule(&mut self, entry: &ScheduleEntry) -> Result<(), StoreError> {
+        self.schedule.write(entry)
+    }
+
+    fn probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
+        self.state.observe(at, node, probe);
+    }
+
+    fn flush(&mut self) -> Result<(), StoreError> {
+        self.history.flush()
+    }
+}
+
+/// The facts about a run that are not in its history or schedule.
+#[derive(Clone, Debug)]
+pub struct Record {
+    /// The exits of programs and the missed deadlines.
+    pub(crate) observations: Vec<Observation>,
+    /// Whether one of the observations rules out a valid verdict.
+    pub(crate) has_failed: bool,
+    /// Maximum number of anomalies in each of the `checks`.
+    pub(crate) max_anomalies: usize,
+    /// The faults, in the order of their injection.
+    pub(crate) faults: Vec<InjectedFault>,
+    /// The circumstances of the workload's closing phase, for a missed timeout and for a single late
+    /// operation.
+    pub(crate) closing: Option<[Late; 2]>,
+    /// The operations from the end of the warm-up to the time limit, and the writes among them.
+    pub(crate) operations: Work,
+    pub(crate) writes: Work,
+    /// The number of messages between nodes, if it is known.
+    pub(crate) messages: Option<u64>,
+    /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
+    pub(crate) final_reads: std::ops::Range<u64>,
+    /// The observations of a closed loop.
+    pub(crate) learned: Learned,
+    /// The crash points that the run has seen and tried.
+    pub(crate) crash_points: CrashCoverage,
+    /// The statistics of the run.
+    pub totals: Totals,
+    /// The measurement, if the plan requests one.
+    pub measurement: Option<Box<Measurement>>,
+    /// When the nodes of each fault served again, in a measured run.
+    pub(crate) returns: Vec<NodeReturn>,
+    /// The names of the operations that were writes.
+    pub(crate) write_operations: Vec<String>,
+    /// What each requested kind of fault did.
+    pub coverage: BTreeMap<FaultKind, Coverage>,
+    /// The violated invariants, each with the time of the probe that violated it.
+    pub violations: Vec<(Time, Violation)>,
+    /// Whether a violated invariant is a safety invariant, as opposed to a recovery invariant.
+    pub is_unsafe: bool,
+    /// Allowed behaviour that looks like a bug and was observed.
+    pub controls: Vec<SeenControl>,
+    /// The assertions of a program.
+    pub assertions: Vec<Assertion>,
+    /// The number of probes that the invariants checked.
+    pub probes: u64,
+    /// Problems that make the verdict unknown even if all checkers say valid.
+    pub problems: Vec<Problem>,
+    /// The verdicts of the interpreter itself: on replies, crashes, scenarios and recovery.
+    pub checks: Vec<Verdict>,
+    /// Notes to show with the verdict.
+    pub notes: Vec<Note>,
+    /// The errors of operations.
+    pub errors: ErrorTally,
+    /// Why the run ended.
+    pub ended: Ended,
+    /// The kind of fault of each note with details.
+    pub(crate) detailed: Vec<FaultKind>,
+}
+
+impl Record {
+    pub(crate) fn new(requested: BTreeSet<FaultKind>) -> Record {
+        Record {
+            totals: Totals::default(),
+            learned: Learned::default(),
+            crash_points: CrashCoverage::default(),
+            measurement: None,
+            returns: Vec::new(),
+            write_operations: Vec::new(),
+            coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
+            violations: Vec::new(),
+            controls: Vec::new(),
+            assertions: Vec::new(),
+            probes: 0,
+            observations: Vec::new(),
+            has_failed: false,
+            max_anomalies: MAX_KEPT,
+            faults: Vec::new(),
+            closing: None,
+            operations: Work::default(),
+            writes: Work::default(),
+            messages: None,
+            final_reads: 0..0,
+            problems: Vec::new(),
+            is_unsafe: false,
+            checks: Vec::new(),
+            notes: Vec::new(),
+            errors: ErrorTally::default(),
+            ended: Ended::TimeLimit,
+            detailed: Vec::new(),
+        }
+    }
+
+    /// Counts an event of the history.
+    pub(super) fn count(&mut self, op: &Op) {
+        if op.process == Process::Nemesis {
+            return;
+        }
+        let totals = &mut self.totals;
+        totals.duration = op.time;
+        match op.kind {
+            Kind::Invoke => totals.ops += 1,
+            Kind::Ok => {
+                totals.ok += 1;
+                totals.first_ok.get_or_insert(op.time);
+            }
+            Kind::Fail => totals.fail += 1,
+            Kind::Info => totals.info += 1,
+        }
+        self.errors.add(op);
+    }
+
+    /// Adds a violation to the verdict of a check. Returns whether it is the first.
+    pub(crate) fn add_anomaly(&mut self, check: &str, class: Class, anomaly: Anomaly) -> bool {
+        let is_same = |verdict: &&mut Verdict| verdict.checker == check && verdict.valid == Validity::Invalid;
+        let Some(verdict) = self.checks.iter_mut().find(is_same) else {
+            self.checks
+                .push(Verdict { class, ..Verdict::invalid(check, anomaly.because.clone(), vec![anomaly]) });
+            return true;
+        };
+        let kept = verdict.anomalies.iter().filter(|other| other.name == anomaly.name).count() as u64;
+        let count = &mut verdict.stats.entry("anomalies").or_insert(Value::Null)[&anomaly.name];
+        *count = (count.as_u64().unwrap_or(kept) + 1).into();
+        if verdict.anomalies.len() < self.max_anomalies {
+            verdict.anomalies.push(anomaly);
+        }
+        false
+    }
+
+    /// Adds notes for the first few details of a kind of operational fault. The schedule has all details.
+    pub(super) fn add_details(&mut self, kind: FaultKind, details: &[String]) {
+        const MAX_DETAILS: usize = 3;
+        for detail in details {
+            let mut lines = detail.lines().map(str::to_owned);
+            let text = format!("{kind}: {}", lines.next().unwrap_or_default());
+            if self.detailed.iter().filter(|other| **other == kind).count() < MAX_DETAILS
+                && self.notes.iter().all(|note| note.text != text)
+            {
+                self.detailed.push(kind);
+                self.notes.push(Note { kind: NoteKind::FaultDetail, text, excerpt: lines.collect() });
+            }
+        }
+    }
+
+    /// Counts an observation of allowed behaviour, and keeps the reason of the first one.
+    pub(super) fn add_control(&mut self, control: &str, because: String) {
+        match self.controls.iter_mut().find(|seen| seen.control == control) {
+            Some(seen) => seen.times += 1,
+            None => self.controls.push(SeenControl { control: control.to_owned(), because, times: 1 }),
+        }
+    }
+}
