@@ -35,7 +35,7 @@ pub struct BugInfo {
     pub anomaly: &'static str,
     /// Where the bug can be found.
     pub found_in: FoundIn,
-    /// A JSON plan that triggers the bug, if the default plan does not.
+    /// A plan, in TOML or JSON, that triggers the bug, if the default plan does not.
     #[serde(skip)]
     pub plan: Option<&'static str>,
 }
@@ -51,7 +51,7 @@ pub struct Control {
     pub name: &'static str,
     /// Why the behaviour is allowed.
     pub summary: &'static str,
-    /// A JSON plan that triggers the behaviour, if the default plan does not.
+    /// A plan, in TOML or JSON, that triggers the behaviour, if the default plan does not.
     #[serde(skip)]
     pub plan: Option<&'static str>,
     /// The invariant that does not hold.
@@ -64,7 +64,7 @@ pub struct Control {
 pub struct KnownFlaw {
     /// A description of the flaw.
     pub summary: &'static str,
-    /// A JSON plan that triggers the flaw, if the default plan does not.
+    /// A plan, in TOML or JSON, that triggers the flaw, if the default plan does not.
     #[serde(skip)]
     pub plan: Option<&'static str>,
 }

@@ -157,7 +157,7 @@ fn planned(fault: &Fault) -> String {
         }
     }
     for (name, field) in fields {
-        text = format!("{text}, {} {}", name.replace('_', " "), describe::value(&field));
+        text = format!("{text}, {} {}", name.replace('-', " "), describe::value(&field));
     }
     text
 }

@@ -33,7 +33,7 @@ pub(crate) struct PlanArguments {
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Faults")]
     #[serde(with = "humantime_serde")]
     pub(crate) nemesis_interval: Option<Duration>,
-    /// A plan file. Flags override it.
+    /// A plan file, in TOML or JSON. Flags override it.
     ///
     /// See docs/reference/plans.md. This can also be the `shrunk.json` of a simulation: `sim` repeats it
     /// exactly, and `test` injects its faults at the recorded times.

@@ -155,7 +155,7 @@ impl Cell {
         match kind {
             FaultKind::Custom(name) => json!({"fault": "custom", "name": name}),
             FaultKind::Partition => json!({"fault": kind, "shape": {"groups": [["n1"], ["n2", "n3"]]}}),
-            FaultKind::Bandwidth => json!({"fault": kind, "bytes_per_second": 2000}),
+            FaultKind::Bandwidth => json!({"fault": kind, "bytes-per-second": 2000}),
             FaultKind::Clock => json!({"fault": kind, "target": target, "skew": {"ahead": "10m"}}),
             FaultKind::Wipe | FaultKind::Membership => json!({"fault": kind}),
             _ => json!({"fault": kind, "target": target}),

@@ -11,7 +11,7 @@ use crate::{Link, NodeId, Skew};
 
 /// A fault resolved to concrete nodes and links. Schedules store disruptions, and worlds apply them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case", deny_unknown_fields)]
 pub enum Disruption {
     /// Applies a rule to these links, in addition to other active rules.
     Links {

@@ -129,7 +129,7 @@ pub enum Reconfiguration {
 
 /// A fault as a plan writes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "fault", rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(tag = "fault", rename_all = "kebab-case", rename_all_fields = "kebab-case", deny_unknown_fields)]
 pub enum Fault {
     /// See [`FaultKind::Partition`].
     Partition {

@@ -276,7 +276,7 @@ mod tests {
         let learned = r#"{"crash-points": {"points": [
             {"point": {"operation": "common"}, "kills": 5},
             {"point": {"operation": "rare"}, "kills": 1},
-            {"point": {"operation": "gone"}, "power_offs": 9},
+            {"point": {"operation": "gone"}, "power-offs": 9},
             {"point": {"operation": "first", "during": "first-start"}}]}}"#;
         let mut search = CrashSearch::new(&Random {
             kinds: vec![FaultKind::Kill],

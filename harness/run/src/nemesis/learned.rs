@@ -18,8 +18,50 @@ pub struct Learned {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reactions: BTreeMap<FaultKind, Reaction>,
     /// The crash points, and how often each was tried.
-    #[serde(skip_serializing_if = "CrashCoverage::is_empty")]
+    #[serde(with = "points", skip_serializing_if = "CrashCoverage::is_empty")]
     pub crash_points: CrashCoverage,
+}
+
+/// Crash points in a plan. Its keys are kebab-case, unlike those of the same list in a verdict.
+mod points {
+    use rashomon_core::CrashPoint;
+    use rashomon_results::{CrashCoverage, Tries};
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize, Deserialize)]
+    struct Listing {
+        points: Vec<Row>,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+    struct Row {
+        point: CrashPoint,
+        #[serde(default)]
+        kills: u32,
+        #[serde(default)]
+        power_offs: u32,
+        #[serde(default)]
+        misses: u32,
+    }
+
+    pub(super) fn serialize<S: Serializer>(all: &CrashCoverage, serializer: S) -> Result<S::Ok, S::Error> {
+        let rows = all.iter().map(|(point, Tries { kills, power_offs, misses })| Row {
+            point: point.clone(),
+            kills,
+            power_offs,
+            misses,
+        });
+        Listing { points: rows.collect() }.serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CrashCoverage, D::Error> {
+        let mut all = CrashCoverage::default();
+        for Row { point, kills, power_offs, misses } in Listing::deserialize(deserializer)?.points {
+            all.record(&point, Tries { kills, power_offs, misses });
+        }
+        Ok(all)
+    }
 }
 
 /// The result of waiting for a reaction. Of two results, the greater one is kept.

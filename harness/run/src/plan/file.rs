@@ -1,4 +1,4 @@
-//! The format of plan files.
+//! The format of plan files: TOML or JSON, with kebab-case keys.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -436,11 +436,18 @@ impl From<ProgramError> for PlanError {
     }
 }
 
-/// Parses the text of a plan file.
+/// Parses the text of a plan: as JSON if it starts with a brace or `origin` ends in `.json`, or else as TOML.
 pub fn parse(origin: &str, text: &str) -> Result<PlanFile, PlanError> {
     let error = |line, reason: String| PlanError { origin: origin.to_owned(), line, reason };
-    let file: PlanFile =
-        serde_json::from_str(text).map_err(|cause| error(Some(cause.line()), plain(&cause.to_string())))?;
+    let file: PlanFile = if is_json(text) || Path::new(origin).extension().is_some_and(|name| name == "json")
+    {
+        serde_json::from_str(text).map_err(|cause| error(Some(cause.line()), plain(&cause.to_string())))?
+    } else {
+        toml::from_str(text).map_err(|cause| {
+            let before = cause.span().and_then(|span| text.get(..span.start));
+            error(before.map(|before| before.split('\n').count()), cause.message().to_owned())
+        })?
+    };
     if file.version != 1 {
         let reason = format!("version {} of the plan format; this program reads version 1", file.version);
         return Err(error(line_of(text, "\"version\""), reason));
@@ -463,7 +470,18 @@ pub(crate) fn plain(message: &str) -> String {
     message.rsplit_once(" at line ").map_or(message, |(reason, _)| reason).to_owned()
 }
 
-/// The first line that contains `token`.
+fn is_json(text: &str) -> bool {
+    text.trim_start().starts_with('{')
+}
+
+/// The first line that contains `token`. A token in double quotes also matches a bare key of TOML.
 pub(crate) fn line_of(text: &str, token: &str) -> Option<usize> {
-    text.lines().position(|line| line.contains(token)).map(|index| index + 1)
+    let name = token.strip_prefix('"').and_then(|name| name.strip_suffix('"')).filter(|_| !is_json(text));
+    let has_name = |line: &str| {
+        let code = line.split('#').next().unwrap_or_default();
+        code.split(|c: char| c.is_whitespace() || "=.,'[]{}".contains(c)).any(|word| Some(word) == name)
+    };
+    let has_token =
+        |line: &str| !line.trim_start().starts_with('#') && (line.contains(token) || has_name(line));
+    text.lines().position(has_token).map(|index| index + 1)
 }

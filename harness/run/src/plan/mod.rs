@@ -385,7 +385,8 @@ impl Plan {
         let needs_keys = asked.keys.is_some();
         let Some(name) = asked.system.clone() else {
             let names = registry::names().join(", ");
-            return Err(wrong("{", format!("no system is named; there are: {names}")));
+            // The empty token matches the first line of the file.
+            return Err(wrong("", format!("no system is named; there are: {names}")));
         };
         let system = programs::find_system(&name, program, &asked, wrong)?;
         let given = asked.clone();

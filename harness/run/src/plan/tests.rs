@@ -1,3 +1,5 @@
+use serde_json::json;
+
 use super::*;
 
 fn assemble(text: &str) -> Result<Plan, String> {
@@ -177,7 +179,7 @@ fn clients_are_no_node() {
         (r#"{"fault":"kill","target":"clients"}"#, "kill targets nodes, and `clients` are none"),
         (r#"{"fault":"clock","target":{"nodes":["n1","clients"]}}"#, "clock targets nodes"),
         (r#"{"fault":"membership","change":{"members":[["clients"]]}}"#, "`clients` is no node"),
-        (r#"{"fault":"bandwidth","bytes_per_second":0}"#, "a bandwidth of 0"),
+        (r#"{"fault":"bandwidth","bytes-per-second":0}"#, "a bandwidth of 0"),
     ] {
         let text =
             format!(r#"{{"version":1,"system":"raft","nemesis":{{"script":[{{"at":"1s","do":{fault}}}]}}}}"#);
@@ -327,5 +329,117 @@ fn options_rule_out_faults_workloads_and_scenarios() {
     ] {
         let error = plan(&format!("{fields}, {asked}")).unwrap_err();
         assert!(error.reason.contains(reason), "{error}");
+    }
+}
+
+/// A value in TOML, with inline tables.
+fn inline(value: &Value) -> String {
+    match value {
+        Value::Array(values) => format!("[{}]", values.iter().map(inline).collect::<Vec<_>>().join(", ")),
+        Value::Object(fields) => format!("{{ {} }}", assignments(fields).join(", ")),
+        other => other.to_string(),
+    }
+}
+
+fn assignments(fields: &Map<String, Value>) -> Vec<String> {
+    fields.iter().map(|(key, value)| format!("{key} = {}", inline(value))).collect()
+}
+
+/// Plans that together have every kind of fault, each also as recorded, and every option of random faults.
+fn plans_with_every_key() -> Vec<Value> {
+    let nodes = &NodeId::first(5);
+    let roles = &Roles::assign(&[rashomon_core::RoleInfo::PEER], nodes).unwrap();
+    let cluster = rashomon_core::Cluster { nodes, roles, running: nodes, leader: None, source: None };
+    let mut faults: Vec<Value> = FaultKind::builtin_names().map(|name| json!({"fault": name})).collect();
+    faults.extend([
+        json!({"fault": "custom", "name": "mine", "target": {"nodes": ["n1"]}}),
+        json!({"fault": "isolate", "direction": "incoming"}),
+        json!({"fault": "duplicate", "up-to": "1s"}),
+        json!({"fault": "reorder", "up-to": "1s"}),
+        json!({"fault": "clock", "skew": {"strobe": {"by": "1s", "every": "1s"}}}),
+    ]);
+    let recorded = faults.iter().filter_map(|fault| {
+        let fault: Fault = serde_json::from_value(fault.clone()).unwrap();
+        let disruption = fault.resolve(&cluster, &mut Seed(1).rng())?;
+        Some(json!({"id": 1, "at": "1s", "until": "2s", "fault": fault, "disruption": disruption}))
+    });
+    let point = json!({"operation": "sync", "after": ["write log"], "during": "first-start", "skip": 1});
+    let script = faults.iter().map(|fault| {
+        json!({"name": "a", "on": {"probe": "vote", "node": "n1", "fields": {"term": [1]}}, "after": "1s",
+            "once-after": ["b"], "leader-as": "n1", "point": point, "do": fault, "for": "1s", "repeat": true})
+    });
+    let random = json!({"kinds": FaultKind::builtin().collect::<Vec<_>>(), "interval": "1s", "clients": true,
+        "late": "1s", "triggered": true, "at-once": 1, "delayed-messages": true, "retries": true,
+        "closed-loop": true, "at-least": "1s", "no-slow-disk": true, "crash-points": true,
+        "learned": {"reactions": {"power-off": {"not-within": "1s"}},
+            "crash-points": {"points": [{"point": point, "power-offs": 1}]}}});
+    let plan = |nemesis| {
+        json!({"version": 1, "time-limit": "1s", "both-sides": true, "black-box": true, "keys": {"ops": 1},
+            "fabric": "tun", "disk": "ext4", "options": {"snapshot-every": 1}, "nemesis": nemesis,
+            "measure": {"max-outage": "1s", "max-recovery": "1s", "max-p99": "1s"},
+            "simulation": {"small-limits": true, "stale-duplicates": true}})
+    };
+    let (script, recorded): (Vec<_>, Vec<_>) = (script.collect(), recorded.collect());
+    [random, json!({"script": script}), json!({"recorded": recorded})].map(plan).into()
+}
+
+#[test]
+fn keys_and_names_are_kebab_case() {
+    fn check(value: &Value) {
+        match value {
+            Value::Array(values) => values.iter().for_each(check),
+            Value::Object(fields) => {
+                fields.iter().flat_map(|(key, value)| [json!(key), value.clone()]).for_each(|v| check(&v));
+            }
+            Value::String(text) => assert!(!text.contains(|c: char| c == '_' || c.is_uppercase()), "{text}"),
+            _ => {}
+        }
+    }
+    for plan in plans_with_every_key() {
+        check(&json!(parse("plan.json", &plan.to_string()).unwrap()));
+    }
+}
+
+#[test]
+fn a_key_with_an_underscore_is_refused() {
+    let plans = plans_with_every_key();
+    for key in ["up-to", "bytes-per-second", "at-least", "at-most", "power-offs"] {
+        let wrong = key.replace('-', "_");
+        for text in plans.iter().map(Value::to_string).filter(|text| text.contains(&format!("\"{key}\""))) {
+            let error = parse("plan.json", &text.replace(key, &wrong)).unwrap_err().to_string();
+            assert!(error.contains(&format!("unknown field `{wrong}`")) && error.contains(key), "{error}");
+        }
+    }
+}
+
+#[test]
+fn toml_and_json_give_the_same_plan() {
+    let systems = registry::systems();
+    let of_bugs = systems.iter().flat_map(|entry| entry.info.bugs).filter_map(|bug| bug.plan);
+    for text in plans_with_every_key().iter().map(Value::to_string).chain(of_bugs.map(str::to_owned)) {
+        let plan = json!(parse("the plan of a bug", &text).unwrap());
+        let toml = assignments(plan.as_object().unwrap()).join("\n");
+        assert_eq!(json!(parse("the plan of a bug", &toml).unwrap()), plan);
+    }
+}
+
+#[test]
+fn errors_in_toml_name_file_line_and_reason() {
+    for (rest, expected) in [
+        ("nodes =", "plan.toml:4: "),
+        ("nods = 3", "plan.toml:4: unknown field `nods`"),
+        ("nodes = 'x'", "plan.toml:4: invalid type"),
+        ("nodes = 0", "plan.toml:4: 0 nodes"),
+        ("bugs = ['nope']", "plan.toml:4: unknown bug `nope` of raft"),
+        ("[nemesis]\nkinds = ['kill']\ninterval = '1ms'", "plan.toml:6: the nemesis interval"),
+        ("[[nemesis.script]]\ndo = { fault = 'jitter', up_to = '1s' }", "plan.toml:5: unknown field `up_to`"),
+        ("[[nemesis.script]]\ndo = { fault = 'kill' }", "plan.toml:4: step 1 of the script"),
+    ] {
+        let text = &*format!("# Some \"nodes\", nope.\nversion = 1\nsystem = 'raft'\n{rest}");
+        let plan = parse("plan.toml", text).and_then(|file| {
+            Plan::assemble(PlanFile::default(), Some((file, "plan.toml", text)), None, Faults::default(), 1)
+        });
+        let error = plan.unwrap_err().to_string();
+        assert!(error.starts_with(expected), "{error}");
     }
 }

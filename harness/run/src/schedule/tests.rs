@@ -106,7 +106,7 @@ fn errors_name_file_line_and_reason() {
     assert!(parse("schedule.json", "").unwrap_err().to_string().starts_with("schedule.json:1: EOF"));
     let huge = refused(
         "\"do\":\"kill\",\"nodes\":[\"n2\"]",
-        "\"do\":\"slow-disk\",\"nodes\":[],\"at_least\":\"1ms\",\"at_most\":\"900years\"",
+        "\"do\":\"slow-disk\",\"nodes\":[],\"at-least\":\"1ms\",\"at-most\":\"900years\"",
     );
     assert_eq!(huge, "schedule.json:5: it takes longer than a day");
 }

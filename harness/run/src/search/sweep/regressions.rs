@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
-use rashomon_core::{Validity, Value};
+use rashomon_core::Validity;
 use rashomon_results::RunVerdict;
 
 use crate::execute::{Source, simulate};
@@ -24,8 +24,7 @@ fn verdict(path: &Path) -> RunVerdict {
     let run = |source: Source<'_>| {
         simulate(source, Limits::default(), None, &mut NoObserver, &AtomicBool::new(false)).unwrap().verdict
     };
-    let json: Value = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
-    if json.get("plan").is_some() {
+    if schedule::is_schedule(path) {
         return run(Source::Schedule(&schedule::read(path).unwrap()));
     }
     let (file, _) = plan::read(path).unwrap();

@@ -34,7 +34,7 @@ pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<Faul
             Some((variant, text)) => json!({variant: value(text)}),
             None => value(text),
         };
-        fields.insert(name.replace('-', "_"), value);
+        fields.insert(name.to_owned(), value);
     }
     if !targets.is_empty() {
         let (field, target) = target(kind, &targets.join(" "), plan)?;

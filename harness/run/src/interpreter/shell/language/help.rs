@@ -113,7 +113,7 @@ fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
         match name.as_str() {
             "fault" | "name" => {}
             "target" | "shape" | "change" => default = option(&value),
-            _ => usage.push(format!("[{}={}]", name.replace('_', "-"), option(&value))),
+            _ => usage.push(format!("[{name}={}]", option(&value))),
         }
     }
     let roles: Vec<&str> = plan.system.roles.iter().map(|role| role.name.as_str()).collect();
