@@ -12,7 +12,6 @@ mod findings;
 mod follow;
 mod kills;
 mod memory;
-mod mutants;
 mod network;
 mod runs;
 mod shrink;
@@ -58,9 +57,6 @@ enum Command {
     /// One of the programs that `network` measures.
     #[command(hide = true)]
     Peer(network::PeerArguments),
-    /// Make mutants of the reference systems, measure which of them sweeps find, and write
-    /// `docs/development/mutants.md`.
-    Mutants(mutants::Arguments),
     /// Build the binary that is published, for the architecture of this machine.
     Dist(dist::Arguments),
     /// Follow a documentation page literally: write its files, run its commands, and compare the output.
@@ -80,7 +76,6 @@ fn main() -> Result<()> {
         Command::Kills(arguments) => kills::run(&arguments),
         Command::Network(arguments) => network::run(&arguments),
         Command::Peer(arguments) => network::peer(&arguments),
-        Command::Mutants(arguments) => mutants::run(&arguments),
         Command::Dist(arguments) => dist::run(&arguments),
         Command::Follow(arguments) => follow::follow(&arguments),
     }
