@@ -86,7 +86,6 @@ fn dispatch(command: Command) -> Result<Exit, CommandError> {
         Command::Shell(arguments) => commands::shell::run(&arguments)?,
         Command::Explore(arguments) => commands::explore::run(&arguments)?,
         Command::Compare(arguments) => commands::compare::run(&arguments)?,
-        Command::Bisect(arguments) => commands::bisect::run(&arguments)?,
         Command::Shrink(arguments) => commands::shrink_live::run(&arguments)?,
         Command::Sim(arguments) => commands::sim::run(&arguments)?,
         Command::Zoo(arguments) => commands::zoo::run(&arguments)?,

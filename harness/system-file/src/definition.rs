@@ -145,24 +145,6 @@ impl Program {
         file::parse(folder, name, selection, known, export)
     }
 
-    /// The files on disk that define the test: the system file, its bases, its templates, and the files that
-    /// checks, models and generators name. A file that a node's command also names is under test instead.
-    pub fn test_files(&self) -> Vec<PathBuf> {
-        let folder = self.folder.path();
-        let named = |command: &CommandTemplate| -> Vec<PathBuf> {
-            command.words.iter().map(|word| folder.join(word.expand(|_| ""))).collect()
-        };
-        let tested: Vec<PathBuf> = self.roles.iter().flat_map(Role::commands).flat_map(named).collect();
-        let rules = self.custom_workloads.iter().flat_map(|own| [&own.check, &own.model, &own.generator]);
-        let scripts = rules.flatten().flat_map(named).filter(|path| !tested.contains(path));
-        let templates = self.roles.iter().flat_map(Role::files).filter_map(|file| file.name.as_ref());
-        let files = self.system_files.iter().chain(templates).map(|name| folder.join(name)).chain(scripts);
-        files
-            .filter(|path| path.is_file())
-            .chain(self.upgrade.iter().flat_map(|next| next.test_files()))
-            .collect()
-    }
-
     /// The settings that a seed of a search draws. Settings that were asked for are left out.
     pub fn draw_settings(&self, seed: Seed) -> impl Iterator<Item = (String, String)> {
         let open =

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rashomon_core::Value;
 
-use super::testing::{KNOWN, KV, SHOP, parse, read_from_disk};
+use super::testing::{KNOWN, KV, SHOP, parse};
 use super::*;
 
 /// The error of [`KV`] with one text replaced by another.
@@ -158,15 +158,4 @@ fn the_schema_has_the_keys_of_the_parser() {
         keys.sort_unstable();
         assert_eq!(table["properties"].as_object().unwrap().keys().collect::<Vec<_>>(), keys);
     }
-}
-
-#[test]
-fn test_files_are_bases_templates_and_checks_but_not_the_program() {
-    let folder = tempfile::tempdir().unwrap();
-    let own = "base = 'base.toml'\nnode.files.conf = 'conf.j2'\n\
-               [workload.own]\noperations.look = {}\ncheck = 'sh check.sh kv.sh {history}'";
-    let files =
-        [("own.toml", own), ("base.toml", "base = 'kv'"), ("conf.j2", ""), ("check.sh", ""), ("kv.sh", "")];
-    let expected = ["own.toml", "base.toml", "conf.j2", "check.sh"].map(|name| folder.path().join(name));
-    assert_eq!(read_from_disk(folder.path(), &files).test_files(), expected);
 }

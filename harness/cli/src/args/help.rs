@@ -6,7 +6,7 @@ use clap::Command;
 
 const TASKS: [(&str, &[&str]); 6] = [
     ("Find bugs", &["test", "shell", "explore", "sim", "maelstrom"]),
-    ("Investigate a failure", &["shrink", "bisect", "exec", "heal"]),
+    ("Investigate a failure", &["shrink", "exec", "heal"]),
     ("Measure and report", &["compare", "zoo", "merge", "report"]),
     ("Work with recorded histories", &["check", "convert", "generate"]),
     ("Describe your system", &["new", "schema", "images"]),
@@ -19,25 +19,13 @@ const HEADINGS: [(&str, &[&str]); 4] = [
     ("Repeating a run", &["plan", "replay"]),
     (
         "How much to run",
-        &[
-            "budget",
-            "seeds",
-            "times",
-            "keep-going",
-            "full-length",
-            "no-known",
-            "no-shrink",
-            "until-sure",
-            "failed",
-            "jobs",
-            "shard",
-        ],
+        &["budget", "seeds", "times", "keep-going", "full-length", "no-known", "no-shrink", "jobs", "shard"],
     ),
     ("Output", &["out", "json", "junit", "summary", "pcap", "keep-data", "system-version"]),
 ];
 
 /// The flags that `-h` shows for a command that takes a plan.
-const COMMON: [&str; 14] = [
+const COMMON: [&str; 13] = [
     "nodes",
     "bug",
     "set",
@@ -51,7 +39,6 @@ const COMMON: [&str; 14] = [
     "budget",
     "vary",
     "sim",
-    "anomaly",
 ];
 
 /// Lists the commands by task.

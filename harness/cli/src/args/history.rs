@@ -202,7 +202,7 @@ pub(crate) struct GenerateArguments {
 }
 
 /// A share in tenths of a percent.
-pub(super) fn per_mille(text: &str) -> Result<u64, String> {
+fn per_mille(text: &str) -> Result<u64, String> {
     let (number, whole) = match text.strip_suffix('%') {
         Some(percent) => (percent, 10.0),
         None => (text, 1000.0),

@@ -14,10 +14,8 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use rashomon_results::Shard;
-use rashomon_run::search::failure_rate::FailureRate;
 
 pub(crate) use compare::CompareArguments;
-use history::per_mille;
 pub(crate) use history::{CheckArguments, ConvertArguments, EventOrder, GenerateArguments, Nil};
 pub(crate) use maelstrom::{
     Distribution, MaelstromArguments, MaelstromCommand, MaelstromTestArguments, Shape,
@@ -69,7 +67,7 @@ fn is_unusable(command: &str, flag: &clap::Arg) -> bool {
         "summary",
     ];
     match (command, flag.get_long()) {
-        ("sim", Some("fabric" | "disk")) | ("bisect", Some("bug" | "control" | "black-box")) => true,
+        ("sim", Some("fabric" | "disk")) => true,
         ("shell", Some(name)) => !OF_SHELL.contains(&name) && !["help", "version", "verbose"].contains(&name),
         _ => false,
     }
@@ -120,7 +118,6 @@ pub(crate) enum Command {
     Exec(ExecArguments),
     Heal(HealArguments),
     Compare(CompareArguments),
-    Bisect(BisectArguments),
     Sim(SimArguments),
     Zoo(ZooArguments),
     Maelstrom(MaelstromArguments),
@@ -148,8 +145,7 @@ Examples:
   rashomon test raft --seeds 20 --shard 1/4 --junit junit.xml
   rashomon test --plan runs/latest/plan.json
   rashomon test --replay runs/latest --times 5
-  rashomon test --plan runs/latest/shrunk.json --times 10
-  rashomon test kv.toml --until-sure 99% --failed 3/40")]
+  rashomon test --plan runs/latest/shrunk.json --times 10")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct TestArguments {
     #[command(flatten)]
@@ -176,12 +172,6 @@ pub(crate) struct TestArguments {
     /// Ignore the `[[known]]` entries of the system file.
     #[arg(long)]
     pub(crate) no_known: bool,
-    /// Confirm a fix with this confidence, such as `99%`. Stops early if the bug appears.
-    #[arg(long, value_name = "SURE", requires = "failed", conflicts_with_all = ["seeds", "times"], value_parser = sureness)]
-    pub(crate) until_sure: Option<f64>,
-    /// How often the bug showed before, such as `3/40` for 3 of 40 runs.
-    #[arg(long, value_name = "K/N", requires = "until_sure", value_parser = failures)]
-    pub(crate) failed: Option<FailureRate>,
     /// Runs at a time. Each has processes of its own, and they compete for the cores.
     #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: u16,
@@ -189,61 +179,6 @@ pub(crate) struct TestArguments {
     pub(crate) shard: ShardArguments,
     #[command(flatten)]
     pub(crate) output: OutputArguments,
-}
-
-/// Parses a confidence level below 1.
-fn sureness(text: &str) -> Result<f64, String> {
-    let share = per_mille(text)? as f64 / 1000.0;
-    if (0.5..1.0).contains(&share) {
-        Ok(share)
-    } else {
-        Err(format!("`{text}` is not between 50% and 99.9%"))
-    }
-}
-
-/// Parses a count of failed and total runs, such as `3/40`.
-fn failures(text: &str) -> Result<FailureRate, String> {
-    let counts =
-        text.split_once('/').and_then(|(failed, runs)| Some((failed.parse().ok()?, runs.parse().ok()?)));
-    match counts {
-        Some((failed @ 1.., runs)) if failed <= runs => Ok(FailureRate::observed(failed, runs)),
-        Some((0, _)) => Err("a bug that never showed cannot be seen to be gone".to_owned()),
-        _ => Err(format!("`{text}` is not a number of failures and of runs, such as 3/40")),
-    }
-}
-
-/// Find the commit that introduced a bug, even if the bug shows in only some runs.
-///
-/// For each commit that it tries, this builds the program in a work tree of its own and tests it with other
-/// seeds. Each run is of the commit that says most about where the bug began. The search ends with the
-/// likeliest commit and its probability. The system file, the plan and the flags are the same for all
-/// commits.
-#[derive(Clone, Debug, Args)]
-#[command(after_help = "\
-Examples:
-  rashomon bisect v1.2..HEAD kv.toml -- cargo build --release
-  rashomon bisect good..bad kv.toml --nemesis partition --time-limit 10s --anomaly stale-read -- make")]
-pub(crate) struct BisectArguments {
-    /// A commit without the bug and a later one that has it, in the repository of the current folder.
-    #[arg(value_name = "GOOD..BAD")]
-    pub(crate) range: String,
-    #[command(flatten)]
-    pub(crate) plan: PlanArguments,
-    /// The anomaly that counts as the bug, such as `stale-read` [default: any].
-    #[arg(long, value_name = "NAME")]
-    pub(crate) anomaly: Option<String>,
-    /// Stop when the answer has this confidence.
-    #[arg(long, value_name = "SURE", default_value = "99%", value_parser = sureness)]
-    pub(crate) until_sure: f64,
-    /// Run at most this many seeds, over all commits.
-    #[arg(long, value_name = "N", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) seeds: u64,
-    /// The folder for the runs and the work tree.
-    #[arg(long, value_name = "DIR", default_value = "runs")]
-    pub(crate) out: PathBuf,
-    /// The command that builds the program, run in the top folder of each commit.
-    #[arg(last = true, required = true, value_name = "BUILD")]
-    pub(crate) build: Vec<String>,
 }
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.

@@ -2,7 +2,6 @@
 
 pub(crate) mod new;
 
-pub(crate) mod bisect;
 pub(crate) mod compare;
 pub(crate) mod explore;
 pub(crate) mod maelstrom;

@@ -158,7 +158,7 @@ pub(super) fn read_schedule(
     }
     let mut others = PlanArguments { plan: None, ..arguments.clone() };
     others.fields.fabric = None;
-    match others.words().first().map(String::as_str).or(has_many_seeds.then_some("--seeds or --until-sure")) {
+    match others.words().first().map(String::as_str).or(has_many_seeds.then_some("--seeds")) {
         Some(flag) => Err(PlanError::of_flags(format!("{flag} cannot be used with the schedule {file}"))),
         None => Ok(Some(schedule)),
     }

@@ -7,10 +7,9 @@ use rashomon_core::Validity;
 use rashomon_results::{Case, Suite, counted};
 use rashomon_run::plan::{Environment, PlanError};
 use rashomon_run::progress::{NoObserver, Observer};
-use rashomon_run::search::failure_rate::FailureRate;
 use rashomon_run::{FabricKind, Plan, Schedule};
 
-use super::driver::{Driver, stop_if};
+use super::driver::Driver;
 use super::plan::{self, PlanRequest};
 use super::results::{conclude, conclude_suite, print, print_paragraph, seed_name};
 use crate::args::TestArguments;
@@ -49,9 +48,8 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     driver.shared.keep_packets = arguments.pcap;
     driver.shared.keep_data = arguments.keep_data;
     driver.shared.full_length = arguments.full_length;
-    // An entry must not make a bug look fixed.
-    driver.shared.use_known = !arguments.no_known && arguments.until_sure.is_none();
-    if let ([run], None, None) = (&work.runs[..], arguments.seeds, arguments.until_sure) {
+    driver.shared.use_known = !arguments.no_known;
+    if let ([run], None) = (&work.runs[..], arguments.seeds) {
         let outcome = driver.run(&run.plan, &run.command, progress::observer(&run.plan).as_mut());
         return Ok(conclude(outcome, &format!("test {}", run.plan.system.name), &arguments.output));
     }
@@ -61,14 +59,6 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         1 => ProgressBar::hidden(),
         _ => progress::counter(work.runs.len() as u64, "{spinner} {pos}/{len} runs  {elapsed}"),
     };
-    let needed = valid_runs_needed(arguments);
-    if let Some((rate, needed)) = needed {
-        errln!(
-            "valid runs needed: {needed}, to be {:.1}% sure that a bug in about {:.0}% of runs is gone",
-            rate.sureness(needed) * 100.0,
-            rate.next() * 100.0
-        );
-    }
     let (mut cases, mut problems, mut usage) = (Vec::new(), Vec::new(), None);
     let execute = |run: &Run| {
         // The lines of parallel runs would mix.
@@ -98,12 +88,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
             Err(error) => problems.push(format!("{name}: {error}")),
         }
         bar.inc(1);
-        let is_valid = |case: &&Case| case.valid == Validity::Valid;
-        let is_decided = needed.is_some_and(|(_, needed)| {
-            cases.iter().any(|case| case.valid == Validity::Invalid)
-                || cases.iter().filter(is_valid).count() as u64 >= needed
-        });
-        stop_if(is_decided)
+        ControlFlow::Continue(())
     });
     bar.finish_and_clear();
     if let Some(error) = usage {
@@ -111,35 +96,17 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     }
     cases.sort_by_key(|case: &Case| case.info.seed);
     let failed = if problems.is_empty() { Exit::Valid } else { Exit::Harness };
-    // A search for a fixed bug ends early.
-    let expected = if needed.is_some() { cases.len() } else { work.runs.len() };
     let info = driver.suite_info(&work.plan, &work.command);
     let mut suite =
-        Suite::new(format!("test {}", work.plan.system.name), info, expected as u64, cases, problems);
+        Suite::new(format!("test {}", work.plan.system.name), info, work.runs.len() as u64, cases, problems);
     suite.shard = arguments.shard.shard.part();
-    let exit = conclude_suite(&suite, &arguments.output).max(failed);
-    if let (Some((rate, _)), false) = (needed, arguments.output.json) {
-        let valid = suite.cases.iter().filter(|case| case.valid == Validity::Valid).count() as u64;
-        match suite.valid {
-            Validity::Invalid => outln!("  the bug is not fixed, or there is another"),
-            _ => outln!("  {:.1}% sure that it is fixed; valid runs: {valid}", rate.sureness(valid) * 100.0),
-        }
-    }
-    Ok(exit)
-}
-
-/// The bug's earlier failure rate, and the number of valid runs needed for the confidence of `--until-sure`.
-fn valid_runs_needed(arguments: &TestArguments) -> Option<(FailureRate, u64)> {
-    let (rate, sureness) = (arguments.failed?, arguments.until_sure?);
-    Some((rate, rate.runs_until(sureness).unwrap_or(u64::MAX)))
+    Ok(conclude_suite(&suite, &arguments.output).max(failed))
 }
 
 fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let flags = &arguments.plan;
     let full_length = if arguments.full_length { " --full-length" } else { "" };
-    if let Some(schedule) =
-        plan::read_schedule(flags, arguments.seeds.is_some() || arguments.until_sure.is_some())?
-    {
+    if let Some(schedule) = plan::read_schedule(flags, arguments.seeds.is_some())? {
         let mut plan = scheduled(&schedule);
         plan.fabric = flags.fields.fabric.unwrap_or(plan.fabric);
         let command = plan::command_as_given("test", &plan, flags) + full_length;
@@ -152,9 +119,7 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let command = |plan: &Plan| {
         plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default() + full_length
     };
-    // Some runs may be without a verdict.
-    let until_sure = valid_runs_needed(arguments).map(|(_, needed)| needed.saturating_mul(2));
-    let Some(seeds) = arguments.seeds.or(until_sure) else {
+    let Some(seeds) = arguments.seeds else {
         let plan = request.plan(None, request.seed().unwrap_or_else(plan::fresh_seed))?;
         let command = command(&plan);
         return Ok(repeated(arguments, plan, &command));

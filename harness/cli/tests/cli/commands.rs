@@ -143,7 +143,7 @@ fn bad_input_exits_254_and_names_file_line_and_reason() {
     written(&folder, "plan.json", "{\"version\":1,\n\"system\":\"raft\",\n\"workload\":\"registr\"}");
     written(&folder, "torn.jsonl", "{\"rashomon\":\"history\",\"version\":1}\n{\"index\":0}\n");
     std::fs::write(folder.path().join("binary"), [0xff, 0xfe, 0x00]).unwrap();
-    let cases: [(&str, &str); 19] = [
+    let cases: [(&str, &str); 18] = [
         ("test rafft", "unknown system `rafft`; did you mean `raft`?"),
         ("test raft --bug local-raed", "did you mean `local-read`?"),
         ("test raft --nemesis partitoin", "--nemesis: unknown fault `partitoin`; did you mean `partition`?"),
@@ -156,7 +156,6 @@ fn bad_input_exits_254_and_names_file_line_and_reason() {
         ("check torn.jsonl", "torn.jsonl:2: missing field"),
         ("check binary", "binary:1: this is not a history in a known format"),
         ("sim raft --fabric tun", "`sim` cannot use --fabric"),
-        ("bisect a..b kv.toml --black-box -- true", "`bisect` cannot use --black-box"),
         ("chekc", "check"),
         ("test raft --rate -1", "invalid value '-1' for '--rate <RATE>'"),
         ("sim raft --seeds -1", "invalid value '-1' for '--seeds <N>'"),
@@ -201,7 +200,7 @@ fn every_flag_of_test_has_a_heading() {
 fn completions_have_commands_and_flags() {
     for shell in ["bash", "zsh", "fish"] {
         let script = run(folder(), &format!("completions {shell}")).stdout;
-        assert!(script.contains("bisect") && script.contains("nemesis-interval"), "{shell}");
+        assert!(script.contains("explore") && script.contains("nemesis-interval"), "{shell}");
     }
 }
 
@@ -431,20 +430,6 @@ fn a_sweep_lists_each_finding_once_and_keeps_its_simplest_run() {
             same.filter_map(|case| case["findings"][0]["events"].as_u64()).min(),
             run["findings"][0]["events"].as_u64()
         );
-    }
-}
-
-#[test]
-fn a_search_for_a_bug_that_shows_in_some_runs_needs_failures_and_commits() {
-    let folder = folder();
-    let cases: [(&str, &str); 4] = [
-        ("test raft --until-sure 99%", "--failed <K/N>"),
-        ("test raft --until-sure 99% --failed 0/9", "cannot be seen to be gone"),
-        ("test raft --until-sure 99% --failed 9/3", "such as 3/40"),
-        ("bisect good raft -- true", "`good` is not GOOD..BAD"),
-    ];
-    for (arguments, expected) in cases {
-        run(&folder, arguments).exits(254).logs(expected);
     }
 }
 

@@ -1,5 +1,4 @@
-//! Many runs: a [`sweep`] over seeds, the [`zoo`] of seeded bugs, and the [`failure_rate`] of a rare bug.
+//! Many runs: a [`sweep`] over seeds, and the [`zoo`] of seeded bugs.
 
 pub mod sweep;
 pub mod zoo;
-pub mod failure_rate;
