@@ -102,7 +102,6 @@ fn dispatch(command: Command) -> Result<Exit, CommandError> {
         Command::Completions(arguments) => commands::completions::run(&arguments),
         Command::Exec(arguments) => commands::cluster::exec(&arguments),
         Command::Heal(arguments) => commands::cluster::heal(&arguments),
-        Command::Images(arguments) => commands::images::run(&arguments),
         Command::Schema => commands::new::schema(),
         Command::Node(arguments) => commands::node::run(&arguments),
     })

@@ -9,7 +9,7 @@ const TASKS: [(&str, &[&str]); 6] = [
     ("Investigate a failure", &["shrink", "exec", "heal"]),
     ("Measure and report", &["compare", "zoo", "merge", "report"]),
     ("Work with recorded histories", &["check", "convert", "generate"]),
-    ("Describe your system", &["new", "schema", "images"]),
+    ("Describe your system", &["new", "schema"]),
     ("Get information", &["list", "doctor", "completions"]),
 ];
 

@@ -22,8 +22,8 @@ pub(crate) use maelstrom::{
 };
 pub(crate) use plan::PlanArguments;
 pub(crate) use programs::{
-    ExecArguments, ExploreArguments, HealArguments, ImagesArguments, NewArguments, NodeArguments,
-    ShellArguments, ShrinkArguments,
+    ExecArguments, ExploreArguments, HealArguments, NewArguments, NodeArguments, ShellArguments,
+    ShrinkArguments,
 };
 
 /// Published binaries name their commit as well: see `cargo xtask dist`.
@@ -114,7 +114,6 @@ pub(crate) enum Command {
     New(NewArguments),
     /// Print the JSON Schema of system files, with which an editor completes their keys.
     Schema,
-    Images(ImagesArguments),
     Exec(ExecArguments),
     Heal(HealArguments),
     Compare(CompareArguments),
@@ -363,6 +362,9 @@ pub(crate) enum Listed {
 /// Show which features this machine supports, and how to enable the others.
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArguments {
+    /// First delete the exported images that no running test uses. The images of Docker and Podman stay.
+    #[arg(long)]
+    pub(crate) clear_images: bool,
     /// Print an array of JSON objects.
     #[arg(long)]
     pub(crate) json: bool,

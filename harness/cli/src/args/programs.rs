@@ -19,14 +19,6 @@ pub(crate) struct NewArguments {
     pub(crate) no_compose: bool,
 }
 
-/// List the container images that were exported for tests.
-#[derive(Debug, Args)]
-pub(crate) struct ImagesArguments {
-    /// Delete those that no running test uses. The images of Docker and Podman stay.
-    #[arg(long)]
-    pub(crate) clear: bool,
-}
-
 /// Send requests and inject faults by hand, and get a verdict on what you saw.
 ///
 /// This starts an empty cluster, and reads commands from the terminal or from standard input. `help` lists

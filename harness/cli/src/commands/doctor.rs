@@ -6,13 +6,14 @@ use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 use std::time::Instant;
 
+use rashomon_live::program::image::cache;
 use rashomon_live::{Ids, program};
 use rashomon_results::terminal::{Align, Table};
 use rashomon_run::{Access, try_tun};
 use serde_json::json;
 
 use crate::args::DoctorArguments;
-use crate::exit::Exit;
+use crate::exit::{Exit, fail};
 use crate::terminal;
 
 /// The result of one check.
@@ -46,6 +47,13 @@ impl Status {
 }
 
 pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
+    if arguments.clear_images
+        && let Err(error) = cache::clear()
+    {
+        return fail(Exit::Harness, &error);
+    }
+    // The cache depends on the user, so it is read before a check enters a user namespace.
+    let images = image_cache();
     // A later check may enter a user namespace, which has all capabilities.
     let container = container_flags();
     let findings = [
@@ -65,6 +73,7 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
         fault_of_programs("syncs of programs", "slow-disk", program::check_slow_disks()),
         fault_of_programs("clocks of programs", "clock", program::check_clocks()),
         engine(),
+        images,
         container_ids(),
         // This check may enter a user namespace, so it comes last.
         tun(),
@@ -240,6 +249,21 @@ fn engine() -> Finding {
         status: if version.is_ok() { Status::Ok } else { Status::Limited },
         seen: version.unwrap_or_else(|error| error.to_string()),
         note: "`image` and `compose` in system files; they also need the tun fabric",
+    }
+}
+
+fn image_cache() -> Finding {
+    let describe = |image: &cache::CachedImage| {
+        let id = image.id.trim_start_matches("sha256:");
+        format!("{} ({id:.12}, {} MB)", image.name, image.bytes.div_ceil(1_000_000))
+    };
+    let images: Vec<String> = cache::list().iter().map(describe).collect();
+    let images = if images.is_empty() { "no images".to_owned() } else { images.join(", ") };
+    Finding {
+        what: "image cache",
+        status: Status::Ok,
+        seen: format!("{} has {images}", cache::folder().display()),
+        note: "`--clear-images` deletes those that no running test uses",
     }
 }
 

@@ -19,7 +19,6 @@ pub(crate) mod merge;
 pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod doctor;
-pub(crate) mod images;
 pub(crate) mod list;
 pub(crate) mod node;
 pub(crate) mod report;

@@ -160,8 +160,10 @@ init = '''sh -c 'cat /etc/hosts /proc/sys/kernel/hostname /volume/seed /proc/sel
 
     test(&folder, &[]).unwrap().ended.exits(0);
     assert_eq!(fs::read_to_string(folder.path().join("calls")).unwrap().matches("export").count(), 1);
-    wait(with_engine(&folder, "images").spawn().unwrap()).exits(0).prints("abababababab");
-    wait(with_engine(&folder, "images --clear").spawn().unwrap()).exits(0).prints("has no images");
+    wait(with_engine(&folder, "doctor --json").spawn().unwrap()).exits(0).prints("abababababab");
+    wait(with_engine(&folder, "doctor --json --clear-images").spawn().unwrap())
+        .exits(0)
+        .prints("has no images");
 }
 
 fn project(folder: &TempDir, services: &Value) {
