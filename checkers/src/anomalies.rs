@@ -1,5 +1,5 @@
-//! What checkers that follow single values have in common: the operations of each key, their anomalies, and
-//! which reads show a value.
+//! Shared by the checkers that track single values: grouping by key, collecting anomalies, and the visibility
+//! of a value to reads.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -13,7 +13,7 @@ use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::{Budget, Checker};
 
-/// The anomalies of one name that a verdict describes; the others are only counted.
+/// Maximum number of anomalies per name that a verdict describes. The rest are only counted.
 pub(crate) const MAX_DESCRIBED: usize = 8;
 
 /// The longest list in the details of an operation; a longer one is replaced by its length.
@@ -38,8 +38,8 @@ impl<D: Decide> Checker for D {
     }
 }
 
-/// The operations on each key. `add` collects one, and returns the memory that it takes. The error says what
-/// is wrong with an operation, or which budget ran out.
+/// Groups the operations by key. `add` stores one operation and returns its size in bytes. Fails if an
+/// operation is malformed or the budget runs out.
 pub(crate) fn by_key<'h, T: Default>(
     history: &'h History,
     budget: &Budget<'_>,
@@ -65,7 +65,7 @@ pub(crate) fn invalid(checker: &str, anomaly: Anomaly) -> Verdict {
     Verdict::invalid(checker, summary, vec![anomaly])
 }
 
-/// The anomalies of a history: how many there are of each name, with a description of the first ones.
+/// The anomalies of a history: a count per name, and descriptions of the first few.
 #[derive(Debug, Default)]
 pub(crate) struct Anomalies {
     /// Replaces [`MAX_DESCRIBED`].
@@ -83,7 +83,7 @@ impl Anomalies {
         Anomalies { limit, ..Anomalies::default() }
     }
 
-    /// Counts an anomaly. Calls `describe` only if there are few of its name.
+    /// Counts an anomaly. Calls `describe` unless the limit of descriptions for `name` is reached.
     pub(crate) fn add(&mut self, name: &'static str, describe: impl FnOnce() -> Anomaly) {
         let (count, described) = self.by_name.entry(name).or_default();
         *count += 1;
@@ -102,7 +102,7 @@ impl Anomalies {
         self.add(name, || anomaly(name, because(), ops.into_iter().collect(), []));
     }
 
-    /// How many there are of a name.
+    /// The number of anomalies with this name.
     pub(crate) fn count(&self, name: &str) -> usize {
         self.by_name.get(name).map_or(0, |(count, _)| *count)
     }
@@ -124,9 +124,9 @@ impl Anomalies {
 }
 
 impl Anomalies {
-    /// The verdict of a checker, with some counts. `order` names the anomalies, the worst first. If there is
-    /// none, `tested` has the words after the `facts` of a valid verdict, or the reason why the history
-    /// tested nothing.
+    /// Builds the verdict, with `counts` as statistics. `order` lists the anomaly names, worst first. Without
+    /// anomalies, `tested` decides: `Ok` holds a suffix for the valid summary, `Err` the reason why the
+    /// history is vacuous.
     pub(crate) fn conclude(
         self,
         checker: &str,
@@ -183,7 +183,7 @@ fn short_operation(pair: &Pair<'_>) -> Value {
     operation
 }
 
-/// The index at which an operation had certainly ended; the greatest possible one if it has no completion.
+/// The index of the operation's completion, or `u64::MAX` if it has none.
 pub(crate) fn completed(pair: &Pair<'_>) -> u64 {
     pair.completion.map_or(u64::MAX, |op| op.index)
 }
@@ -202,14 +202,14 @@ pub(crate) struct Visibility<'h> {
     /// The operation whose completion first proved that the value was written: an acknowledged write, or a
     /// read.
     pub(crate) known: Option<Pair<'h>>,
-    /// The read that shows it and completed last.
+    /// The last read to complete among those that show the value.
     pub(crate) last_shown: Option<Pair<'h>>,
-    /// The last read that began after it was known and does not show it.
+    /// The last read that misses the value and began after `known` completed.
     pub(crate) last_missing: Option<Pair<'h>>,
 }
 
 impl<'h> Visibility<'h> {
-    /// `reads` are in the order of their invocations; `shown` has the places of those that show the value.
+    /// `reads` is in invocation order; `shown` holds the indices of the reads that show the value.
     pub(crate) fn new(
         acknowledged: impl Iterator<Item = Pair<'h>>,
         reads: &[Pair<'h>],
@@ -219,7 +219,7 @@ impl<'h> Visibility<'h> {
         let known = acknowledged.chain(showing()).min_by_key(completed);
         let known_at = known.as_ref().map_or(u64::MAX, completed);
         let later = reads.partition_point(|read| read.invoke.index < known_at);
-        // The end of `reads` without those at its end that show the value.
+        // Skip the trailing reads that show the value.
         let mut end = reads.len();
         for place in shown.iter().rev() {
             if *place as usize + 1 != end {

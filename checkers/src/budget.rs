@@ -9,16 +9,16 @@ use crate::undecided::Undecided;
 
 /// What a checker may use: memory that it counts itself, time that its caller measures, and workers.
 ///
-/// Checkers have no clock. The caller decides what `expired` looks at: a deadline, Ctrl-C, a count of calls.
+/// Checkers have no clock. The caller decides what `expired` tests: a deadline, Ctrl-C, a count of calls.
 /// Checkers call it every few hundred steps of a search, and only on the caller's own thread, so it must be
 /// cheap.
 #[derive(Clone, Copy)]
 pub struct Budget<'a> {
-    /// The limit in bytes for the data structures of the checker that grow.
+    /// Memory limit in bytes for the checker's growing data structures.
     pub bytes: usize,
     /// Whether the checker must stop now.
     pub expired: &'a dyn Fn() -> bool,
-    /// Run jobs that do not depend on each other.
+    /// The workers that run independent jobs.
     pub workers: &'a dyn Workers,
     /// How many anomalies of one name a verdict should describe. The others are only counted.
     pub described: usize,
@@ -35,8 +35,7 @@ impl<'a> Budget<'a> {
         Budget { workers, ..self }
     }
 
-    /// Fails when `bytes` in use are too many or, at every 512th step, when time ran out. The error says
-    /// which.
+    /// Fails if `bytes` exceeds the memory limit or time has run out. Checks the time only every 512th step.
     pub(crate) fn check(&self, step: u64, bytes: usize) -> Result<(), Undecided> {
         if bytes > self.bytes {
             return Err(Undecided::out_of_memory());

@@ -1,4 +1,4 @@
-//! From a recording to a verdict, by the name of a checker.
+//! Selects a checker by name and runs it on a recording.
 
 use rashomon_core::{History, Kind, Op, Validity, Value, Verdict};
 use thiserror::Error;
@@ -8,30 +8,30 @@ use crate::isolation::Level;
 use crate::registry::{Setup, checkers, find};
 use crate::{Budget, Checker};
 
-/// What is asked of a recording.
+/// Options for checking a recording.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Question {
-    /// The name of a checker in the [`registry`](crate::registry); without it, the one that fits the
+    /// The name of a checker in the [`registry`](crate::registry). Default: the checker that fits the
     /// operations.
     pub checker: Option<String>,
-    /// The value of every key before the first operation; without it, the checker's own.
+    /// The value of every key before the first operation. Default: the checker's own initial value.
     pub initial: Option<Value>,
-    /// The isolation level that the database promised; without it, strict serializability, or strong session
+    /// The isolation level that the database promised. Default: strict serializability, or strong session
     /// serializability if the recording has no real time.
     pub isolation: Option<Level>,
-    /// Whether a read that answered null may have read anything; without it, as the format says.
+    /// Whether a read that returned null may have read any value. The default depends on the format.
     pub nil_reads_anything: Option<bool>,
     /// Whether linearizability is checked by the search alone, without monitors.
     pub by_search: bool,
 }
 
-/// Why a question has no answer.
+/// Why a recording cannot be checked with the given options.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum CheckError {
     /// There is no such checker.
     #[error("unknown checker `{0}`; there are {list}", list = names())]
     UnknownChecker(String),
-    /// None was named, and none fits the operations.
+    /// No checker was named, and no single checker fits the operations.
     #[error("name a model: no checker fits these operations, or several do; there are {list}", list = names())]
     NoChecker,
     /// Only checkers of linearizability have a search.
@@ -65,10 +65,9 @@ pub fn check(recording: &Recording, question: &Question, budget: &Budget<'_>) ->
     }
 }
 
-/// Adds to an invalid verdict that the history is valid if its keys begin with another value than null, if it
-/// is.
+/// Adds a hint to an invalid verdict if the history is valid with an initial value other than null.
 ///
-/// `history` contains at least the operations of the anomalies. `check` checks it all again.
+/// `history` contains at least the operations of the anomalies. `check` rechecks the whole history.
 pub fn suggest_initial(
     mut verdict: Verdict,
     question: &Question,
@@ -88,8 +87,7 @@ pub fn suggest_initial(
     verdict
 }
 
-/// The value that the first read returned, if no operation had begun to write it: perhaps the keys began with
-/// it.
+/// A candidate initial value: the result of the first read, if no operation had begun to write that value.
 fn possible_initial(history: &History) -> Option<&Value> {
     let place = history.ops().iter().position(|op| op.kind == Kind::Ok && op.f == "read")?;
     let value = &history.ops()[place].value;
@@ -100,8 +98,8 @@ fn possible_initial(history: &History) -> Option<&Value> {
     (!value.is_null() && !history.ops()[..place].iter().any(writes)).then_some(value)
 }
 
-/// What a verdict assumes of a file: its format, the checker, the initial value, and how many reads of null
-/// claim nothing.
+/// Describes the assumptions of a verdict: the file's format, the checker, the initial value, and the number
+/// of null reads that were ignored.
 pub fn assumptions(format: Format, verdict: &Verdict, question: &Question) -> String {
     let Some(entry) = find(&verdict.checker) else { return format.to_string() };
     let initial = question.initial.as_ref().unwrap_or(&Value::Null);

@@ -1,8 +1,7 @@
-//! The interfaces of checkers: of those that check a whole history, and of those that read it event by event.
+//! The checker traits: [`Checker`] takes a whole history, [`StreamingChecker`] reads it event by event.
 //!
-//! The second kind never holds a large history in memory. At the end it reads the few operations that its
-//! verdict describes again, through an archive. A history in memory takes the same path, so both give the
-//! same verdict.
+//! A streaming checker never holds a large history in memory. At the end it rereads, from an archive, the few
+//! operations that its verdict describes. A history in memory takes the same path and gets the same verdict.
 
 use rashomon_core::{History, HistoryError, Verdict};
 use rashomon_histories::archive::Archive;
@@ -12,7 +11,7 @@ use crate::Budget;
 
 /// Checks histories.
 pub trait Checker: Send + Sync {
-    /// Its name in verdicts. For the checkers of this crate it is that of the [`registry`](crate::registry).
+    /// The checker's name in verdicts. Built-in checkers use their name in the [`registry`](crate::registry).
     fn name(&self) -> &'static str;
 
     /// Checks a history.
@@ -20,7 +19,7 @@ pub trait Checker: Send + Sync {
     /// Never `valid` when nothing was observed, and `unknown` when the budget ran out first.
     fn check(&self, history: &History, budget: &Budget<'_>) -> Verdict;
 
-    /// The same while the history is read, if this checker can.
+    /// Returns a streaming version of this checker, if it has one.
     fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
         None
     }
@@ -28,24 +27,24 @@ pub trait Checker: Send + Sync {
 
 /// A checker that reads a history event by event and keeps only what it needs.
 ///
-/// Its verdict is that of the [`Checker`] it belongs to, but the history need not fit into memory.
+/// It gives the same verdict as its [`Checker`], but the history need not fit into memory.
 pub trait StreamingChecker {
-    /// Reserves memory for at most about `events` events.
+    /// Reserves memory for an estimated maximum of `events` events.
     fn reserve(&mut self, _events: u64, _budget: &Budget<'_>) {}
 
     /// Reads all events: calls `read_batches` until there are no more. It may process one group of batches on
     /// one worker while others fill the next group.
     ///
-    /// Returns the first error: that of `read_batches`, or an event that cannot follow those before it.
+    /// Returns the first error: `read_batches` failed, or an event is inconsistent with earlier events.
     fn read(&mut self, read_batches: &mut ReadBatches<'_>, budget: &Budget<'_>) -> Result<(), HistoryError>;
 
-    /// The invocations without a completion, in order, if they are known: a reader then need not look for the
-    /// completions.
+    /// The indices of the invocations without a completion, in order, if known. This saves the reader a
+    /// search for their completions.
     fn pending(&self) -> Vec<u64> {
         Vec::new()
     }
 
-    /// The verdict on what was read. The archive returns the operations that the verdict describes.
+    /// Returns the verdict on the events read. `archive` supplies the operations that the verdict describes.
     fn verdict(self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Verdict;
 }
 
@@ -60,12 +59,12 @@ pub(crate) struct DoubleBuffer<B> {
     ready: (Vec<B>, usize),
     /// The group to fill next.
     next: Vec<B>,
-    /// Whether more events follow, as the last read said.
+    /// Whether more events follow, according to the last read.
     more: Result<bool, HistoryError>,
 }
 
-/// The batches in a group: as many workers can fill it at the same time. More would need more memory, and
-/// wait for the one worker that processes them.
+/// Number of batches per group, and so of workers that can fill it in parallel. A larger group would only use
+/// more memory, because a single worker processes the batches.
 const GROUP: usize = 8;
 
 impl<B: EventBatch> DoubleBuffer<B> {
@@ -83,8 +82,8 @@ impl<B: EventBatch> DoubleBuffer<B> {
     /// Reads the next group, if more events follow, while another worker may process the group before.
     /// Returns whether there is more to read or to process.
     ///
-    /// An error of `read` is returned one step later, after the events before it were processed: so of two
-    /// errors the first one in the history is returned.
+    /// An error from `read` is returned one step later, after the preceding events are processed. So the
+    /// earliest error in the history is reported.
     pub(crate) fn advance(
         &mut self,
         read: impl FnOnce(&mut [B]) -> BatchesRead + Send,
@@ -110,7 +109,7 @@ impl<B: EventBatch> DoubleBuffer<B> {
     }
 }
 
-/// The batches as a [`ReadBatches`] takes them.
+/// Converts batches to the trait objects that [`ReadBatches`] takes.
 pub(crate) fn as_dyn<B: EventBatch>(batches: &mut [B]) -> Vec<&mut dyn EventBatch> {
     batches.iter_mut().map(|batch| batch as &mut dyn EventBatch).collect()
 }

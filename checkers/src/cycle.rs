@@ -1,5 +1,4 @@
-//! Cycles of operations, each of which must come before the next: how to find them, and how an anomaly
-//! describes them.
+//! Finds dependency cycles between operations, and describes them in anomalies.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -22,7 +21,7 @@ pub(crate) fn shortest(graph: &DiGraph<(), ()>, component: &BTreeSet<u32>) -> Ve
     shortest_of(graph, component, 1)
 }
 
-/// A shortest of the cycles through the first vertices of a strongly connected component.
+/// The shortest cycle through any of the first `starts` vertices of a strongly connected component.
 pub(crate) fn shortest_of(graph: &DiGraph<(), ()>, component: &BTreeSet<u32>, starts: usize) -> Vec<u32> {
     let cycles = component.iter().take(starts).map(|start| through(*start, graph, component));
     cycles.min_by_key(Vec::len).unwrap_or_default()
@@ -92,7 +91,7 @@ impl Edge {
         Edge { class, key, because, read: None }
     }
 
-    /// The same edge, where this read shows the order of the two writes.
+    /// Attaches the read that shows the order of the edge's two writes.
     pub(crate) fn shown_by(self, name: String, read: Node) -> Edge {
         Edge { read: Some((name, read)), ..self }
     }

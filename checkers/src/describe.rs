@@ -4,7 +4,7 @@ use rashomon_core::history::Pair;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
-/// The longest text of a value that is shown in full.
+/// Maximum number of characters of a value that is shown in full.
 const VALUE_LENGTH: usize = 60;
 
 /// The value that an operation returned, if it ended `ok`.

@@ -32,7 +32,7 @@ const BYTES_PER_VALUE: usize = 64;
 ///   that is in the list may have overwritten it.
 /// - A write is lost if the register is empty, or has an older value. Real time alone does not order writes
 ///   at different replicas. So a value is older only if the transaction has read it, or if its node had
-///   returned or acknowledged it before. For a single `write`, its process takes the place of the node.
+///   returned or acknowledged it before. For a plain `write`, the process counts instead of the node.
 #[derive(Clone, Debug)]
 pub struct Durability {
     /// Indices of the events of the final reads.
@@ -70,7 +70,8 @@ fn accesses<'h>(pair: &Pair<'h>) -> Vec<(&'h str, String, &'h Value)> {
     }
 }
 
-/// The node of a transaction, or the process of a single operation. It orders a write after what it has seen.
+/// The node of a transaction, or the process of a plain operation. An observer orders its writes after the
+/// values that it has seen.
 fn observer(pair: &Pair<'_>) -> String {
     match node(pair) {
         Some(node) if pair.invoke.key.is_none() => node.to_owned(),
@@ -93,7 +94,7 @@ fn final_states(reads: &[(Op, Op)]) -> BTreeMap<String, FinalState> {
     states
 }
 
-/// Records where an operation wrote or read a final value.
+/// Records when an operation wrote or read a final value.
 fn observe(states: &mut BTreeMap<String, FinalState>, pair: &Pair<'_>) {
     let end = if pair.outcome() == Kind::Ok { completed(pair) } else { u64::MAX };
     for (verb, key, value) in accesses(pair) {
@@ -157,7 +158,8 @@ impl Durability {
         Ok(verdict)
     }
 
-    /// Reports the writes that none of these final reads contains. `nodes` describes where they were made.
+    /// Reports the writes that none of these final reads contains. `nodes` names the nodes that served the
+    /// reads.
     fn find_losses(
         &self,
         reads: &[(Op, Op)],

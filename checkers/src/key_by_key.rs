@@ -1,4 +1,4 @@
-//! Checks the keys of a long history one after the other, so that only few operations are in memory at a
+//! Checks the keys of a long history one after the other, so that only a few operations are in memory at a
 //! time.
 
 use std::collections::BTreeMap;
@@ -18,9 +18,8 @@ const BATCH: usize = 100_000;
 
 /// A checker for long histories whose keys are independent objects.
 ///
-/// It reads a history twice. The first time, it counts the operations of each key. The second time, it checks
-/// a key with the inner checker when it has read all of them. So it needs memory for the keys that are in use
-/// at the same time.
+/// It reads a history twice. The first pass counts the operations of each key. The second pass runs the inner
+/// checker on a key once all its operations are read. So only keys in concurrent use take memory.
 pub struct KeyByKey<'c>(pub &'c dyn Checker);
 
 impl Checker for KeyByKey<'_> {
@@ -94,7 +93,7 @@ struct Parts<'c> {
     complete: Vec<Op>,
     keys: u64,
     operations: u64,
-    /// Those that are not valid.
+    /// The verdicts that are invalid or unknown.
     verdicts: Vec<Verdict>,
 }
 
@@ -129,7 +128,8 @@ impl Parts<'_> {
         }
     }
 
-    /// The first verdict that decides. Parts that prove nothing matter only if no part proves anything.
+    /// The first invalid or unknown verdict, or else a valid one. Vacuous parts matter only if all parts are
+    /// vacuous.
     fn verdict(mut self) -> Verdict {
         if !self.complete.is_empty() && !self.is_decided() {
             self.check();
@@ -148,8 +148,7 @@ impl Parts<'_> {
     }
 }
 
-/// The anomalies of two parts. The other statistics of each part would be wrong for both, so they are left
-/// out.
+/// Merges the anomalies of two parts. Drops the other statistics, which apply to only one part.
 fn merged(first: &Verdict, next: &Verdict) -> Verdict {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     for (name, count) in
@@ -176,7 +175,7 @@ mod tests {
     use crate::formats::Format;
     use crate::registry::find;
 
-    /// The history of a register for each key; the value that the last read of key 7 returns decides.
+    /// A history of many registers. The last read of key 7 returns `last`, which decides the verdict.
     fn history(last: u64) -> String {
         let mut lines = vec![rashomon_core::history::HEADER.to_owned()];
         let mut event = |kind: &str, key: u64, f: &str, value: String| {

@@ -3,8 +3,8 @@
 //! # The modules
 //!
 //! A [`Checker`] reads a [`History`] and returns a [`Verdict`]. It does not know the system that was tested,
-//! and it has no clock: its caller gives it a [`Budget`]. If that runs out, the verdict is *unknown*, never
-//! *valid*.
+//! and it has no clock: its caller gives it a [`Budget`]. If the budget runs out, the verdict is *unknown*,
+//! never *valid*.
 //!
 //! - The checkers are sorted by topic: [`linearizable`], [`isolation`], [`collections`], [`logs`], [`files`]
 //!   and [`coordination`]. [`stats`] measures how often, how fast, and when operations succeeded. The

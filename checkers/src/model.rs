@@ -1,4 +1,4 @@
-//! Sequential specifications with Rust types of their own.
+//! Sequential specifications that users write as Rust types.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -21,13 +21,13 @@ pub trait Model: Clone + Debug + Eq + Hash + Send + Sync + 'static {
     /// What an operation returns.
     type Output: Clone + Debug + Eq + Hash + Send + Sync;
 
-    /// Carries out an operation.
+    /// Applies an operation.
     fn step(&mut self, input: &Self::Input) -> Self::Output;
 
-    /// Carries out an operation that returned `output`, and returns whether that is possible.
+    /// Applies an operation that returned `output`. Returns whether that output is legal.
     ///
-    /// Implement it if an operation has several correct outputs. An operation without a known output still
-    /// does what [`step`](Model::step) does, or nothing.
+    /// Override this if an operation has several correct outputs. An operation with an unknown output either
+    /// acts like [`step`](Model::step) or has no effect.
     fn accepts(&mut self, input: &Self::Input, output: &Self::Output) -> bool {
         self.step(input) == *output
     }
@@ -43,11 +43,11 @@ pub trait Model: Clone + Debug + Eq + Hash + Send + Sync + 'static {
 /// An input, and its output if that is known.
 type Action<M> = (<M as Model>::Input, Option<<M as Model>::Output>);
 
-/// A model as the data type of one history.
+/// Adapts a [`Model`] to [`DataType`] for one history.
 #[derive(Clone)]
 pub(crate) struct ModelType<M: Model> {
     pub(crate) initial: M,
-    /// By the index of the invocation.
+    /// Keyed by invocation index.
     pub(crate) actions: Arc<BTreeMap<u64, Action<M>>>,
 }
 
@@ -80,7 +80,7 @@ impl<M: Model> DataType for ModelType<M> {
         shown(state)
     }
 
-    /// Each state is stored twice. What it owns on the heap is about as much as it hashes.
+    /// Each state is stored twice. The number of bytes that it hashes estimates its heap size.
     fn bytes(&self, state: &M) -> usize {
         let mut count = ByteCount(size_of::<M>());
         state.hash(&mut count);
@@ -88,7 +88,7 @@ impl<M: Model> DataType for ModelType<M> {
     }
 }
 
-/// A value of the user's in a report. Numbers and lists of them need no quotes.
+/// Converts a user's value for a report. `Debug` output that is valid JSON, such as a number, is not quoted.
 pub(crate) fn shown(value: &dyn Debug) -> Value {
     let text = format!("{value:?}");
     serde_json::from_str(&text).unwrap_or(Value::String(text))

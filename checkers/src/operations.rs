@@ -12,16 +12,17 @@ use crate::{Budget, Checker, Model, Report};
 /// The memory that [`Operations::check`] may use.
 const MAX_BYTES: usize = 2 << 30;
 
-/// An operation whose times you measured yourself, in any unit. Operations that touch in time are concurrent.
+/// An operation whose times you measured yourself, in any unit. If one operation ends at the time when
+/// another begins, they are concurrent.
 #[derive(Clone, Debug)]
 pub struct Operation<M: Model> {
     /// The thread or client. It only chooses the row in a drawing.
     pub process: usize,
-    /// What was called.
+    /// The operation with its arguments.
     pub input: M::Input,
     /// When it was called.
     pub invoked: u64,
-    /// When it returned, and what. Without that it may take effect at any later time, or never.
+    /// The return time and the output. If `None`, the operation may take effect at any later time, or never.
     pub returned: Option<(u64, M::Output)>,
 }
 
@@ -35,7 +36,7 @@ pub struct Operations<M: Model>(Mutex<Recorded<M>>);
 
 #[derive(Debug)]
 struct Recorded<M: Model> {
-    /// `None` for those that failed.
+    /// `None` for failed operations.
     list: Vec<Option<Operation<M>>>,
     /// The logical time of the last event.
     now: u64,
@@ -71,12 +72,12 @@ impl<M: Model> Operations<M> {
         Call { operations: self, position: list.len() - 1 }
     }
 
-    /// Checks whether the history is linearizable from this state on, with 2 GB of memory and no time limit.
+    /// Checks whether the history is linearizable from `initial`, with 2 GB of memory and no time limit.
     pub fn check(&self, initial: M) -> Report {
         self.check_within(initial, &Budget::new(MAX_BYTES, &|| false))
     }
 
-    /// The same with other limits.
+    /// Like [`check`](Self::check), with the given budget.
     pub fn check_within(&self, initial: M, budget: &Budget<'_>) -> Report {
         let list: Vec<Operation<M>> = self.next_event().list.iter().flatten().cloned().collect();
         let mut events = Vec::new();

@@ -16,7 +16,7 @@ use crate::linearizable::models::{Register, RegisterAction};
 use crate::linearizable::{DataType, Effect, Linearizable};
 use crate::{Budget, Checker, ValueId};
 
-/// Whether a node loses what it has not synced at this event.
+/// Whether this event makes a node lose its unsynced data.
 pub fn is_power_failure(op: &Op) -> bool {
     op.process == Process::Nemesis && matches!(op.f.as_str(), "start-power-off" | "stop-fsync-error")
 }
@@ -60,7 +60,7 @@ impl Checker for ProcessCrash {
 }
 
 impl ProcessCrash {
-    /// The invocations of the operations on one key that may be the first to find a rollback.
+    /// The invocation indices of the operations on one key that may be the first to observe a rollback.
     fn rollbacks(self, ops: &[Pair<'_>], failures: &[u64]) -> Vec<u64> {
         let failure_before = |index| failures[..failures.partition_point(|at| *at < index)].last().copied();
         // When each value was first written, and when the value after each power failure was decided.
@@ -105,7 +105,7 @@ fn is_mismatch(pair: &Pair<'_>) -> bool {
 #[derive(Clone)]
 struct WithRollbacks {
     register: Register,
-    /// The invocations of these operations.
+    /// The invocation indices of the operations that may observe a rollback.
     rollbacks: Arc<BTreeSet<u64>>,
 }
 
@@ -153,7 +153,7 @@ mod tests {
 
     use super::*;
 
-    /// Checks steps that follow each other. A step is a fault, `F VALUE [RESULT]`, or an event in full.
+    /// Checks a sequence of steps. A step is a fault, `F VALUE [RESULT]`, or a complete event.
     fn anomaly(checker: ProcessCrash, steps: &str) -> String {
         let lines = steps.split("; ").map(|step| match step.split(' ').collect::<Vec<_>>()[..] {
             [fault] => format!("nemesis info start-{fault}\nnemesis info stop-{fault}\n"),

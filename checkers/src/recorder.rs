@@ -21,13 +21,12 @@ pub(crate) trait Recorder: Send {
     /// Reserves memory for this many operations, or for as many as fit into `bytes`.
     fn reserve(&mut self, _operations: usize, _bytes: usize) {}
 
-    /// Receives an operation that was just called. Returns a number, by which it is recorded when it ends.
+    /// Handles an invocation. Returns a number that is passed to `record` when the operation ends.
     fn invoke(&mut self, _invoke: &Op) -> usize {
         0
     }
 
-    /// Records an operation. They come in the order in which they ended, and those that never ended come
-    /// last.
+    /// Records an operation. Operations arrive in completion order; those without a completion come last.
     ///
     /// The error says why the history cannot be checked. Nothing is recorded after it.
     fn record(&mut self, number: usize, pair: &Pair<'_>) -> Result<(), String>;
@@ -50,7 +49,7 @@ pub(crate) fn check(mut recorder: Box<dyn Recorder>, history: &History, budget: 
     verdict.unwrap_or_else(|reason| reason.verdict(name))
 }
 
-/// Records a whole history, in the order in which it would be read. The error says why it cannot be checked.
+/// Records a whole history, in the same order as a stream would. The error says why it cannot be checked.
 pub(crate) fn record(
     recorder: &mut dyn Recorder,
     history: &History,
@@ -72,13 +71,13 @@ pub(crate) fn record(
     Ok(pending.try_for_each(|pair| recorder.record(open[&pair.invoke.process], &pair))?)
 }
 
-/// An event after this one is refused, so that indices fit into 32 bits, and `u32::MAX` is none.
+/// Maximum event index. Indices must fit into 32 bits, and `u32::MAX` is reserved for "none".
 const MAX_INDEX: u64 = u32::MAX as u64 - 1;
 
 /// Checks a history while it is read.
 pub(crate) struct RecorderStream<'r> {
     recorder: Box<dyn Recorder + 'r>,
-    /// The invocation of each process that has not completed, with its number.
+    /// The open invocation of each process, with its number from [`Recorder::invoke`].
     open: FxHashMap<u64, (Op, usize)>,
     /// Ops that are no longer needed. Their memory is reused.
     unused: Vec<Op>,
@@ -193,13 +192,13 @@ impl EventBatch for Events {
     }
 }
 
-/// An anomaly whose operations were not read again yet.
+/// An anomaly whose operations have not been reread from the archive yet.
 #[derive(Debug)]
 pub(crate) struct Finding {
     pub(crate) because: String,
-    /// The invocations of the operations that show it.
+    /// The invocation indices of the operations that show the anomaly.
     pub(crate) calls: Vec<u32>,
-    /// The key that it concerns, unless the operations name one.
+    /// The affected key, used if the operations have none.
     pub(crate) key: Option<String>,
     pub(crate) details: Map<String, Value>,
 }
@@ -229,7 +228,7 @@ impl Findings {
         });
     }
 
-    /// Counts an anomaly. Calls `describe` only if there are few of its name.
+    /// Counts an anomaly. Calls `describe` unless the limit of descriptions for `name` is reached.
     pub(crate) fn add(&mut self, name: &'static str, describe: impl FnOnce() -> Finding) {
         let (count, described) = self.by_name.entry(name).or_default();
         *count += 1;
@@ -282,8 +281,8 @@ impl KeyTable {
         number
     }
 
-    /// The same for a key that is a value. One that is not text counts as its JSON text, as in the keys of an
-    /// object.
+    /// The number of a key that is given as a value. A key that is not a string is identified by its JSON
+    /// text.
     pub(crate) fn number_of(&mut self, key: &Value) -> u32 {
         match key {
             Value::String(name) => self.number(name),

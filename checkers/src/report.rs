@@ -8,9 +8,9 @@ use rashomon_core::{History, Validity, Verdict};
 #[derive(Clone, Debug)]
 #[must_use = "a check does not panic on a violation: look at `is_valid`"]
 pub struct Report {
-    /// What was checked.
+    /// The checked history.
     pub history: History,
-    /// What was found.
+    /// The checker's verdict.
     pub verdict: Verdict,
 }
 

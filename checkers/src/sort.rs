@@ -19,7 +19,7 @@ impl<T> OrderBy<T> for [T] {
     }
 }
 
-/// For each position in turn, the one to swap it with. Empty if the items are sorted.
+/// The swaps that sort the items: swap each position, in order, with its entry. Empty if already sorted.
 #[inline(never)]
 fn swaps(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     if (1..length).all(|next| compare(next - 1, next).is_le()) {
@@ -28,7 +28,7 @@ fn swaps(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize
     let mut sources: Vec<usize> = (0..length).collect();
     sources.sort_by(|one, two| compare(*one, *two));
     for position in 0..length {
-        // An earlier swap has moved the item from there.
+        // An earlier swap moved the item: follow it to its new position.
         while sources[position] < position {
             sources[position] = sources[sources[position]];
         }

@@ -41,14 +41,14 @@ impl Checker for Stats {
 #[derive(Default)]
 struct Count {
     ok: u64,
-    /// How many of these answered `false`, like a cas that found another value.
+    /// Number of `ok` operations that returned `false`, such as a cas that found another value.
     refused: u64,
     fail: u64,
     info: u64,
     latencies: Latencies,
 }
 
-/// What is counted for each `f`.
+/// The counts for each `f`.
 #[derive(Default)]
 struct Counts(BTreeMap<String, Count>);
 
@@ -121,14 +121,14 @@ impl Counts {
     }
 }
 
-/// The most latencies that are kept.
+/// Maximum number of latencies that are kept.
 const MAX_LATENCIES: usize = 1 << 20;
 
-/// Latencies: all, or a uniform sample of very many.
+/// All latencies, or a uniform sample if there are too many.
 #[derive(Default)]
 struct Latencies {
     count: u64,
-    /// Of so many latencies, one is kept: a power of two.
+    /// Sampling interval, a power of two: every `one_in`-th latency is kept.
     one_in: u64,
     kept: Vec<Duration>,
 }
@@ -163,10 +163,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Measures the fraction of operations that succeeded over time, and the longest time without any success.
 ///
-/// The time before the first success is no outage, since the system starts. Nor is a pause in which no client
-/// asks for anything.
+/// Startup, which lasts until the first success, is not an outage. Neither is a pause in which no client
+/// sends requests.
 ///
-/// *Valid* whenever something was observed: how much availability is required is not for a checker to decide.
+/// *Valid* whenever something was observed: the checker sets no availability target.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Availability;
 
@@ -195,7 +195,7 @@ impl Checker for Availability {
     }
 }
 
-/// When operations succeeded, in the order of time.
+/// Tracks the gaps between successful operations. Takes events in time order.
 #[derive(Default)]
 struct Gaps {
     /// The time of the first event.
@@ -205,9 +205,9 @@ struct Gaps {
     /// How many operations are open.
     open: u64,
     has_succeeded: bool,
-    /// The present time without a success, and when it began.
+    /// The length and start of the current gap without a success.
     gap: (Duration, Time),
-    /// The longest time without a success, and when it began.
+    /// The length and start of the longest gap.
     longest: (Duration, Time),
 }
 
@@ -238,7 +238,7 @@ impl Recorder for Gaps {
 }
 
 impl Gaps {
-    /// Adds an event, which is not before the last one.
+    /// Adds an event. Events must be in time order.
     fn add(&mut self, time: Time, kind: Kind) {
         if self.start.is_none() {
             (self.start, self.end, self.gap.1) = (Some(time), time, time);

@@ -10,13 +10,13 @@ use rashomon_histories::formats::{BatchReader, EventCounts, Format, HistorySourc
 use crate::sort::OrderBy;
 use crate::{Budget, Checker};
 
-/// Few events have a shorter text, in bytes.
+/// A lower bound on the size of a typical event in a file, in bytes.
 const MIN_EVENT_SIZE: u64 = 64;
 
-/// The anomalies of a verdict whose operations are in the excerpt.
+/// Maximum number of anomalies whose operations are in the excerpt.
 const SHOWN_ANOMALIES: usize = 20;
 
-/// The excerpt also contains operations that began at most so many events before or after an event of an
+/// The excerpt also contains operations that began at most this many events before or after an event of an
 /// anomaly.
 const EXCERPT_MARGIN: u64 = 60;
 
@@ -27,15 +27,15 @@ pub struct StreamedVerdict {
     pub verdict: Verdict,
     /// The format of the file.
     pub format: Format,
-    /// What was counted in it.
+    /// The event counts of the file.
     pub counts: EventCounts,
     /// The operations of the anomalies, and some around them.
     pub excerpt: History,
 }
 
 /// Checks a file for which there is a [`preview`](crate::formats::preview). Returns `None` if the checker
-/// cannot check while it reads, or if an event in one of Jepsen's formats depends on other lines than its
-/// own. Then the file must be read as a whole.
+/// cannot stream, or if an event in a Jepsen format depends on other lines. The caller must then read the
+/// whole file.
 pub fn check_stream(
     source: &dyn HistorySource,
     format: Format,

@@ -2,8 +2,8 @@
 
 use rashomon_core::{Cause, Verdict};
 
-/// The reason of an unknown verdict. One that is made from a string has no cause: the history is not
-/// understood.
+/// The reason for an unknown verdict. `cause` is `None` for a reason made from a string, which means that the
+/// checker does not understand the history.
 #[derive(Clone, Debug)]
 pub(crate) struct Undecided {
     pub(crate) cause: Option<Cause>,
@@ -23,7 +23,7 @@ impl Undecided {
         Undecided { cause: Some(Cause::Budget), text: "memory budget exhausted".to_owned() }
     }
 
-    /// The same cause with more words.
+    /// Changes the text and keeps the cause.
     pub(crate) fn map(self, reword: impl FnOnce(String) -> String) -> Undecided {
         Undecided { text: reword(self.text), ..self }
     }

@@ -27,7 +27,7 @@ pub struct ValueTable {
     by_text: BTreeMap<String, ValueId>,
 }
 
-/// The table may have this many entries per value, and always this many in total.
+/// Size limit of the table: this many entries per value, plus `TABLE_ENTRIES_MIN`.
 const TABLE_ENTRIES_PER_VALUE: usize = 4;
 const TABLE_ENTRIES_MIN: usize = 8192;
 
@@ -47,8 +47,8 @@ impl ValueId {
 }
 
 impl ValueTable {
-    /// Reserves memory for this many values, most of them integers. The system provides it only once it is
-    /// written to.
+    /// Reserves memory for this many values, most of them integers. The OS allocates the pages on first
+    /// write.
     pub(crate) fn reserve(&mut self, values: usize) {
         // On failure the vectors grow as usual.
         let _ = self.list.try_reserve_exact(values).and_then(|()| self.table.try_reserve_exact(values));
@@ -59,8 +59,8 @@ impl ValueTable {
         self.list.len()
     }
 
-    /// Interns the values of another table here. `numbers` maps their numbers there to those here. It holds
-    /// the first values already, and receives the rest.
+    /// Interns the values of `other`. `numbers` maps ids in `other` to ids in this table; this call extends
+    /// it with the values that it does not cover yet.
     pub(crate) fn merge(&mut self, other: &ValueTable, numbers: &mut Vec<u32>) {
         for number in numbers.len()..other.list.len() {
             let here = match other.non_integers.get(&ValueId(number as u32)) {
@@ -134,7 +134,7 @@ impl ValueTable {
         next
     }
 
-    /// The integer with this number, or 0 if that is another value.
+    /// The integer with this id, or 0 if the value is not an integer.
     pub(crate) fn integer(&self, id: ValueId) -> i64 {
         self.list[id.0 as usize]
     }

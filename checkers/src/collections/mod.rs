@@ -1,4 +1,5 @@
-//! Sets, queues and counters. These checkers follow single values, and search no order of operations.
+//! Sets, queues and counters. These checkers track single values and do not search for an order of
+//! operations.
 
 pub mod counters;
 pub mod queues;

@@ -1,4 +1,4 @@
-//! Whether every transfer of a bank happened as a whole or not at all.
+//! Checks that every bank transfer is atomic.
 
 use std::collections::BTreeMap;
 
@@ -23,16 +23,17 @@ use crate::undecided::Undecided;
 /// - *aborted read* (G1a): a read shows it although it failed;
 /// - *lost commit*: it was acknowledged, then missing from the last read that began after that, and never
 ///   seen again;
-/// - *reversed decision* (AC2): the same for a transfer that was not acknowledged, but shown by a read;
+/// - *reversed decision* (AC2): like a lost commit, but the transfer is known from a read and was not
+///   acknowledged;
 /// - *phantom transfer*: a read shows it before any operation requested it;
 /// - *duplicate effect*: a read shows it twice on one account;
 /// - *misplaced effect*: a read shows it on a third account.
 ///
-/// Each is *invalid*. A read that misses a transfer which a later one shows is stale. Atomic commitment
+/// Each is *invalid*. A read is stale if it misses a transfer that a later read shows. Atomic commitment
 /// allows that; linearizability does not.
 ///
-/// AC5 requires that all nodes decide once every failure is repaired. It is *unknown* if some bank could
-/// never be read after the last event of the nemesis: a node may still hold its accounts. AC3, AC4, and
+/// AC5 requires that all nodes decide once every failure is repaired. The verdict is *unknown* if some bank
+/// could never be read after the last event of the nemesis: a node may still hold its accounts. AC3, AC4, and
 /// decisions that no read shows are checked by the invariants of the system.
 ///
 /// *Unknown* also when no read shows a transfer.
@@ -118,7 +119,7 @@ struct Bank<'h> {
 }
 
 impl<'h> Bank<'h> {
-    /// Adds an operation. Returns the memory that it takes, or what is wrong with it.
+    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
     fn add(&mut self, pair: Pair<'h>) -> Result<usize, String> {
         match (pair.invoke.f.as_str(), returned(&pair)) {
             ("transfer", _) => {
@@ -172,14 +173,14 @@ impl<'h> Bank<'h> {
 #[derive(Debug, Default)]
 struct TransferHistory<'h> {
     request: Option<(Transfer, Pair<'h>)>,
-    /// The places of the reads that show it, among those of the bank.
+    /// The indices, in the bank's reads, of the reads that show the transfer.
     shown: Vec<u32>,
     /// The first read with each anomaly, and where it shows the transfer.
     wrong: BTreeMap<&'static str, (Pair<'h>, String)>,
 }
 
 impl<'h> TransferHistory<'h> {
-    /// Compares the accounts on which a read shows it with those that it concerns.
+    /// Compares the accounts on which a read shows the transfer with its source and destination.
     fn compare(&mut self, read: Pair<'h>, accounts: &[u32]) {
         let mut add = |name, place: String| {
             self.wrong.entry(name).or_insert((read, place));
@@ -198,7 +199,7 @@ impl<'h> TransferHistory<'h> {
         }
     }
 
-    /// Finds its anomalies. `reads` are those of its bank.
+    /// Reports the anomalies of the transfer. `reads` holds all reads of its bank.
     fn check(&self, id: u64, reads: &[Pair<'h>], anomalies: &mut Anomalies) {
         let request = self.request.map(|(_, op)| op);
         let outcome = request.map(|op| op.outcome());

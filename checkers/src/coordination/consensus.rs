@@ -81,14 +81,14 @@ impl Decide for Consensus {
 #[derive(Debug, Default)]
 struct Decision<'h> {
     proposals: Vec<(ValueId, Pair<'h>)>,
-    /// The operations that returned a decision, sorted by their ends once all are there.
+    /// The operations that returned a decision. Sorted by completion after all are collected.
     answers: Vec<(ValueId, Pair<'h>)>,
-    /// The indices at which the learns began that returned nil.
+    /// The invocation indices of the learns that returned nil.
     nils: Vec<u64>,
 }
 
 impl<'h> Decision<'h> {
-    /// Adds an operation. Returns the memory that it takes, or what is wrong with it.
+    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
     fn add(&mut self, pair: Pair<'h>, values: &mut ValueTable) -> Result<usize, String> {
         let is_proposal = match pair.invoke.f.as_str() {
             "propose" => true,
@@ -118,8 +118,8 @@ impl<'h> Decision<'h> {
         self.nils.iter().filter(|began| **began > known).count()
     }
 
-    /// Finds the first answer that differs from the first of all, and the first that differs from one of the
-    /// same node.
+    /// Reports the first answer that differs from the earliest answer, and the first that differs from an
+    /// earlier answer of the same node.
     fn check_agreement(&self, values: &ValueTable, anomalies: &mut Anomalies) {
         let Some(first) = self.answers.first() else { return };
         if let Some(other) = self.answers.iter().find(|(value, _)| *value != first.0) {

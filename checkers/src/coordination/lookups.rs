@@ -1,4 +1,4 @@
-//! Whether all nodes of a distributed hash table name the same owner of a key in the end, and the right one.
+//! Checks that the nodes of a distributed hash table eventually agree on the correct owner of each key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,14 +12,13 @@ use crate::undecided::Undecided;
 /// Checks lookups in a ring of nodes, such as Chord.
 ///
 /// Operation: `lookup`. Keys and nodes have positions on a circle, and a key belongs to the first node at or
-/// after its position. The `ok` value has the `position` of the key, its `owner`, and the node that answered
-/// as `asked`, both as a pair of name and position. It may have `hops`, which are counted.
+/// after its position. The `ok` value has the `position` of the key, its `owner`, and `asked`, the node that
+/// answered. Each node is a pair of name and position. It may have `hops`, which are counted.
 ///
 /// A *final* lookup is invoked with the value `"final"`: after all faults, and when the ring has had time to
 /// settle. Other lookups may name any node, since the ring may be changing.
 ///
-/// - *wrong owner*: a final lookup names a node although another one, which answers final lookups itself,
-///   lies between the key and that node;
+/// - *wrong owner*: a final lookup skips a node that is closer to the key and that answers final lookups;
 /// - *divergent lookups*: two final lookups of a key name different nodes;
 /// - *unknown owner*: a final lookup names a node to which no client sends final lookups;
 /// - *moved position*: two lookups give different positions for the same key or node.
@@ -74,7 +73,7 @@ impl<'h> Answer<'h> {
         self.pair.invoke.key.as_deref().unwrap_or_default()
     }
 
-    /// Whether a node lies at or after the key, and before the owner that was named.
+    /// Whether `position` lies at or after the key, and before the reported owner.
     fn skips(&self, position: u64) -> bool {
         let (key, owner) = (self.position, self.owner.1);
         if key <= owner { (key..owner).contains(&position) } else { position >= key || position < owner }

@@ -11,7 +11,7 @@ use crate::anomalies::anomaly;
 
 /// The name of the verdict of a check.
 pub const CHECK: &str = "check";
-/// The most anomalies, and the most operations of each, that a verdict describes.
+/// Maximum number of anomalies in a verdict, unless more are requested, and of operations per anomaly.
 const MAX_SHOWN: usize = 100;
 
 /// The verdict of a check that has printed `output`, with up to `described` anomalies of each name. An error

@@ -27,7 +27,7 @@ pub(super) fn infer(steps: &mut Steps, used: &[usize], budget: &Budget<'_>) -> V
         effects[action] = effect(steps, action);
     }
     if used.iter().any(|action| effects[*action] == Effect::Unknown) {
-        // This is no register, so other orders lead to states in which nothing was tried.
+        // The model is not a register, so other orders may reach untested states.
         for (effect, action) in effects.iter_mut().zip(&steps.actions) {
             let reads = effect.is_read_only() && action.steps.values().any(Option::is_some);
             *effect = if reads || action.is_read { Effect::ReadOnly } else { Effect::Unknown };

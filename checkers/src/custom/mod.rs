@@ -2,8 +2,8 @@
 //!
 //! This module has the protocols, which are JSON lines. Its caller runs the programs.
 //!
-//! A model is one more data type for the linearizability checker. Its answers alone decide the verdict.
-//! Effects that are inferred from them only serve to explain a violation.
+//! A model is one more data type for the linearizability checker. Only its answers decide the verdict. The
+//! effects inferred from them are used only to explain a violation.
 
 mod check;
 

@@ -1,7 +1,7 @@
 //! Linearizability for a model that another program computes.
 //!
-//! A search that assumes nothing about the model gives the verdict. If that is invalid, a second check with
-//! inferred effects reduces the violation to a minimal core.
+//! A search that assumes nothing about the model gives the verdict. If the verdict is invalid, a second check
+//! with inferred effects reduces the violation to a minimal core.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -19,7 +19,7 @@ use crate::{Budget, Checker};
 
 /// The name of the verdict of a model.
 pub const MODEL: &str = "model";
-/// The most questions for the explanation of a violation.
+/// Maximum number of model queries for explaining a violation.
 const MAX_EXPLAINING: u64 = 300_000;
 
 /// Checks whether a history is linearizable for a model. `reads` names operations that have no effect. An
@@ -45,7 +45,7 @@ pub fn check_model(
     Ok(verdict.with_stat("questions", model.steps().questions))
 }
 
-/// The history in which each operation with a request field `key` has that key.
+/// Copies the history, taking each missing key from the `key` field of the request.
 fn with_keys(history: &History) -> Result<History, String> {
     let keyed = |op: &Op| {
         let invoke = if op.kind == Kind::Invoke { op } else { history.partner_of(op).unwrap_or(op) };
@@ -129,8 +129,7 @@ impl RemoteModel {
         let max_questions = self.steps().questions + MAX_EXPLAINING;
         let model = RemoteModel { steps: Arc::clone(&self.steps), actions: Arc::new(actions), effects };
         let explained = model.check(&prefix, max_questions, budget);
-        // A sum that no subset of the additions gives is a core by itself, but only the additions show what
-        // went wrong.
+        // A read of an impossible sum is a core by itself, but the user needs the additions to understand it.
         let explains = is_register || explained.anomalies.first()?.events.len() > 2;
         (explained.valid == Validity::Invalid && explains && self.steps().failure.is_none())
             .then_some(explained)

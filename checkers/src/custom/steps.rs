@@ -1,4 +1,4 @@
-//! The steps of a model that another program computes. Each is asked once.
+//! Queries and caches the state transitions of an external model.
 
 use rashomon_core::Value;
 use rustc_hash::FxHashMap;
@@ -11,7 +11,7 @@ pub(super) const INITIAL: u32 = 0;
 
 /// An operation with its result.
 pub(super) struct Action {
-    /// The end of a question about it: all that follows the state.
+    /// The part of a query that follows the state.
     pub(super) question: String,
     pub(super) is_indeterminate: bool,
     /// Whether the workload says that it has no effect.
@@ -29,7 +29,7 @@ enum State {
     AnyOf(Vec<u32>),
 }
 
-/// All that a model has answered. States and actions are numbers.
+/// The cached answers of a model. States and actions are numbered.
 pub(super) struct Steps {
     oracle: Oracle,
     states: Vec<State>,
@@ -91,7 +91,7 @@ impl Steps {
         let mut states: Vec<u32> =
             states.iter().map(|next| self.number(State::One(next.to_string()))).collect();
         if self.actions[action].is_indeterminate {
-            // The search tries anyway that such an operation never takes effect.
+            // The search already covers the case that an indeterminate operation has no effect.
             states.retain(|next| *next != state);
         }
         Ok(states)

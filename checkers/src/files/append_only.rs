@@ -1,4 +1,4 @@
-//! Whether files with one writer keep what was flushed, in its place.
+//! Checks that single-writer files keep flushed values at their offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::undecided::Undecided;
 ///
 /// Operations on files of values:
 ///
-/// - `append` with a value, each once, which returns `[offset, value]` when the value is flushed;
+/// - `append` with a unique value, which returns `[offset, value]` when the value is flushed;
 /// - `read`, which returns all values. A *final* read has the value `{"replica": r}`, and is done when all
 ///   faults are over and the system has had time to repair its files;
 /// - `close`.
@@ -24,15 +24,15 @@ use crate::undecided::Undecided;
 /// Anomalies:
 ///
 /// - *lost-append*: a final read does not show a flushed value at its offset;
-/// - *stale-read*: another read does not, although it began after the value was flushed;
+/// - *stale-read*: a non-final read misses a value that was flushed before the read began;
 /// - *two-writers*: two values were flushed at the same offset;
 /// - *different-replicas*: final reads of a file differ;
-/// - *wrong-order*: a read shows a value before another one that was flushed before the first was appended;
+/// - *wrong-order*: a read shows A before B, although B was flushed before A was appended;
 /// - *duplicate-append*: a read shows a value twice;
 /// - *garbage-value*: a read shows a value that was never appended.
 ///
-/// Allowed is that a read shows values that are not flushed, and that they are missing later. *Unknown* is a
-/// history in which no read began after a value was flushed.
+/// A read may show unflushed values, and these may be missing later. The verdict is *unknown* if no read
+/// began after a value was flushed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AppendOnly;
 
@@ -55,7 +55,7 @@ struct File<'h> {
     reads: Vec<Read<'h>>,
 }
 
-/// A value that was flushed, and its place in the file.
+/// A flushed value and its offset in the file.
 #[derive(Clone, Copy, Debug)]
 struct Flushed<'h> {
     offset: usize,
@@ -71,7 +71,7 @@ struct Read<'h> {
 }
 
 impl<'h> File<'h> {
-    /// Adds an operation. Returns the memory that it takes.
+    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
     fn add(&mut self, pair: Pair<'h>) -> Result<usize, String> {
         let malformed = || wrong(&pair, "this is no operation on a file with one writer");
         let result = pair.completion.filter(|op| op.kind == Kind::Ok).map(|op| &op.value);
@@ -113,8 +113,8 @@ impl<'h> File<'h> {
         }
     }
 
-    /// Checks whether a read shows what was flushed before it began. `self.flushed` is in the order of
-    /// completion. Returns how many values that were.
+    /// Checks that a read shows all values flushed before it began, and returns their number. `self.flushed`
+    /// must be in completion order.
     fn check_flushed(&self, read: &Read<'h>, anomalies: &mut Anomalies) -> usize {
         let earlier =
             self.flushed.partition_point(|flushed| completed(&flushed.pair) < read.pair.invoke.index);
@@ -138,7 +138,7 @@ impl<'h> File<'h> {
     fn check_values(&self, read: &Read<'h>, anomalies: &mut Anomalies) {
         let index = read.pair.invoke.index;
         let mut seen = BTreeSet::new();
-        // Of the values behind the present one, the one that was flushed first.
+        // The earliest flushed value among those at later offsets.
         let mut first: Option<(i64, Pair<'h>)> = None;
         for value in read.values.iter().rev() {
             let append = value.as_i64().and_then(|value| Some((value, *self.appends.get(&value)?)));

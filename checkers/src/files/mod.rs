@@ -1,4 +1,4 @@
-//! What a distributed file system keeps of the data that was written to it.
+//! Checks that a distributed file system keeps the data that was written to it.
 
 pub mod append_only;
 pub mod regions;

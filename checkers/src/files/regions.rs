@@ -29,9 +29,9 @@ use crate::undecided::Undecided;
 /// - *inconsistent-region*: final reads of a region differ, although all of its writes were acknowledged;
 /// - *garbage-block*: any read shows a number that no operation had written there.
 ///
-/// Allowed are mixed regions after writes at the same time (*consistent but undefined*), differences after a
-/// write of unknown outcome, and records that are in a file more than once. Other reads may be stale.
-/// *Unknown* is a history whose final reads show nothing.
+/// These are allowed: mixed regions after concurrent writes (*consistent but undefined*), differences after
+/// an indeterminate write, and duplicate records. Reads that are neither final nor fresh may be stale. The
+/// verdict is *unknown* if the final reads show nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Files;
 
@@ -75,7 +75,7 @@ impl Write<'_> {
         self.pair.outcome() == Kind::Ok
     }
 
-    /// Whether it had certainly ended before the other began.
+    /// Whether this write was acknowledged before `other` began.
     fn is_before(&self, other: &Write<'_>) -> bool {
         self.is_acknowledged() && completed(&self.pair) < other.pair.invoke.index
     }
@@ -87,7 +87,7 @@ impl Write<'_> {
 }
 
 impl<'h> File<'h> {
-    /// Adds an operation. Returns the memory that it takes.
+    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
     fn add(&mut self, pair: Pair<'h>) -> Result<usize, String> {
         let value = pair.completion.map_or(&pair.invoke.value, |op| &op.value);
         let malformed = || wrong(&pair, "this is no operation on a file");
@@ -107,7 +107,7 @@ impl<'h> File<'h> {
             _ => return Err(malformed()),
         };
         let (offset, length, number) = write;
-        // A result repeats the request, after the offset of a record.
+        // A result repeats the request. For a record, the offset comes first.
         let asked = pair.invoke.value.as_array().filter(|asked| asked.len() >= 2).ok_or_else(malformed)?;
         if !value.as_array().is_some_and(|result| result.ends_with(asked)) {
             return Err(malformed());
@@ -120,7 +120,7 @@ impl<'h> File<'h> {
         Ok(size_of::<Write<'_>>())
     }
 
-    /// Finds blocks that no operation can have written like this.
+    /// Reports blocks whose contents no write explains.
     fn find_garbage(&self, by_number: &BTreeMap<i64, &Write<'h>>, anomalies: &mut Anomalies) {
         for read in &self.reads {
             for (block, number) in read.blocks.iter().enumerate().filter(|(_, number)| !number.is_null()) {
@@ -163,13 +163,13 @@ impl<'h> File<'h> {
         let mut writes: Vec<_> = self.writes.iter().filter(|write| write.is_acknowledged()).collect();
         writes.order_by(|write| completed(&write.pair));
         let mut writes = writes.into_iter().peekable();
-        // For each block, the write that began last. A value that is older than any of the writes is older
-        // than this one.
+        // For each block, the acknowledged write that began last. A value that is older than some write is
+        // also older than this write.
         let mut latest = BTreeMap::new();
         for read in reads {
             while let Some(write) = writes.next_if(|write| completed(&write.pair) < read.pair.invoke.index) {
                 let Some(offset) = write.offset else { continue };
-                // One block more than any read has is enough to find the loss of a longer write.
+                // To detect the loss of a long write, one block beyond the longest read is enough.
                 for block in (offset..offset + write.length).take(longest + 1) {
                     let known = latest.entry(block).or_insert(write);
                     *known = std::cmp::max_by_key(*known, write, |write| write.pair.invoke.index);
@@ -269,7 +269,7 @@ impl Decide for Files {
             acknowledged += file.writes.iter().filter(|write| write.is_acknowledged()).count();
             let Some(last) = file.reads.iter().rfind(|read| read.is_final) else { continue };
             shown += last.blocks.iter().filter(|block| !block.is_null()).count();
-            // A region is undefined if one part shows this write and another part shows a different one.
+            // A region is undefined if it mixes blocks of different writes.
             undefined += file
                 .writes
                 .iter()

@@ -21,8 +21,8 @@ pub(super) struct TransactionEvent<'b> {
     pub(super) micro_ops: MicroOps<'b>,
 }
 
-/// A write that a transaction was invoked with. It may take effect from then on. If the transaction fails, no
-/// read may show it.
+/// A write in a transaction's invocation. It may take effect at any time after the invocation. If the
+/// transaction fails, no read may show it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Write {
     /// Its number among all writes.
@@ -36,18 +36,19 @@ pub(super) struct Write {
 pub(super) type CheckFn<O> =
     fn(Accesses<O>, &Interner, &Transactions, Level, &Budget<'_>) -> Result<Verdict, Undecided>;
 
-/// What is known of the versions of lists or registers.
+/// The known versions of lists or registers.
 pub(super) trait Objects: Default + Send + 'static {
     const KIND: ObjectKind;
     const CHECK: CheckFn<Self>;
-    /// How much memory checking takes, in relation to the accesses.
+    /// Memory needed for checking, as a multiple of the size of the accesses.
     const MEMORY_FACTOR: usize;
 
-    /// Adds a write. Returns what is stored of it, and whether it is the first write of its value to its key.
+    /// Adds a write. Returns its `Access::version`, and whether it is the first write of its value to its
+    /// key.
     fn write(&mut self, write: Write) -> (u32, bool);
 
-    /// Adds the read with this index among the micro-ops of a completed transaction. Returns what is stored
-    /// of it, if anything. May change what is stored of the writes.
+    /// Adds the read at `micro_ops[index]` of a completed transaction. Returns its `Access::version` if the
+    /// read must be stored. May update the versions in `writes`.
     fn read(
         &mut self,
         transaction: u32,
@@ -56,7 +57,7 @@ pub(super) trait Objects: Default + Send + 'static {
         writes: &mut [Access],
     ) -> Option<u32>;
 
-    /// The memory that it takes, approximately, after this number of writes.
+    /// Approximate memory use after this number of writes.
     fn bytes(&self, writes: usize) -> usize;
 }
 
@@ -64,11 +65,11 @@ pub(super) trait Objects: Default + Send + 'static {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Access {
     pub(super) key: u32,
-    /// What [`Objects`] stores of it.
+    /// The version number that [`Objects`] assigned.
     pub(super) version: u32,
 }
 
-/// Writes or reads. Those of a transaction follow each other.
+/// Writes or reads. The accesses of a transaction are contiguous.
 #[derive(Debug, Default)]
 pub(super) struct AccessList {
     pub(super) all: Vec<Access>,
@@ -139,7 +140,7 @@ impl<O: Objects> Accesses<O> {
     /// provides the memory only when it is first written to, so an estimate that is too high costs nothing.
     pub(super) fn reserve(&mut self, transactions: usize) {
         for AccessList { all, ranges } in [&mut self.writes, &mut self.reads] {
-            // If there is no such room, the lists grow as usual.
+            // If the reservation fails, the lists grow as usual.
             let _ = all.try_reserve_exact(transactions);
             let _ = ranges.try_reserve_exact(transactions);
         }
@@ -176,7 +177,7 @@ impl<O: Objects> Accesses<O> {
         }
     }
 
-    /// The memory that they take, approximately, with what checking will take.
+    /// Approximate memory use, including the memory that checking will need.
     pub(super) fn bytes(&self) -> usize {
         let bytes = self.writes.bytes() + self.reads.bytes() + self.objects.bytes(self.writes.all.len());
         O::MEMORY_FACTOR * bytes

@@ -49,7 +49,7 @@ impl Decide for Adya {
     }
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        // For each key how many inserts were tried, and those that succeeded.
+        // For each key, the number of attempted inserts and the successful inserts.
         let mut keys: BTreeMap<String, (usize, Vec<Pair<'_>>)> = BTreeMap::new();
         for (pair, place) in history.pairs().zip(1_usize..) {
             if pair.invoke.f != "insert" {

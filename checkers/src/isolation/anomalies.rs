@@ -20,8 +20,8 @@ pub(super) struct InternalAnomaly {
 
 #[derive(Clone, Debug)]
 pub(super) enum InternalKind {
-    /// By what the transaction read and wrote before, the read had to return this; or a list that ends with
-    /// this, if the transaction had not read the key yet.
+    /// The transaction's earlier reads and writes imply the result `expected`. If it had not read the key
+    /// yet, `expected` is only the suffix of the list, and `is_whole` is false.
     Inconsistent { expected: Vec<u32>, is_whole: bool },
     /// The read shows a value that the transaction writes only later.
     Future(u32),
@@ -81,7 +81,7 @@ impl Reporter<'_> {
         }
     }
 
-    /// Reports a read of a value that no transaction wrote (`garbage-read`), or one that failed (`G1a`).
+    /// Reports a read of a value that no transaction wrote (`garbage-read`), or whose writer failed (`G1a`).
     pub(super) fn uncommitted_read(
         &self,
         reader: impl Fn() -> u32,

@@ -1,4 +1,4 @@
-//! Parsed events, on their way from the text of a history to the data structures that they update.
+//! Batches of parsed events, between the parser and the checker's data structures.
 
 use rashomon_core::{Kind, Op, Process, Value};
 
@@ -14,17 +14,16 @@ use crate::{EventBatch, EventSink, ParsedEvent};
 #[derive(Debug)]
 pub(super) struct Batch {
     parser: Parser,
-    /// From the parser's interner to that of the whole history.
+    /// Maps the ids of the parser's interner to the ids of the whole history.
     renumbering: Renumbering,
     list: Vec<Event>,
-    /// The `f` of the events. Neighbours with the same `f` share it.
+    /// The `f` of the events. Consecutive events with the same `f` share an entry.
     names: Vec<String>,
     /// Whether an event could not be understood. The micro-ops of later events do not matter then.
     has_error: bool,
 }
 
-/// A batch with more keys and values than this forgets them when it is cleared, as it may not meet them
-/// again.
+/// Clearing a batch also resets its interner if it has more entries than this, since they may not recur.
 const MAX_NAMES: usize = 512;
 
 /// One event of a batch.
@@ -64,7 +63,7 @@ impl Batch {
         }
     }
 
-    /// Lets a read of `initial` mean that nothing was written yet. Then null is a value that no transaction
+    /// Treats a read of `initial` as a read of the unwritten state. Null becomes a value that no transaction
     /// wrote.
     fn begin_with(&mut self, initial: u32, null: u32) {
         let mut next = 0;
@@ -101,7 +100,7 @@ impl Batch {
         })
     }
 
-    /// The memory that it takes, approximately.
+    /// Approximate memory use.
     pub(super) fn bytes(&self) -> usize {
         self.list.capacity() * size_of::<Event>()
             + self.parser.micro_ops.bytes()

@@ -8,26 +8,27 @@ use crate::anomalies::{Anomalies, Decide, by_key, completed, impossible_read, wr
 use crate::describe::returned;
 use crate::undecided::Undecided;
 
-/// Checks registers, each of which one session reads and writes, in the terms of Jepsen's `causal`. On each
-/// key its sequence is `read-init`, `write`, `read`, `write`, `read`, which must be in causal order.
+/// Checks registers that each belong to one session, like Jepsen's `causal`. On each key, the session runs
+/// `read-init`, `write`, `read`, `write`, `read`, and must see them in causal order.
 ///
-/// Operations: `write` with a value; `read` and `read-init`, whose `ok` value is that of the register, at
-/// first 0. The operations on a key must not overlap. A `read` of nil is ignored, and a `read-init` of nil
-/// means that nothing was written.
+/// Operations: `write` with a value; `read` and `read-init`, which return the register's value, initially 0.
+/// The operations on a key must not overlap. A `read` of nil is ignored, and a `read-init` of nil means that
+/// nothing was written.
 ///
 /// A value may be an object with `value`, `position` and `link`: the position that the database assigned to
-/// the operation, and that of the operation before it, or `"init"`. (Jepsen has them next to the value.)
+/// the operation, and the position of the previous operation or `"init"`. (Jepsen has them next to the
+/// value.)
 ///
 /// - *read-your-writes*: a read returns an older value than the session wrote last;
 /// - *monotonic-reads*: it returns an older value than the session read before;
 /// - *dirty-read*, *future-read*, *garbage-read*: it returns a value whose write failed, began later, or does
 ///   not exist;
-/// - *broken-link*: the link of an operation is not the position of the last one.
+/// - *broken-link*: an operation's link is not the position of the previous operation.
 ///
 /// Each of them is *invalid*. A write that ended `info` may take effect at any later time, or never. So for
-/// each such write, one later read may start to return its value. (Jepsen's checker expects written values to
-/// count upwards. So after a write that failed, it reports the next one. This checker does not.) *Unknown* if
-/// no read returned a value, or if operations on a key overlap.
+/// each such write, one later read may start to return its value. (Jepsen's checker expects consecutive
+/// values, so it reports the write that follows a failed write. This checker does not.) *Unknown* if no read
+/// returned a value, or if operations on a key overlap.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Causal;
 
@@ -131,7 +132,7 @@ impl<'h> Register<'h> {
         anomalies.report(name, [other, Some(read)].into_iter().flatten(), because);
     }
 
-    /// Checks that the link of an operation is the position of the last one.
+    /// Checks that an operation's link is the position of the previous operation.
     fn check_link(&mut self, pair: Pair<'h>, result: &'h Value, anomalies: &mut Anomalies) {
         let link = metadata(result, "link").filter(|link| *link != "init");
         if let (Some(link), last) = (link, self.position)

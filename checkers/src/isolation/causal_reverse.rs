@@ -1,4 +1,4 @@
-//! Whether a read shows a write without another that was acknowledged before it began.
+//! Finds reads that show a write but miss an earlier, acknowledged write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,15 +20,15 @@ use crate::values::{ValueId, ValueTable};
 /// Operations: `write` with a value that is written once; `read`, whose `ok` value is a list of all values.
 /// Keys are independent.
 ///
-/// - *causal-reverse*: a read shows a value, but not another whose write was acknowledged before the write of
-///   the first began;
+/// - *causal-reverse*: a read shows B but not A, although the write of A was acknowledged before the write of
+///   B began;
 /// - *G1a*: a read shows a value whose write failed;
 /// - *future-read*: a read shows a value whose write began only after the read had ended.
 ///
-/// Each of them is *invalid*. A write that ended `info` need not show. If it does, all writes that were
-/// acknowledged before it began must show too. Values without a write are counted as `unexplained`, as they
-/// may have been there before. *Unknown* if a value is written twice, or if no read had to show one value
-/// because it shows another.
+/// Each is *invalid*. A write that ended `info` need not be visible. If it is, all writes that were
+/// acknowledged before it began must be visible too. Values without a write are counted as `unexplained`, as
+/// they may predate the history. *Unknown* if a value is written twice, or if no read shows a write that
+/// began after another was acknowledged.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CausalReverse;
 
@@ -43,7 +43,7 @@ struct KeyHistory<'h> {
 }
 
 impl<'h> KeyHistory<'h> {
-    /// Adds an operation. Returns the memory that it takes.
+    /// Adds an operation. Returns its size in bytes.
     fn add(&mut self, pair: Pair<'h>, values: &mut ValueTable) -> Result<usize, String> {
         let mut elements = 0;
         match (pair.invoke.f.as_str(), returned(&pair)) {
@@ -74,7 +74,8 @@ impl<'h> KeyHistory<'h> {
     }
 }
 
-/// The anomaly of a read that shows `write`, but not `before`. `missing` values are missing in all.
+/// The anomaly of a read that shows `write` but not `before`. `missing` is the total number of missing
+/// values.
 fn reversed(before: Pair<'_>, write: Pair<'_>, read: Pair<'_>, missing: usize) -> Anomaly {
     let (value, lost) = (&write.invoke.value, &before.invoke.value);
     let because = format!(
@@ -103,7 +104,7 @@ impl Decide for CausalReverse {
         let mut values = ValueTable::default();
         let keys = by_key(history, budget, |key: &mut KeyHistory<'_>, pair| key.add(pair, &mut values))?;
         let mut anomalies = Anomalies::within(budget);
-        // How many reads had to show one value because they show another, and how many values have no write.
+        // Count the reads that test the order of writes, and the values that have no write.
         let (mut compared, mut unexplained) = (0, 0);
         for key in &keys {
             let acknowledged = key.acknowledged();

@@ -18,8 +18,8 @@ use crate::{BatchesRead, Budget, Checker, Job, ReadBatches, StreamingChecker};
 ///
 /// Operations may have any `f`. Their value is a list of micro-ops on lists or on registers, and written
 /// values are unique per key. Each isolation level is *violated* if there is an anomaly that it forbids,
-/// *holds* if it is certain that there is none, and is *unknown* otherwise. The verdict is that of the
-/// promised level.
+/// *holds* if it is certain that there is none, and is *unknown* otherwise. The promised level decides the
+/// verdict.
 ///
 /// A transaction that ended `info` has committed if a read shows something that it wrote. What it read is
 /// unknown. No read may show the writes of a transaction that failed.
@@ -43,15 +43,15 @@ impl Isolated {
     /// Checks transactions that write and read registers: micro-ops `["w", key, value]` and
     /// `["r", key, value]`, where `null` means that nothing was written yet.
     ///
-    /// A read names its writer. But the order of writes shows only where a transaction read one version and
-    /// wrote the next. All levels are decided within the budget by searching an order of snapshots and
-    /// commits. Only parallel snapshot isolation may stay *unknown*, where neither a cycle nor such an order
+    /// A read identifies its writer, but the order of writes is visible only where a transaction read one
+    /// version and wrote the next. A search for an order of snapshots and commits decides all levels, within
+    /// the budget. Only parallel snapshot isolation may stay *unknown*, if neither a cycle nor such an order
     /// is found.
     pub fn registers() -> Isolated {
         Isolated::new(ObjectKind::Register)
     }
 
-    /// The same as [`registers`](Isolated::registers), where every key has this value before its first write.
+    /// Like [`registers`](Isolated::registers), but every key starts with the value `initial`.
     pub fn registers_beginning_with(initial: Value) -> Isolated {
         Isolated { initial, ..Isolated::registers() }
     }
@@ -112,7 +112,7 @@ struct TransactionStream<O> {
 /// The number of events in a batch, if the history is in memory.
 const EVENTS_PER_BATCH: usize = 1024;
 
-/// The least memory that a transaction takes.
+/// Minimum memory per transaction, in bytes.
 const BYTES_PER_TRANSACTION: usize = 36;
 
 impl<O: Objects> TransactionStream<O> {
@@ -145,7 +145,7 @@ impl<O: Objects> TransactionStream<O> {
         self.conclude(budget)
     }
 
-    /// Reads all events that `fill` puts into batches, until it says that there are no more.
+    /// Reads all events that `fill` puts into batches, until `fill` reports the end.
     fn read_batches(
         &mut self,
         mut fill: impl FnMut(&mut [Batch]) -> BatchesRead + Send,
@@ -195,7 +195,7 @@ impl<O: Objects> TransactionStream<O> {
     /// The verdict after the last event.
     fn conclude(self, budget: &Budget<'_>) -> Verdict {
         let TransactionStream { checker, interner, accesses, transactions, error } = self;
-        // Events after an error are not added, so a repeated value is before it.
+        // Events after an error are not added, so any duplicate write precedes the error.
         let duplicate = accesses.first_duplicate.map(|DuplicateWrite { event, key, value }| {
             let written = if O::KIND == ObjectKind::List { "appended" } else { "written" };
             let (key, value) = (interner.show_key(key), interner.show_value(value));
@@ -208,7 +208,7 @@ impl<O: Objects> TransactionStream<O> {
             None => O::CHECK(accesses, &interner, &transactions, checker.promised, budget),
         };
         match (verdict, duplicate) {
-            // The other keys show an anomaly.
+            // An anomaly on the other keys holds despite the duplicate.
             (Ok(verdict), _) if verdict.valid == Validity::Invalid => verdict,
             (Err(reason), None) => reason.verdict(checker.name()),
             (Ok(verdict), None) if verdict.valid == Validity::Unknown && (budget.expired)() => {

@@ -9,7 +9,7 @@ use super::shortest_cycle::Step;
 use super::transactions::{Transaction, Transactions};
 use crate::cycle::{self, Edge, Node};
 
-/// A cycle that visits each of its transactions once. Each comes with the kind of the edge to the next.
+/// A simple cycle of transactions. Each step has a transaction and the kind of its outgoing edge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Cycle(pub(crate) Vec<Step>);
 
@@ -66,7 +66,7 @@ impl Cycle {
             .all(|((_, kind), (_, previous))| *kind != EdgeKinds::RW || !kinds.contains(*previous))
     }
 
-    /// The weakest order that a level must respect for this to be a cycle.
+    /// The weakest order that includes all edges of this cycle.
     pub(crate) fn order(&self) -> Order {
         if self.count(EdgeKinds::REALTIME) > 0 {
             Order::RealTime
@@ -202,7 +202,7 @@ impl Reason {
         Reason { key: None, because, read: None }
     }
 
-    /// The same reason, which the read of this transaction shows.
+    /// Attaches the transaction whose read shows the order.
     pub(crate) fn shown_by(self, read: u32) -> Reason {
         Reason { read: Some(read), ..self }
     }
@@ -237,7 +237,8 @@ impl<'a> Names<'a> {
         cycle::name(self.index(transaction))
     }
 
-    /// The name of a transaction for a sentence. If it is not on the cycle, its events follow.
+    /// The name of a transaction in an explanation. A transaction outside the cycle also gets its event
+    /// indices.
     pub(crate) fn get(&mut self, transaction: u32) -> String {
         let name = self.name(transaction);
         if self.index(transaction) < self.members {

@@ -1,5 +1,4 @@
-//! The search for cycles: in each strongly connected component, for each isolation level, a shortest one that
-//! violates it.
+//! Searches each strongly connected component for a shortest cycle that violates each isolation level.
 
 use super::cycle::Cycle;
 use super::graph::{EdgeKinds, Graph};
@@ -30,11 +29,11 @@ const WW: EdgeKinds = EdgeKinds::WW;
 const RW: EdgeKinds = EdgeKinds::RW;
 const ALL: EdgeKinds = WW.with(WR).with(RW);
 
-/// The cycles that violate each isolation level: a rule, the kinds of edges that they may use besides session
-/// order and real time, and those of which they must have one.
+/// One query per kind of forbidden cycle: the level, the rule for rw edges, the allowed edge kinds besides
+/// session order and real time, and the edge kinds of which the cycle needs at least one.
 ///
-/// The order matters. A query is skipped if a cycle of the same component violates its level already. So the
-/// cycle that a query finds has the name that belongs to its place in this list.
+/// The order matters. A query is skipped if a cycle of the same component violates its level already. So a
+/// query never finds a kind of cycle that an earlier query covers.
 const QUERIES: [(Isolation, RwRule, EdgeKinds, EdgeKinds); 9] = [
     (Isolation::ReadUncommitted, RwRule::Any, WW, WW),
     (Isolation::ReadCommitted, RwRule::Any, WW.with(WR), WR),
@@ -63,7 +62,7 @@ fn components(graph: &Graph, order: Order) -> Vec<Vec<u32>> {
     RestrictedGraph { graph, rule: RwRule::Any, kinds: ALL.with(order_kinds(order)) }.components()
 }
 
-/// A component with at most this many vertices is searched to the end, in parallel with others.
+/// Components with at most this many vertices are searched in parallel, without budget checks.
 const MAX_SMALL: usize = 512;
 
 /// The budget is checked after this many components.
@@ -101,8 +100,8 @@ pub(crate) fn find_cycles(graph: &Graph, budget: &Budget<'_>) -> FoundCycles {
     found
 }
 
-/// Searches one component: first without session order and real time, then with the one, then with both. With
-/// fewer edges, the component may fall apart into several.
+/// Searches one component three times: with dependencies only, then with session order, then also with real
+/// time. With fewer edges, the component may split into several.
 fn search_component(component: &Graph, budget: &Budget<'_>) -> FoundCycles {
     let mut is_exhausted = false;
     let mut cycles: Vec<(Cycle, Levels)> = Vec::new();
@@ -123,8 +122,8 @@ fn search_component(component: &Graph, budget: &Budget<'_>) -> FoundCycles {
     FoundCycles { list: cycles.into_iter().map(|(cycle, _)| cycle).collect(), components: 1, is_exhausted }
 }
 
-/// The cycles of a component that violate more levels than are violated already, and whether the search came
-/// to its end.
+/// Finds the cycles of a component that violate levels not yet in `violated`. Also returns whether the search
+/// finished within the budget.
 fn run_queries(
     graph: &Graph,
     order: Order,

@@ -16,7 +16,7 @@ const MAX_REPORTED: usize = 8;
 /// All anomalies of a history.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    /// Those that are reported in full.
+    /// The anomalies that are reported in full.
     pub(crate) list: Vec<Finding>,
     /// The number of anomalies, by name and by the levels that they violate.
     pub(crate) counts: BTreeMap<String, Vec<(Levels, usize)>>,
@@ -154,10 +154,11 @@ impl Mark {
 /// The levels that an anomaly violates, if it is not a cycle.
 ///
 /// - A value that no transaction wrote, or a list that contains one append twice, is not a version of
-///   anything. No level allows it, nor versions without an order.
-/// - Reads of values that were not committed, or not as the final value, are G1 or imply it.
+///   anything. No level allows these, or a cyclic version order.
+/// - Reads of uncommitted or intermediate values are G1 or imply it.
 /// - Read committed allows a transaction to repeat a read with another result. Read atomic does not.
-/// - Levels that forbid concurrent writers forbid two transactions to read one version and both replace it.
+/// - Levels that forbid concurrent writers also forbid lost updates, where two transactions read and replace
+///   the same version.
 fn violated_by(name: &str) -> Levels {
     use Isolation as I;
     let weakest: &[Isolation] = match name {

@@ -8,15 +8,15 @@ pub(crate) struct EdgeKinds(u8);
 
 impl EdgeKinds {
     pub(crate) const NONE: EdgeKinds = EdgeKinds(0);
-    /// Write dependency: it wrote the version before the one that the other wrote.
+    /// Write dependency: the target overwrote the source's version.
     pub(crate) const WW: EdgeKinds = EdgeKinds(1);
-    /// Read dependency: it wrote what the other read.
+    /// Read dependency: the target read the source's write.
     pub(crate) const WR: EdgeKinds = EdgeKinds(2);
-    /// Anti-dependency: it read the version before the one that the other wrote.
+    /// Anti-dependency: the target overwrote the version that the source read.
     pub(crate) const RW: EdgeKinds = EdgeKinds(4);
-    /// The same process ran it earlier.
+    /// The same process ran the source before the target.
     pub(crate) const PROCESS: EdgeKinds = EdgeKinds(8);
-    /// It ended before the other began.
+    /// The source ended before the target began.
     pub(crate) const REALTIME: EdgeKinds = EdgeKinds(16);
     /// Leaves an auxiliary vertex, and continues the edge that led there.
     pub(crate) const AUXILIARY: EdgeKinds = EdgeKinds(32);
@@ -66,7 +66,7 @@ pub(crate) struct Graph {
     transactions: u32,
     /// The index of each vertex's first edge.
     offsets: Vec<u32>,
-    /// Each edge as one number: its target in the low bits, and above them the number of its kind.
+    /// Each edge packed into 32 bits: its target in the low bits, and the number of its kind above them.
     edges: Vec<u32>,
 }
 
@@ -146,7 +146,8 @@ impl Graph {
         (0..self.degree(vertex)).map(move |index| self.edge(vertex, index))
     }
 
-    /// The subgraph of these vertices, transactions first. A vertex of it is an index into `vertices`.
+    /// The subgraph induced by `vertices`, which must list transactions first. Its vertex `i` is
+    /// `vertices[i]`.
     ///
     /// `indices` is working memory: it holds `u32::MAX` for every vertex of this graph, before and after.
     pub(crate) fn subgraph(&self, vertices: &[u32], indices: &mut [u32]) -> Graph {
@@ -175,9 +176,9 @@ impl Graph {
 #[derive(Debug)]
 pub(crate) struct GraphBuilder {
     transactions: u32,
-    /// In the first run the number of edges of each vertex, in the second where its next edge is stored.
+    /// For each vertex, its edge count in the first run, and the index of its next edge in the second run.
     positions: Vec<u32>,
-    /// In the second run the number of auxiliary vertices so far, and the edges.
+    /// The number of auxiliary vertices so far, and the edges. `None` in the first run.
     stored: Option<(u32, Vec<u32>)>,
 }
 
@@ -285,7 +286,7 @@ mod tests {
     #[test]
     fn all_pairs_connects_every_reader_to_every_other_writer() {
         for (readers, writers) in [(1, 1), (2, 3), (9, 12), (12, 9), (20, 20)] {
-            // Transactions 0..readers read, and every second one also writes.
+            // Transactions `0..readers` read, and even-numbered transactions write.
             let readers: Vec<u32> = (0..readers).collect();
             let writers: Vec<u32> = (0..writers).map(|index| index * 2).collect();
             let graph = Graph::build(64, |graph| graph.all_pairs(&readers, &writers, EdgeKinds::RW)).unwrap();

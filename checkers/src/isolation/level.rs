@@ -52,8 +52,8 @@ named_enum! {
 }
 
 named_enum! {
-    /// Which order of transactions an isolation level respects in addition, from the weakest to the
-    /// strongest: a column of the table of levels.
+    /// The additional order that an isolation level respects, from weakest to strongest. Each is a column of
+    /// the table of levels.
     pub enum Order: "an order" {
         Plain = "plain", "None.";
         Session = "session", "Session order: a transaction sees the earlier transactions of its process.";
@@ -70,7 +70,7 @@ pub struct Level {
     pub order: Order,
 }
 
-/// [`Isolation::implied`] of each level. Every anomaly needs them.
+/// [`Isolation::implied`] of each level, cached because every anomaly needs it.
 static IMPLIED: LazyLock<[u32; Isolation::ALL.len()]> =
     LazyLock::new(|| Isolation::ALL.map(Isolation::implied));
 
@@ -156,7 +156,7 @@ impl Isolation {
         IMPLIED[self as usize] & (1 << other as u32) != 0
     }
 
-    /// A bit for itself, and for each level that it implies.
+    /// A bit set of this level and all levels that it implies.
     fn implied(self) -> u32 {
         self.next_weaker().iter().fold(1 << self as u32, |bits, weaker| bits | weaker.implied())
     }
@@ -188,8 +188,8 @@ impl Level {
         others.map(|isolation| Level { isolation, order: isolation.own_order() })
     }
 
-    /// Whether it is one of the two kinds of snapshot isolation. They forbid concurrent transactions to write
-    /// the same key, so they may depend on an order of writes that no read shows.
+    /// Whether this is snapshot isolation or parallel snapshot isolation. Both forbid concurrent writes to
+    /// one key, so they may depend on an order of writes that no read shows.
     pub(super) fn forbids_concurrent_writers(self) -> bool {
         matches!(self.isolation, Isolation::ParallelSnapshot | Isolation::Snapshot)
     }

@@ -17,9 +17,9 @@ use crate::values::{ValueId, ValueTable};
 /// and snapshot isolation forbids it.
 ///
 /// Operations, with any `f`: a write `[["w", key, value]]` of a key that is written once; a read of several
-/// keys `[["r", key, value], ...]`, where nil means that the key was not written yet. A read that shows one
-/// key and not another puts the write of the first before that of the second. Jepsen compares pairs of reads
-/// of the same keys. This checker finds any reads that put writes in a cycle, so groups of keys may overlap.
+/// keys `[["r", key, value], ...]`, where nil means that the key was not written yet. A read that shows key A
+/// but not key B orders the write of A before the write of B. Jepsen compares pairs of reads of the same
+/// keys. This checker finds any reads that put writes in a cycle, so groups of keys may overlap.
 ///
 /// - *long-fork*: reads show the writes in contradictory orders;
 /// - *G1a*: a read shows a write that failed;
@@ -44,13 +44,12 @@ struct KeyGroup<'h> {
     values: ValueTable,
     writes: BTreeMap<ValueId, (ValueId, Pair<'h>)>,
     reads: Vec<(Pair<'h>, KeyValues)>,
-    /// Pairs of keys, where the write of the first came before that of the second. Each has the first read
-    /// that shows it.
+    /// For each pair of keys `(a, b)`, the first read that shows that `a` was written before `b`.
     precedence: BTreeMap<(ValueId, ValueId), Pair<'h>>,
 }
 
 impl<'h> KeyGroup<'h> {
-    /// Adds an operation. Returns the memory that it takes, or why it cannot be understood.
+    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
     fn add(&mut self, pair: Pair<'h>) -> Result<usize, String> {
         let error = |reason: &str| wrong(&pair, reason);
         let parts = |micro_op: &'h Value| match micro_op.as_array().map(Vec::as_slice) {
@@ -127,8 +126,8 @@ impl<'h> KeyGroup<'h> {
         Ok(())
     }
 
-    /// The cycles of keys: all pairs, as these are shortest, and a shortest cycle in each strongly connected
-    /// component without a pair.
+    /// Finds cycles of keys: all cycles of length 2, and a shortest cycle in each strongly connected
+    /// component that has none of length 2.
     fn cycles(&self) -> Vec<Vec<ValueId>> {
         let is_mutual =
             |(one, two): &&(ValueId, ValueId)| one < two && self.precedence.contains_key(&(*two, *one));
@@ -144,7 +143,7 @@ impl<'h> KeyGroup<'h> {
         cycles
     }
 
-    /// The anomaly that a cycle of keys is.
+    /// Builds the anomaly for a cycle of keys.
     fn long_fork(&self, cycle: &[ValueId]) -> Anomaly {
         let next = cycle.iter().cycle().skip(1);
         let (mut sentences, mut reads) = (Vec::new(), Vec::new());

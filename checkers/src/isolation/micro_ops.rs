@@ -92,7 +92,7 @@ impl MicroOpBuffer {
         self.elements.clear();
     }
 
-    /// The memory that it takes, approximately.
+    /// Approximate memory use.
     pub(crate) fn bytes(&self) -> usize {
         self.list.capacity() * size_of::<MicroOp>() + self.elements.capacity() * 4
     }
@@ -107,20 +107,20 @@ impl MicroOpBuffer {
 #[derive(Debug, Default)]
 pub(crate) struct Interner {
     keys: ValueTable,
-    /// The values that are not their own number.
+    /// The values that are not integers in `0..FIRST_OTHER`.
     others: ValueTable,
     /// The value of a register before its first write, unless that is null.
     pub(crate) initial: Option<u32>,
 }
 
-/// An integer from 0 up to this is its own number. All other values have numbers from here on.
+/// Non-negative integers below this are their own ids. The ids of all other values start here.
 const FIRST_OTHER: u32 = 1 << 30;
 
-/// A long list is shown with this many elements on either side of those that matter.
+/// Number of elements of context on each side of an excerpt of a list.
 const CONTEXT: usize = 3;
 
 impl Interner {
-    /// The number of keys, and of values that are not their own number.
+    /// The number of interned keys and values. Small integer values need no entry.
     pub(crate) fn len(&self) -> usize {
         self.keys.len() + self.others.len()
     }
@@ -169,7 +169,7 @@ impl Interner {
         text(self.get_value(value))
     }
 
-    /// The value of a register as text; `None` is the one before the first write.
+    /// The value of a register as text. `None` is the initial value.
     pub(crate) fn show_register(&self, value: Option<u32>) -> String {
         value.or(self.initial).map_or_else(|| "nothing".to_owned(), |value| self.show_value(value))
     }
@@ -193,7 +193,7 @@ impl Interner {
         format!("[{}]", parts.join(", "))
     }
 
-    /// The memory that it takes, approximately.
+    /// Approximate memory use.
     pub(crate) fn bytes(&self) -> usize {
         self.keys.bytes() + self.others.bytes()
     }
@@ -207,8 +207,8 @@ pub(crate) struct Renumbering {
 }
 
 impl Renumbering {
-    /// Adds the keys and values that `from` has interned since the last call. `to` interns those that are new
-    /// to it.
+    /// Extends the mapping with the keys and values that `from` interned since the last call, and interns
+    /// them in `to`.
     pub(crate) fn update(&mut self, from: &Interner, to: &mut Interner) {
         to.keys.merge(&from.keys, &mut self.keys);
         to.others.merge(&from.others, &mut self.others);

@@ -1,10 +1,10 @@
 //! Isolation levels: which of them a history of transactions satisfies.
 //!
 //! A transaction is a list of micro-ops: `["append", key, value]` or `["w", key, value]`, and
-//! `["r", key, value]`. What transactions read gives the edges of Adya's direct serialization graph. One
-//! transaction comes before another if it wrote the previous version (ww), wrote what the other read (wr), or
-//! read the previous version (rw). The history itself adds two kinds: the same process ran it earlier
-//! (process), or it ended before the other began (realtime).
+//! `["r", key, value]`. The reads determine the edges of Adya's direct serialization graph. One transaction
+//! comes before another if it wrote the previous version (ww), wrote what the other read (wr), or read the
+//! previous version (rw). The history itself adds two kinds: the same process ran it earlier (process), or it
+//! ended before the other began (realtime).
 //!
 //! A cycle of such edges is an anomaly. The kinds of its edges give its name, and decide which levels it
 //! violates.

@@ -1,8 +1,8 @@
-//! From the events of a history to micro-ops.
+//! Parses the events of a history into micro-ops.
 //!
-//! There are two ways. [`Parser::parse_text`] reads the usual spelling of an event in JSON or EDN straight
-//! from its text. It returns `None` for any other spelling; the event then becomes a [`Value`], which
-//! [`Parser::parse_value`] reads. So the fast way changes only the speed.
+//! The fast path, [`Parser::parse_text`], reads the usual JSON or EDN spelling of an event directly from its
+//! text. It returns `None` for any other spelling. The event then becomes a [`Value`] for
+//! [`Parser::parse_value`]. Both paths give the same result.
 
 use rashomon_core::{Kind, Value};
 
@@ -61,7 +61,7 @@ impl Parser {
         Ok(())
     }
 
-    /// What a read returned.
+    /// Parses the result of a read.
     fn parse_result(&mut self, result: &Value) -> Result<Argument, String> {
         match (self.objects, result) {
             (ObjectKind::Register, value) => Ok(Argument::Value(self.interner.value(value))),
@@ -75,8 +75,8 @@ impl Parser {
         }
     }
 
-    /// Parses the line of an event and adds its micro-ops. Returns `None`, and adds nothing, if its spelling
-    /// is unusual, or if it has no index though it needs one.
+    /// Parses the line of an event and adds its micro-ops. Returns `None`, and adds nothing, if the spelling
+    /// is unusual or a required index is missing.
     pub(super) fn parse_text<'t>(
         &mut self,
         line: &'t [u8],
@@ -132,7 +132,7 @@ impl Parser {
         Some(())
     }
 
-    /// The beginning of a micro-op, up to its key.
+    /// Parses the start of a micro-op, up to its key.
     fn parse_verb(&self, scan: &mut Scanner<'_>) -> Option<Verb> {
         scan.open(b'[')?;
         scan.skip_spaces();

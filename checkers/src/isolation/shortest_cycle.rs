@@ -23,9 +23,9 @@ pub(crate) enum RwRule {
 
 /// A graph restricted to paths that follow a rule.
 ///
-/// The rule is a small automaton. A state is a vertex with a layer, 0 or 1, which says what the last edges of
-/// the path were. Its number is twice that of the vertex, plus the layer. If the rule allows any edge, there
-/// are no layers: then the number of a state is that of its vertex.
+/// The rule is a small automaton. A state is a vertex and a layer, 0 or 1, which summarizes the last edges of
+/// the path. A state's number is `2 * vertex + layer`. If the rule allows any edge, there are no layers and
+/// states are vertices.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RestrictedGraph<'g> {
     pub(crate) graph: &'g Graph,
@@ -70,7 +70,7 @@ impl RestrictedGraph<'_> {
         }
     }
 
-    /// The state that one of the edges of a state's vertex leads to, if the rule allows the edge.
+    /// The state reached from `state` by its edge number `edge`, if the rule allows that edge.
     fn next_state(&self, state: u32, edge: usize) -> Option<u32> {
         let bits = self.layer_bits();
         let (target, kind) = self.graph.edge(state >> bits, edge);
@@ -87,7 +87,7 @@ impl RestrictedGraph<'_> {
         let mut numbers = vec![UNVISITED; self.states()];
         let (mut stack, mut calls): (Vec<u32>, Vec<(u32, u32, u32)>) = (Vec::new(), Vec::new());
         let (mut next, mut component, mut components) = (1, u32::MAX, Vec::new());
-        // What is visited last comes first.
+        // Tarjan's algorithm gives the lowest numbers to the components visited last, so start from the end.
         let transactions = self.graph.transactions() << bits;
         for root in (0..transactions).rev().chain(transactions..self.states() as u32) {
             if numbers[root as usize] == UNVISITED {
@@ -156,7 +156,7 @@ impl RestrictedGraph<'_> {
     }
 
     /// A shortest cycle that starts with an edge of one of these kinds. It may pass a vertex twice. If the
-    /// budget runs out, it is the shortest that was found until then.
+    /// budget runs out, returns the shortest cycle found so far.
     ///
     /// Each start gets a 0-1 breadth-first search that goes no deeper than the best cycle so far. All starts
     /// are searched to a small depth first, and then to greater ones, so a short cycle anywhere is found
@@ -166,10 +166,9 @@ impl RestrictedGraph<'_> {
         first: EdgeKinds,
         budget: &Budget<'_>,
     ) -> Result<Option<Vec<Step>>, BudgetExhausted> {
-        // A cycle with one rw edge visits no vertex that ranks higher than the one at which that edge starts,
-        // if no other edge leads to a lower rank. Most edges lead a little forwards in the order of
-        // invocations. So few vertices remain to be visited, even if one component holds nearly all of them
-        // and has no such cycle.
+        // Edges other than rw never lead to a lower rank. So a cycle with one rw edge visits no vertex that
+        // ranks above the source of that edge. Most edges lead only slightly forward in invocation order, so
+        // this prunes nearly all vertices, even in a huge component without such a cycle.
         let without_rw =
             RestrictedGraph { rule: RwRule::Any, kinds: self.kinds.without(EdgeKinds::RW), ..*self };
         let ranks = if self.rule == RwRule::One { without_rw.state_components().1 } else { Vec::new() };
@@ -196,7 +195,7 @@ impl RestrictedGraph<'_> {
                     SearchResult::None => {}
                 }
             }
-            // A fractured read has two edges, so there is no longer one.
+            // A fractured read has exactly two edges, so a deeper search finds nothing.
             if best.is_some() || !hit_limit || self.rule == RwRule::Fractured {
                 return Ok(best);
             }

@@ -36,7 +36,7 @@ impl Transaction {
 /// A transaction as it is stored. There may be many millions, so it is small.
 #[derive(Clone, Copy, Debug)]
 struct Record {
-    /// The index of its process, and the outcome in the two highest bits.
+    /// The process index in the low bits, and the outcome in the two highest bits.
     process: u32,
     invoke: u32,
     /// `NO_EVENT` until it completes.
@@ -174,13 +174,13 @@ impl Transactions {
         } << OUTCOME_SHIFT;
         let has_same = kind != Kind::Ok || matches(&state.micro_ops, micro_ops.list);
         if kind == Kind::Info {
-            // A process is not used again after that.
+            // A process is not reused after `info`, so free its buffers.
             (state.micro_ops, state.f) = (Vec::new(), String::new());
         }
         Ok((transaction, has_same))
     }
 
-    /// For each transaction the last one that its process had completed before.
+    /// For each transaction, the last earlier transaction of its process that ended ok.
     pub(crate) fn process_predecessors(&self) -> Vec<Option<u32>> {
         let mut last = vec![None; self.processes.len()];
         let mut predecessors = Vec::with_capacity(self.list.len());
@@ -197,9 +197,9 @@ impl Transactions {
     /// Adds the edges of process order and of real time between some of the transactions. A vertex is an
     /// index into `selected`, which is sorted.
     ///
-    /// A transaction that ended comes before all that were invoked later: those from some index on. A chain
-    /// of auxiliary vertices, one for each such index, replaces these edges. So the number of edges is
-    /// linear, whatever the number of clients.
+    /// A transaction that ended precedes all transactions invoked later, which form a suffix of `selected`. A
+    /// chain of auxiliary vertices, one per suffix, replaces these edges. So the number of edges is linear
+    /// for any number of clients.
     pub(crate) fn add_order_edges(&self, selected: &[u32], graph: &mut GraphBuilder) {
         let record = |transaction: &u32| self.list[*transaction as usize];
         let mut last: FxHashMap<u32, u32> = FxHashMap::default();
@@ -248,7 +248,7 @@ impl Transactions {
         }
     }
 
-    /// The memory that it takes, approximately.
+    /// Approximate memory use.
     pub(crate) fn bytes(&self) -> usize {
         let process = size_of::<ProcessState>() + size_of::<(u64, u32)>();
         self.list.len() * size_of::<Record>() + self.processes.capacity() * process

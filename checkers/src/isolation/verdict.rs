@@ -21,8 +21,7 @@ pub(super) struct LevelTable {
 }
 
 impl LevelTable {
-    /// The table with these violated levels, where each other level holds if `holds` says so or if a level
-    /// that holds implies it.
+    /// Builds the table. A level outside `violated` holds if `holds` accepts it or a level that implies it.
     pub(super) fn new(violated: Levels, holds: impl Fn(Level) -> bool) -> LevelTable {
         let mut implied = Levels::default();
         for level in Level::all().filter(|level| !violated.contains(*level) && holds(*level)) {
@@ -83,7 +82,7 @@ pub fn table(verdict: &Verdict) -> Option<String> {
 /// Why the levels that respect real time are unknown.
 pub(super) const NO_REAL_TIME: &str = "the history does not record real time";
 
-/// Requires that a history has something to check; the error says what is missing.
+/// Fails if the history has nothing to check. The error says what is missing.
 pub(super) fn check_not_vacuous(transactions: &Transactions, reads: usize) -> Result<(), Undecided> {
     if transactions.count(Kind::Ok) == 0 {
         return Err(Undecided::vacuous("no transaction succeeded"));
@@ -157,7 +156,7 @@ impl Results<'_> {
             .with_stat("allowed_anomalies", json!(allowed))
     }
 
-    /// The number of anomalies of each name that violate a level, or that it allows.
+    /// Counts by name the anomalies that violate `level`, or those that it allows if `violates` is false.
     fn counts(&self, level: Level, violates: bool) -> BTreeMap<String, usize> {
         let count = |kinds: &Vec<(Levels, usize)>| -> usize {
             let kinds = kinds.iter().filter(|(levels, _)| levels.contains(level) == violates);

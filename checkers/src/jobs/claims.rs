@@ -1,7 +1,7 @@
 //! Requests in which the client chooses an id, such as that of a job.
 //!
-//! The first request that takes effect binds the id to its content. A repetition with the same content
-//! changes nothing, and one with other content must be refused.
+//! The first request that takes effect binds the id to its content. Repeating the same content changes
+//! nothing; a request with other content must be refused.
 
 use rashomon_core::Kind;
 use rashomon_core::history::Pair;
@@ -12,7 +12,7 @@ use super::Span;
 #[derive(Debug)]
 pub(super) struct Claim<T> {
     pub(super) content: T,
-    /// The first request that was not refused, or else the first.
+    /// The first request that was not refused, or the first request if all were refused.
     pub(super) sent: Span,
     pub(super) is_refused: bool,
     /// The first request that was acknowledged.
@@ -39,7 +39,7 @@ impl<T> Default for Claims<T> {
 }
 
 impl<T: PartialEq> Claims<T> {
-    /// Adds a request. They come in the order in which they ended.
+    /// Adds a request. Requests must arrive in completion order.
     pub(super) fn add(&mut self, content: T, pair: &Pair<'_>) {
         let (sent, outcome) = (Span::of(pair), pair.outcome());
         let (is_refused, acknowledged) = (outcome == Kind::Fail, (outcome == Kind::Ok).then_some(sent));

@@ -7,15 +7,15 @@
 //! `id` was the `n`th of its key. The checker `stream` checks the rest of the page.
 //!
 //! **Where a reply comes from.** Each entry is a pair of a record that was sent and not refused (`phantom`).
-//! The pairs of a key may be processed in any order. Its outputs are those of a serial run of `process` in
-//! that order (`wrong-output`). A function gives the same result each time (`nondeterministic`), and does not
-//! fail (`bad-record`).
+//! The pairs of a key may be processed in any order. The key's outputs must match a serial run of `process`
+//! in that order (`wrong-output`). A function gives the same result each time (`nondeterministic`), and does
+//! not fail (`bad-record`).
 //!
 //! **Changes of state.** A pass over the output has each pair once (`duplicate`). The `n`th entry of a key
 //! never changes (`retracted`).
 //!
 //! **At the end.** The last pass has each pair of each acknowledged record, and each entry that any pass has
-//! shown, and no key lacks a number (`lost`).
+//! shown, and no key has a gap in its entry numbers (`lost`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,7 @@ use crate::anomalies::{Anomalies, Decide, completed, impossible_read, wrong};
 use crate::describe::returned;
 use crate::undecided::Undecided;
 
-/// The worst first. A mistake in a function explains all others.
+/// The anomalies, worst first. A bug in a user function would explain all the others.
 const ANOMALIES: [&str; 7] =
     ["bad-record", "nondeterministic", "duplicate", "retracted", "phantom", "wrong-output", "lost"];
 
@@ -69,7 +69,8 @@ struct Facts<'h> {
 }
 
 impl<'h> Facts<'h> {
-    /// Calls a function twice. Returns its result if it has one, and only one.
+    /// Calls a function twice. Returns the result if both calls succeed and agree; otherwise reports an
+    /// anomaly.
     fn call<T: PartialEq + std::fmt::Debug>(
         &mut self,
         op: Pair<'h>,

@@ -10,7 +10,7 @@ use crate::recorder::Findings;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Span {
     pub(super) invoked: u32,
-    /// The greatest number if it never ended.
+    /// `u32::MAX` if the operation never ended.
     pub(super) ended: u32,
 }
 
@@ -35,7 +35,7 @@ pub(super) fn report(
     findings.report(name, &ops.iter().map(|op| op.invoked.into()).collect::<Vec<u64>>(), because);
 }
 
-/// Whether the workload has marked an operation as one that no fault disturbs.
+/// Whether the workload marked an operation as `closing`, which means that all faults are healed.
 pub(super) fn is_closing(invoke: &Op) -> bool {
     invoke.value["closing"] == true
 }

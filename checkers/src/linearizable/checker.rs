@@ -19,7 +19,7 @@ use crate::recorder::{self, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 
-/// The most candidates that an unknown verdict names.
+/// Maximum number of candidates that an unknown verdict names.
 const NAMED: usize = 8;
 
 /// Checks whether a history is linearizable for a model.
@@ -165,8 +165,8 @@ impl KeyChecker<'_> {
         })
     }
 
-    /// The verdict when some keys are undecided. Describes the one where the fewest operations could come
-    /// next: how far the search came, and which operations these are.
+    /// The verdict when some keys are undecided. Describes the key with the fewest candidates for the next
+    /// place: how far its search got, and the candidates.
     fn unknown(
         &self,
         keys: &[KeyHistory],
@@ -224,7 +224,7 @@ impl KeyChecker<'_> {
     }
 }
 
-/// Why the results say nothing about the objects, if that is so.
+/// The reason why the history is vacuous, if reads succeeded but no operation has a recorded result.
 pub(crate) fn says_nothing(keys: &[KeyHistory]) -> Option<Undecided> {
     let unrecorded: usize = keys.iter().map(|key| key.unrecorded).sum();
     (unrecorded > 0 && !keys.iter().any(KeyHistory::has_results)).then(|| {

@@ -12,8 +12,8 @@ use crate::values::ValueId;
 ///
 /// [`Model`](crate::Model) is the short way to describe one. This trait is for histories in files, and for
 /// speed. It needs `initial`, `action`, `step` and `show`. The other methods make checking faster, but a
-/// wrong one makes verdicts wrong: leave them out when in doubt. Operations on different keys are checked
-/// separately, each key with its own state.
+/// mistake in them causes wrong verdicts, so omit them when in doubt. Operations on different keys are
+/// checked separately, each key with its own state.
 ///
 /// A model is cloned before each use, so `action` may store what it learns, such as a table of values.
 ///
@@ -112,8 +112,8 @@ pub trait DataType: Clone + Send + Sync + 'static {
         CollectionOp::Unsupported
     }
 
-    /// The elements that a [`CollectionOp::ReadAll`] returned: of a set in the order of their numbers, of a
-    /// list in its order.
+    /// The elements that a [`CollectionOp::ReadAll`] returned: sorted by id for a set, in list order for a
+    /// list.
     fn elements<'a>(&'a self, _action: &'a Self::Action) -> &'a [ValueId] {
         &[]
     }
@@ -148,8 +148,8 @@ pub trait DataType: Clone + Send + Sync + 'static {
         None
     }
 
-    /// Whether a violation is reduced to a minimal core. Without known effects, that tries every update in
-    /// every state.
+    /// Whether a violation is reduced to a minimal core. Without known effects, the reduction tries every
+    /// update in every state.
     fn reduces_cores(&self) -> bool {
         true
     }
@@ -204,7 +204,7 @@ pub enum ObjectType {
 pub enum CollectionOp {
     /// Inserts the value into a queue, a stack or a priority queue.
     Insert(ValueId),
-    /// Removes the next value of a queue, a stack or a priority queue, which is this one.
+    /// Removes this value, which must be the next one in a queue, a stack or a priority queue.
     Remove(ValueId),
     /// Removes the next value, if there is one. The response is missing, so the value is unknown.
     RemoveUnknown,

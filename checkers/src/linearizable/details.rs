@@ -10,10 +10,10 @@ use super::solver::farthest_attempt;
 use crate::archive::Excerpt;
 use crate::describe::operation;
 
-/// The most operations that are added to the core as context.
+/// Maximum number of operations that are added to the core as context.
 const CONTEXT: usize = 8;
 
-/// The most operations that are listed as impossible.
+/// Maximum number of operations that are listed as impossible.
 const IMPOSSIBLE: usize = 8;
 
 /// States with more elements, or more characters, are shortened.
@@ -61,8 +61,8 @@ pub(super) fn longest_order(history: &mut KeyHistory, core: &Core) -> FarthestCo
 ///   long key was checked by a monitor;
 /// - `minimal`: whether the core is known to be minimal;
 /// - `left_out`: how many operations of a core are not in `ops`, because it is large;
-/// - `since`: null, or the event before which the state does not matter: `initial` is then one possible
-///   state.
+/// - `since`: null, or the event at which a recent core starts. Earlier states do not matter, and `initial`
+///   is then one possible state.
 pub(super) fn details(
     excerpt: &Excerpt,
     history: &mut KeyHistory,

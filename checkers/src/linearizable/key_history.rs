@@ -10,7 +10,7 @@ use crate::values::ValueId;
 /// The return of an operation that never returned.
 pub(crate) const NEVER: u32 = u32::MAX;
 
-/// Stands for an operation that does not exist.
+/// Sentinel for a missing operation.
 pub(crate) const NO_OP: u32 = u32::MAX;
 
 /// One operation that constrains the order of the others, or that may explain their results.
@@ -63,7 +63,7 @@ impl<S> Effect<S> {
     }
 }
 
-/// An operation as one search sees it, which may know less about it than the history does.
+/// An operation as input to one search. The search may see a wider interval than the history records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SearchOp {
     /// Its index in [`KeyHistory::operations`].
@@ -81,7 +81,7 @@ pub(crate) struct KeyHistory {
     pub(crate) initial: u32,
     /// How many operations were left out because they constrain nothing.
     pub(crate) unconstraining: usize,
-    /// How many of these succeeded: their results were not recorded.
+    /// How many of the omitted operations succeeded without a recorded result.
     pub(crate) unrecorded: usize,
 }
 
@@ -136,8 +136,8 @@ impl KeyHistory {
     /// The operations in `keep`, which is sorted, with all others *relaxed*: relaxed reads are dropped, and
     /// relaxed updates may take effect at any time or never.
     ///
-    /// An order that explains all operations also explains this. So if nothing explains this, nothing
-    /// explains all. Only the operations in `relevant` are considered.
+    /// Any order that explains the whole history also explains the relaxed one. So if the relaxed history has
+    /// no order, neither has the whole. Only the operations in `relevant` are considered.
     pub(crate) fn relaxed(&self, relevant: impl Iterator<Item = usize>, keep: &[usize]) -> Vec<SearchOp> {
         let relax = |index: usize| {
             let Operation { call, ret, effect } = self.operations[index];
@@ -153,8 +153,8 @@ impl KeyHistory {
         ops
     }
 
-    /// The operations that can matter when all but some of `ops` are relaxed, in order: `ops` themselves, and
-    /// the updates that may help to explain them.
+    /// `ops` and the updates that may help to explain them, sorted. No other operation matters once it is
+    /// relaxed.
     pub(crate) fn relevant_to(&self, ops: &[usize]) -> Vec<usize> {
         let effect = |op: usize| self.operations[op].effect;
         let with_updates = |matters: &dyn Fn(usize) -> bool| {
@@ -162,7 +162,8 @@ impl KeyHistory {
             sorted(updates.chain(ops.iter().copied()).collect())
         };
         if self.object.object_type() != ObjectType::Register {
-            // An order still explains a collection if all operations on some value are left out of it.
+            // Removing all operations on one value keeps a collection's order valid, so other values are
+            // irrelevant.
             let value = |op: usize| self.object.collection_op(op).value();
             let elements = ops.iter().flat_map(|op| self.object.elements(*op)).copied();
             let values: FxHashSet<ValueId> = ops.iter().filter_map(|op| value(*op)).chain(elements).collect();

@@ -2,9 +2,9 @@
 //!
 //! To *relax* an operation is to forget when it happened and whether it happened. A relaxed read disappears,
 //! and a relaxed update may take effect at any time or never. An order that explains a history also explains
-//! it with some operations relaxed. So if no order explains the rest, none explains the whole. Deleting
-//! operations would not do: the reads of a deleted write would have no explanation, although the system did
-//! nothing wrong.
+//! it with some operations relaxed. So if the relaxed history has no order, neither has the whole. Deleting
+//! operations would be unsound: the reads of a deleted write would have no explanation, although the system
+//! did nothing wrong.
 //!
 //! A *core* is a set of operations that no order explains when all others are relaxed. It is minimal if
 //! relaxing any one of its operations too makes an order possible. (A core alone, with the others deleted,
@@ -18,22 +18,21 @@ use crate::Budget;
 use crate::linearizable::Effect;
 use crate::sort::OrderBy;
 
-/// The steps that one search of the reduction may take, and all of them together. A core that is not minimal
-/// but available soon is more useful than a minimal one much later.
+/// Step limits of the reduction: per search, and in total. A quick core that is not minimal is more useful
+/// than a minimal core much later.
 const STEPS_PER_SEARCH: u64 = 1_000_000;
 const STEPS: u64 = 10_000_000;
 
-/// The operations on the state where the search got stuck are tried for a core first, if there are at most
+/// The reduction first tries the operations on the state where the search got stuck, if there are at most
 /// this many.
 const RELATED: usize = 64;
 
-/// A conflict found by a monitor is confirmed by a search if neither it nor what is relevant to it has more
-/// than this many operations.
+/// A search confirms a monitor's conflict only if at most this many operations are relevant to it.
 const CONFIRMED: usize = 1_000;
 
-/// The reduction relaxes operations in groups. At first there are this many groups, and after each pass they
-/// are this many times smaller. About a third of the operations belong to the core in the end, so larger
-/// groups would rarely succeed.
+/// The reduction relaxes operations in groups. It starts with `GROUPS` groups, and divides their size by
+/// `SHRINK` after each pass. About a third of the operations belong to the core in the end, so larger groups
+/// would rarely succeed.
 const GROUPS: usize = 6;
 const SHRINK: usize = 4;
 
@@ -44,10 +43,10 @@ const ONE_BY_ONE: usize = 32;
 /// operations.
 const ATTEMPTED: usize = 10_000;
 
-/// A larger core is replaced by a recent one, if there is one.
+/// A core with more operations than this is replaced by a recent core, if one exists.
 const SCREENFUL: usize = 24;
 
-/// The most operations of a core that are described.
+/// Maximum number of operations of a core that are described.
 const DESCRIBED: usize = 100;
 
 /// A few operations that no order explains.
@@ -57,12 +56,12 @@ pub(crate) struct Core {
     pub(crate) ops: Vec<usize>,
     /// How many operations were left out of a core that is too large to describe.
     pub(crate) left_out: usize,
-    /// For a *recent* core, the event before which the state does not matter.
+    /// For a *recent* core, the event at which it starts. The state before that event does not matter.
     pub(crate) since: Option<u32>,
     /// Whether relaxing any one operation makes an order possible. False if the budget ran out before that
     /// was known.
     pub(crate) is_minimal: bool,
-    /// Where an attempt to order the shortest prefix without an order got stuck, if there was one.
+    /// Where a search got stuck in the shortest prefix without an order. `None` if no such search ran.
     pub(crate) farthest: Option<FarthestConfiguration>,
 }
 
@@ -71,7 +70,8 @@ type Reduced = (Vec<usize>, bool);
 
 /// Confirms that a key has no order, with another seed or from a few operations alone, and finds a core.
 ///
-/// Returns `None` if this search finds an order. Then the first one took two configurations for the same.
+/// Returns `None` if this search finds an order, which means that the first search had a fingerprint
+/// collision.
 pub(crate) fn from_search(
     history: &mut KeyHistory,
     farthest: &FarthestConfiguration,
@@ -129,7 +129,8 @@ pub(crate) fn from_conflict(
 }
 
 impl Core {
-    /// Of many operations, keeps those that returned last: the last of all has an impossible result.
+    /// Builds a core. A large core keeps only the operations that returned last, since the last one has the
+    /// impossible result.
     fn new(
         history: &KeyHistory,
         mut ops: Vec<usize>,
@@ -147,10 +148,11 @@ impl Core {
     }
 }
 
-/// The event just after the first return at which no order is left, or `None` if the whole history has one.
+/// The end of the shortest prefix without an order, as the event after its last return. `None` if the whole
+/// history has an order.
 ///
-/// If a prefix has no order, no longer one has. So bisection finds the shortest one, starting where the first
-/// search got stuck.
+/// If a prefix has no order, neither has any longer prefix. So bisection finds the shortest, starting where
+/// the first search got stuck.
 fn shortest_prefix(
     history: &mut KeyHistory,
     farthest: &FarthestConfiguration,
@@ -190,9 +192,9 @@ fn shortest_prefix(
     Ok(Some(returns[high] + 1))
 }
 
-/// A core among the operations near the end of a prefix and those on the same states as the operations that
-/// got stuck there. `None` if more than `most` operations near the end are needed. Without a limit, it may be
-/// all operations.
+/// Looks for a core among the operations near `end` and the operations on the states where the search got
+/// stuck. Returns `None` if that needs more than `most` operations near `end`. Without a limit, the core may
+/// be the whole history.
 fn neighbourhood(
     history: &KeyHistory,
     end: u32,
@@ -232,13 +234,12 @@ fn neighbourhood(
     }
 }
 
-/// A core that does not depend on the state before some event, with that event.
+/// Finds a *recent* core, which holds for any state before some event. Also returns that event.
 ///
-/// Where few values are written again and again, each write of a value may explain any read of it. So an
-/// ordinary core contains most writes of the history. But soon before the end of the shortest prefix without
-/// an order, there is an event after which the operations have no order *whatever* the state was then.
-/// Operations that returned before it do not matter, and the others that were called before it may have taken
-/// effect already.
+/// If a few values are written repeatedly, any write of a value may explain any read of it, so an ordinary
+/// core contains most writes. But shortly before the end of the shortest prefix without an order, there is an
+/// event after which the operations have no order from *any* state. Operations that returned before that
+/// event are irrelevant; operations that were open at that event may have taken effect already.
 fn recent(history: &KeyHistory, end: u32, most: usize, budget: &Budget<'_>) -> Option<(Reduced, u32)> {
     let operations = &history.operations;
     let called = operations.partition_point(|operation| operation.call < end);
@@ -253,7 +254,7 @@ fn recent(history: &KeyHistory, end: u32, most: usize, budget: &Budget<'_>) -> O
         reducer.initial_states.extend(required);
         reducer.initial_states.sort_unstable();
         reducer.initial_states.dedup();
-        // An operation that returned later may have seen the effect of one that was called later.
+        // An operation that returned after `end` may have seen an operation that was called after `end`.
         let ended: Vec<usize> = (first..called).filter(|op| operations[*op].ret < end).collect();
         if let Ok(Some(core)) = reducer.core(&ended) {
             return Some((core, since));
@@ -272,7 +273,7 @@ pub(crate) fn has_recent_core(history: &KeyHistory, end: u32, budget: &Budget<'_
     history.knows_all_effects() && recent(history, end, RELATED, budget).is_some()
 }
 
-/// The state from which most of these operations have an order.
+/// The initial state from which a search of these operations gets farthest.
 fn state_before(history: &mut KeyHistory, ops: &[usize]) -> u32 {
     let search_ops = history.relaxed(ops.iter().copied(), ops);
     let required = ops.iter().filter_map(|op| history.operations[*op].effect.required_state());
@@ -288,7 +289,7 @@ fn state_before(history: &mut KeyHistory, ops: &[usize]) -> u32 {
 
 /// Finds cores among a few operations of a history.
 struct Reducer<'a> {
-    /// These operations alone.
+    /// An excerpt of the history with only the relevant operations.
     history: KeyHistory,
     /// Their indices in the whole history, sorted.
     relevant: Vec<usize>,
@@ -337,8 +338,8 @@ impl<'a> Reducer<'a> {
 
     /// Removes as many operations from a core as possible. Returns whether the rest is minimal.
     ///
-    /// Reads are removed first. So where a read or an update would do, the core has the update: "9 was
-    /// written" is simpler evidence than "9 was read".
+    /// Reads are removed first. So the core prefers updates to reads: "9 was written" is simpler evidence
+    /// than "9 was read".
     fn reduce(&mut self, core: &mut Vec<usize>) -> bool {
         let stage_of = |effect| match effect {
             Effect::ReadOnly => 0,
@@ -377,15 +378,15 @@ impl<'a> Reducer<'a> {
                 }
             }
             part = kept.split_off(rest.len());
-            // Relaxing more allows more. So an operation that was needed once is still needed later, and one
+            // Relaxing more operations only allows more orders. So a needed operation stays needed, and one
             // pass over single operations is enough.
             group = if group == 1 || !is_minimal { 0 } else { group.div_ceil(SHRINK) };
         }
         (part, is_minimal)
     }
 
-    /// Whether there is no order when all but `open` and `kept` is relaxed. If there is none, also removes
-    /// operations from `open` that did not block the search.
+    /// Whether no order exists when all operations except `open` and `kept` are relaxed. If so, also removes
+    /// from `open` the operations that did not block the search.
     fn is_contradiction(&mut self, open: &mut Vec<usize>, kept: &[usize]) -> Result<bool, OutOfBudget> {
         let with_kept = |open: &[usize]| [open, kept].concat();
         self.search.record_blockers();
@@ -400,7 +401,7 @@ impl<'a> Reducer<'a> {
         has_no_order
     }
 
-    /// Whether there is no order when all but `keep` is relaxed.
+    /// Whether no order exists when all operations except `keep` are relaxed.
     fn has_no_order(&mut self, keep: &[usize]) -> Result<bool, OutOfBudget> {
         if keep.is_empty() {
             return Ok(false);

@@ -9,11 +9,11 @@
 //!
 //! 1. `recording` keeps its operations while it is read, and splits them by key. Operations that constrain
 //!    nothing are dropped. What remains is a `key_history`.
-//! 2. `monitors` check the keys that meet their conditions, and `search` looks for an order of the others;
-//!    `solver` schedules both.
+//! 2. `monitors` check the keys that meet their conditions, and `search` looks for an order for the other
+//!    keys; `solver` schedules both.
 //! 3. `witness` replays the orders found, with code that shares nothing with the monitors and the search.
-//! 4. For a key without an order, `minimal_core` finds the few operations that exclude one.
-//! 5. `explain` says in words why they do, and `details` has the data for a diagram.
+//! 4. For a key without an order, `minimal_core` finds a few operations that rule out every order.
+//! 5. `explain` describes the violation in words, and `details` has the data for a diagram.
 
 mod data_type;
 pub mod models;

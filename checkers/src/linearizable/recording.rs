@@ -99,7 +99,7 @@ impl<M: DataType> Recorder for Recording<M> {
         self.name
     }
 
-    /// The system provides the memory only once it is written to.
+    /// The OS allocates the pages on first write.
     fn reserve(&mut self, operations: usize, bytes: usize) {
         let operations = operations.min(bytes / size_of::<RecordedOp<M::Action>>());
         // On failure the vector grows as usual.

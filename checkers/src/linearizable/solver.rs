@@ -20,8 +20,8 @@ const KEYS_AT_ONCE: usize = 64;
 /// The steps between two checks of the budget, when one key is searched and when several are.
 const STEPS_ALONE: u64 = 256;
 const STEPS_TOGETHER: u64 = 1024;
-/// After so many steps, and each time it has doubled them, a search is stopped if a few operations show that
-/// there is no order.
+/// After this many steps, and at each doubling, the solver checks whether a recent core already rules out an
+/// order.
 const FIRST_LOOK: u64 = 4096;
 /// The steps that [`farthest_attempt`] may take.
 const ATTEMPT_STEPS: u64 = 2_000;
@@ -103,14 +103,14 @@ struct KeySolver<'k> {
     result: Option<KeyResult>,
     /// `None` before the first time slice, and where a monitor decided.
     search: Option<Box<dyn FindOrder>>,
-    /// The steps after which the operations at which the search is stuck are examined alone.
+    /// The step count at which `examine` next looks for a recent core.
     next_look: u64,
     /// The memory in use at the last check of the budget.
     bytes: usize,
 }
 
 impl KeySolver<'_> {
-    /// Asks the monitor, or continues the search for some steps.
+    /// Runs the monitor, or continues the search for `steps` steps.
     fn run(&mut self, steps: u64) {
         let history = &mut *self.history;
         if self.use_monitors && self.search.is_none() {
@@ -135,8 +135,7 @@ impl KeySolver<'_> {
         };
     }
 
-    /// Now and then, examines the operations at which the search is stuck: they may have no order by
-    /// themselves.
+    /// Periodically checks whether the operations where the search is stuck already rule out an order.
     fn examine(&mut self, budget: &Budget<'_>) {
         let Some(search) = self.search.as_mut().filter(|search| search.effort().steps >= self.next_look)
         else {
@@ -149,7 +148,7 @@ impl KeySolver<'_> {
         }
     }
 
-    /// By how much its memory has grown since the last call. Negative if it has shrunk.
+    /// The change in memory use since the last call, in bytes.
     fn growth(&mut self) -> isize {
         let running = self.search.as_ref().filter(|_| self.result.is_none());
         let now = running.map_or(0, |search| search.effort().bytes + self.history.object.state_bytes());
@@ -243,7 +242,8 @@ pub(crate) fn has_order(
     (Err(OutOfBudget::Time), search.effort().steps)
 }
 
-/// Where a search without pruning gets stuck: the order of `ops` that a reader would find too.
+/// Where a search without pruning gets stuck. A person who orders `ops` by hand would get stuck at the same
+/// place.
 pub(crate) fn farthest_attempt(history: &mut KeyHistory, ops: &[SearchOp]) -> FarthestConfiguration {
     let mut search = Search::without_pruning(history, ops, SECOND_SEED);
     search.run(history, ATTEMPT_STEPS);

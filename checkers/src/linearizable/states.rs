@@ -9,8 +9,8 @@ use crate::linearizable::DataType;
 /// Marks an unused entry of the table.
 const UNUSED: u32 = u32::MAX;
 
-/// The table may have this many entries per state, and always this many in total. One key may have few of the
-/// states that the model numbers.
+/// Size limit of the table: this many entries per state, plus `TABLE_ENTRIES_MIN`. One key may use only a few
+/// of the states that the model numbers.
 const TABLE_ENTRIES_PER_STATE: usize = 4;
 const TABLE_ENTRIES_MIN: usize = 64;
 
@@ -21,13 +21,13 @@ const TABLE_ENTRIES_MIN: usize = 64;
 pub(crate) struct StateTable<S> {
     list: Vec<S>,
     numbers: FxHashMap<S, u32>,
-    /// The numbers of states by the numbers that the model gives them, as long as that wastes little memory.
+    /// Maps the model's state numbers to this table's numbers, while they are dense enough.
     table: Vec<u32>,
     bytes: usize,
 }
 
 impl<S: Clone + Eq + Hash> StateTable<S> {
-    /// An empty table with memory for this many states. The system provides it only once it is written to.
+    /// An empty table with memory for this many states. The OS allocates the pages on first write.
     pub(crate) fn new(states: usize) -> StateTable<S> {
         let (list, table) = (Vec::with_capacity(states), Vec::with_capacity(states));
         StateTable { list, numbers: FxHashMap::default(), table, bytes: 0 }

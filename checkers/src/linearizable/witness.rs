@@ -1,5 +1,5 @@
-//! The verification of the orders that were found. It shares no code with the search or the monitors, so that
-//! a mistake there cannot hide here.
+//! Verifies the orders that were found. Shares no code with the search or the monitors, so that it catches
+//! their bugs.
 
 use super::key_history::{NEVER, NO_OP};
 use super::recording::{RecordedOp, Recording};

@@ -43,7 +43,7 @@ fn mutex(mutex: Mutex, setup: &Setup<'_>) -> Box<dyn Checker> {
     setup.linearizable(if any_may_release { mutex.without_owner() } else { mutex })
 }
 
-/// Checks by the promised level, and by nothing that the history does not record.
+/// Configures the promised level, and ignores real time if the format does not record it.
 fn isolated(checker: Isolated, setup: &Setup<'_>) -> Box<dyn Checker> {
     let strongest =
         if setup.format.is_timed() { Level::STRICT_SERIALIZABLE } else { Level::STRONG_SESSION_SERIALIZABLE };
@@ -51,7 +51,7 @@ fn isolated(checker: Isolated, setup: &Setup<'_>) -> Box<dyn Checker> {
     Box::new(if setup.format.is_timed() { checker } else { checker.untimed() })
 }
 
-/// The first balances are those given, or those of our workload, or those of the first read.
+/// Takes the initial balances from `initial`, or else from our workload, or else from the first read.
 fn bank(setup: &Setup<'_>) -> Box<dyn Checker> {
     Box::new(match Balances::parse(setup.initial) {
         Ok(balances) => bank::Bank::beginning_with(balances),
@@ -84,8 +84,7 @@ const fn model(
     }
 }
 
-/// All checkers. A static and not a constant, since other crates would compile all checkers again for a
-/// constant.
+/// All checkers. This is a static because a constant would make other crates compile all checkers again.
 pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         can_begin_with: |_| true,

@@ -1,4 +1,4 @@
-//! The list of all checkers: one entry for each, under the one name that it has everywhere.
+//! The list of all checkers. Each has one entry and one name.
 
 mod entries;
 
@@ -38,8 +38,7 @@ pub struct CheckerEntry {
     pub name: &'static str,
     /// Other names that [`find`] accepts: of data types, of other tools, and of earlier versions.
     pub aliases: &'static [&'static str],
-    /// What the key of an operation names, such as `job`, unless it is a key of a store. Reports use this
-    /// noun.
+    /// The noun that reports use for an operation's key, such as `job`. `None` for the keys of a store.
     pub noun: Option<&'static str>,
     /// Whether its objects can begin with this value.
     can_begin_with: fn(&Value) -> bool,
@@ -83,7 +82,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) name: &'static str,
     /// The value of every key before the first operation; null if none was given.
     pub(crate) initial: &'a Value,
-    /// The isolation level to check by; the strongest that the history can show if none was given.
+    /// The isolation level to check. Default: the strongest level that the history can show.
     pub(crate) isolation: Option<Level>,
     /// Whether linearizability is checked by the search alone, without monitors.
     pub(crate) by_search: bool,
@@ -91,8 +90,8 @@ pub(crate) struct Setup<'a> {
     pub(crate) format: Format,
     /// Whether a read that answered null may have read anything.
     pub(crate) nil_reads_anything: bool,
-    /// Whether the history is one of our workload `bank`, whose transfers have ids and whose banks all begin
-    /// alike.
+    /// Whether the history comes from our `bank` workload, in which transfers have ids and all banks start
+    /// with the same balances.
     pub(crate) has_transfer_ids: bool,
 }
 
@@ -138,7 +137,7 @@ impl CheckerEntry {
         }
     }
 
-    /// The same checker, for keys that name such things.
+    /// Sets the noun that reports use for this checker's keys.
     const fn of(self, noun: &'static str) -> CheckerEntry {
         CheckerEntry { noun: Some(noun), ..self }
     }
@@ -171,8 +170,7 @@ impl CheckerEntry {
         }
     }
 
-    /// The checker for histories that our own workloads record. Without a promised isolation level, it is the
-    /// strongest.
+    /// The checker for histories that our own workloads record. `isolation` defaults to the strongest level.
     pub fn checker(&self, isolation: Option<Level>) -> Box<dyn Checker> {
         (self.build)(&Setup { name: self.name, isolation, ..Setup::RUN })
     }
@@ -242,7 +240,7 @@ pub fn by_name(name: &str) -> Option<Box<dyn Checker>> {
     find(name).map(|entry| entry.checker(None))
 }
 
-/// What the keys of a history name, according to the checkers that have given these verdicts on it.
+/// The noun for the keys of a history, from the first of these verdicts whose checker has one.
 pub fn noun(verdicts: &[Verdict]) -> Option<&'static str> {
     verdicts.iter().find_map(|verdict| find(&verdict.checker)?.noun)
 }

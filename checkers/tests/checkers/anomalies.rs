@@ -1,4 +1,4 @@
-//! For each anomaly of registers and sets a bad history written by hand, and valid ones that resemble it.
+//! A hand-written bad history for each anomaly of registers and sets, and similar valid histories.
 
 use rashomon_checkers::collections::set::Set;
 use rashomon_checkers::linearizable::Linearizable;

@@ -77,7 +77,7 @@ fn a_read_shows_what_no_writer_can_have_appended() {
     assert_invalid(APPEND_ONLY, &(written.clone() + &final_read("[7,8,8]")), twice);
     let failed = written.replace("info", "fail") + &final_read("[7,8]");
     assert_invalid(APPEND_ONLY, &failed, &[("garbage-value", &[2, 3, 4, 5])]);
-    // 8 was only appended when 7 was flushed behind it.
+    // 8 precedes 7 in the file, but was appended after 7 was flushed.
     let before = append(0, 1, 7) + unknown + &final_read("[8,7]");
     assert_invalid(APPEND_ONLY, &before, &[("wrong-order", &[0, 1, 2, 3, 4, 5])]);
 }
@@ -89,7 +89,7 @@ fn other_operations_are_unknown() {
     assert_unknown(APPEND_ONLY, "0 invoke write 1\n0 ok write 1", "op 0: this is no operation on a file");
 }
 
-/// An append of the value that is its number, from one moment to another. It has an offset if it was flushed.
+/// An append with its start and end times. Its value is its index. It has an offset if it was flushed.
 #[derive(Clone, Copy, Debug)]
 struct Append {
     begins: usize,
@@ -97,9 +97,8 @@ struct Append {
     offset: Option<usize>,
 }
 
-/// Whether one writer can have left this file before the moment `at`: every value begins before that, none
-/// comes before one that was flushed before it began, and those that were flushed before `at` are in their
-/// places.
+/// Whether a single writer can have produced this file by the time `at`. Every append must begin before `at`,
+/// and must follow the values flushed before it began. Values flushed before `at` must be at their offsets.
 fn is_possible(file: &[usize], appends: &[Append], at: usize) -> bool {
     let in_order = |place: usize| {
         let this = appends[file[place]];
@@ -114,7 +113,7 @@ fn is_possible(file: &[usize], appends: &[Append], at: usize) -> bool {
     (0..file.len()).all(in_order) && appends.iter().enumerate().all(has)
 }
 
-/// A list as the notation has it.
+/// Formats a list in the history notation.
 fn list(values: &[usize]) -> String {
     format!("{values:?}").replace(' ', "")
 }
@@ -168,7 +167,8 @@ proptest! {
         let mut text: String = events.into_iter().map(|(_, line)| line).collect();
         text += &(final_read(&list(first)) + &final_read(&list(second)));
 
-        // Some file is what all final reads show, and what was there during the other read is possible, too.
+        // One possible file must match all final reads, and the file that the other read shows must be
+        // possible too.
         let exists = files.iter().any(|file| file == first && file == second && is_possible(file, appends, usize::MAX));
         let expected = exists && is_possible(during, appends, read_at);
         let verdict = check(APPEND_ONLY, &text);

@@ -1,4 +1,4 @@
-//! For each anomaly of a bank a bad history written by hand, and valid ones that resemble it.
+//! A hand-written bad history for each anomaly of a bank, and similar valid histories.
 
 use rashomon_checkers::coordination::atomic_commitment::AtomicCommitment;
 use rashomon_checkers::formats::{Format, read as read_recording};

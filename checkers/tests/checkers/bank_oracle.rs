@@ -162,7 +162,7 @@ fn transfer_counts(history: &History) -> Vec<(&'static str, u64)> {
     counts.to_vec()
 }
 
-/// How often each anomaly is in a read, found by adding up.
+/// Counts each anomaly of the reads by adding up the balances.
 fn read_anomalies(history: &History) -> Vec<(&'static str, u64)> {
     let mut counts =
         [("wrong-accounts", 0), ("wrong-total", 0), ("negative-balance", 0), ("wrong-balance", 0)];

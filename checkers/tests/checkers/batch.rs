@@ -210,7 +210,7 @@ fn corrupted_histories_are_not_valid() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases(1000)))]
 
-    /// Job 1 joins job 2. Each read has two moments, a kind, and a damage, which is mostly none.
+    /// Job 1 joins job 2. Each read has a start, a duration, a kind, and a corruption, which is usually none.
     #[test]
     fn it_agrees_with_a_comparison_of_all_pairs_of_reads(
         sides in [(1..7_usize, 1..4_usize), (1..7_usize, 1..4_usize)],

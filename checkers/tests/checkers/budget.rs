@@ -100,7 +100,7 @@ fn a_core_that_was_not_reduced_in_time_is_not_called_minimal() {
     };
     assert_eq!(minimal(u32::MAX), (Validity::Invalid, Some(true.into())));
     assert!((0..200).map(minimal).all(|(valid, _)| valid != Validity::Valid));
-    // The least limit with which the violation is confirmed leaves no time to reduce its core.
+    // The smallest limit that confirms the violation leaves no time to reduce its core.
     let (mut low, mut high) = (0, 1 << 20);
     assert_eq!(minimal(low), (Validity::Unknown, None));
     while low + 1 < high {

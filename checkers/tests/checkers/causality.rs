@@ -119,8 +119,8 @@ fn causal_reverse() {
     );
     assert_eq!(verdict.stats["unexplained"], 1);
     assert_can_be_drawn(&history(&text("[2,77]")), &verdict.anomalies[0]);
-    // If the outcome of the first write is unknown, it need not show. If that of the second is, it needs the
-    // first.
+    // An indeterminate first write need not be visible. A visible second write needs the first, even if the
+    // second is indeterminate.
     assert_unknown(REVERSE, &text("[2]").replace("ok write 1", "info write 1"), "vacuous");
     let second = text("[2]").replace("ok write 2", "info write 2");
     assert_invalid(REVERSE, &second, &[("causal-reverse", &[0, 1, 2, 3, 4, 5])]);
@@ -241,7 +241,7 @@ enum Step {
     Read(u8),
 }
 
-/// Whether some times for the waiting writes explain the reads, if the register holds this value.
+/// Whether the pending writes can take effect at times that explain the reads, starting from `value`.
 fn is_explained(steps: &[Step], value: u8, waiting: &mut Vec<u8>) -> bool {
     for place in 0..waiting.len() {
         let now = waiting.remove(place);

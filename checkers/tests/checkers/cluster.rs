@@ -319,7 +319,7 @@ fn preemption_makes_room_by_share_or_else_by_priority() {
     };
     bad(&claim(2, 0, json!(50), true), "starved", "tenant 0 has borrowed it: tenant 1 is promised 50%");
     bad(&claim(3, 1, Value::Null, true), "inverted", "whose priority is below its 1");
-    // The list of the last round lags too, but that is not why the step has failed.
+    // The list in the last round also lags, but that is not why the step failed.
     let mut livelock = claim(2, 0, json!(50), true);
     livelock[5].3["instances"][0]["state"] = json!("pending");
     bad(&livelock, "starved", "tenant 0 has borrowed it");
@@ -329,7 +329,8 @@ fn preemption_makes_room_by_share_or_else_by_priority() {
     assert!(check(&claim(2, 1, Value::Null, false)).summary.ends_with("promises no preemption"));
 }
 
-/// Rounds in which one task has ended, and these apps have one task each. Apps 0 and 1 have these shares.
+/// Rounds in which one task has ended, and each entry of `apps` is a running task. `shares` belongs to
+/// tenants 0 and 1.
 fn share(applies: &[Call], shares: [u8; 2], apps: &[u8], end: &str, rounds: usize) -> Vec<Call> {
     let size = |app: u8, resource: &str| applies[usize::from(app)].2[resource].as_u64().unwrap();
     let task = |(id, app): (u8, &u8)| {

@@ -26,7 +26,7 @@ fn mentions<'h>(change: &Change<'h>, f: &str) -> Vec<(Pair<'h>, &'h Value)> {
     rows.filter(|(_, other)| other["id"] == row(change)["id"]).collect()
 }
 
-/// Those of their states that were read before the changed reply, and those that were read after it.
+/// The instance's states in other replies to `f`: before the changed reply, and after it.
 fn states<'h>(change: &Change<'h>, f: &str) -> [Vec<&'h Value>; 2] {
     let select = |is_selected: &dyn Fn(&Pair<'_>) -> bool| {
         mentions(change, f)
@@ -72,7 +72,7 @@ fn may_be_present(change: &Change<'_>) -> bool {
     }
 }
 
-/// Whether no other reply shows it alive later, or with an end that the new state contradicts.
+/// Whether no other reply shows the instance alive later, or in a final state that contradicts the new one.
 fn may_end_so(change: &Change<'_>) -> bool {
     let (own, other) = if change.invoke.f == "list" { ("list", "inspect") } else { ("inspect", "list") };
     let ends =

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::cases::cases;
 use crate::cluster::{apply, asking, check, events, inspect, list, run, step};
 
-/// The times of the two events of a read, which differ from all others.
+/// The call and return times of a read. All times are distinct.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     call: usize,

@@ -1,4 +1,4 @@
-//! For each property of consensus a bad history written by hand, and valid ones that resemble it.
+//! A hand-written bad history for each property of consensus, and similar valid histories.
 
 use rashomon_checkers::coordination::consensus::Consensus;
 use rashomon_checkers::notation::history;

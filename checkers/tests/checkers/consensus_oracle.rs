@@ -1,5 +1,4 @@
-//! The checker of consensus against its definition, read literally: is there one value that explains every
-//! answer?
+//! Compares the consensus checker with its definition: one value must explain every answer.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +47,7 @@ fn violated(history: &History) -> Vec<&'static str> {
     violated
 }
 
-/// A decision that works, with a few wrong results. The node of each answer is random.
+/// A mostly correct consensus history, with a few wrong results. The node of each answer is random.
 fn decision(choices: &[crate::histories::Choice], nodes: u8) -> History {
     let act = |f: u8, one: u8, two: u8| match f % 3 {
         0 => ("learn", Value::Null, if two.is_multiple_of(3) { Value::Null } else { json!(one % 5) }),

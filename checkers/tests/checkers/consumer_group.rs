@@ -71,7 +71,7 @@ fn fenced_message() {
     let group = commit(3, 0, 1);
     let text = before.clone() + &after + &poll(2, "[[0,8],[1,7]]") + &group;
     assert_invalid(GROUP, &text, &[("fenced-message", &[2, 3, 6, 7])]);
-    // It may have been sent in time.
+    // The message may have been sent before its process was fenced.
     assert_valid(GROUP, &(before + &after.replace("[0,8]", "[1,8]") + &poll(2, "[[0,7],[1,8]]") + &group));
 }
 

@@ -1,4 +1,4 @@
-//! Corrupts valid histories field by field, to find what a checker does not look at.
+//! Corrupts valid histories field by field, to find fields that a checker ignores.
 //!
 //! Each corrupted history differs from a valid one in one place of one completion. The checker must not call
 //! it valid, unless the test lists that change as [`harmless`]. An entry of that list that excuses no change
@@ -152,7 +152,7 @@ pub(crate) fn recording(name: &str) -> History {
     History::read(&text[..]).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The checker calls the histories valid, and none of their corruptions except the harmless ones.
+/// Asserts that the histories are valid, and that no corruption is valid unless it is listed as harmless.
 #[track_caller]
 pub(crate) fn assert_catches_corruption(checker: &str, histories: &[History], harmless: &[Harmless]) {
     let problems = problems(checker, histories, harmless);
@@ -299,8 +299,8 @@ fn places(root: &Value) -> Vec<(Vec<String>, &Value, &Value)> {
     places
 }
 
-/// What similar places have in common. Numbers become `*`, except a small one that follows another number:
-/// that is usually a field of a tuple in a list.
+/// The pattern that similar places share. Numbers become `*`, except a small number that follows another
+/// number, which usually indexes a tuple in a list.
 fn shape(f: &str, path: &[String]) -> String {
     let (mut shape, mut is_in_element) = (f.to_owned(), false);
     for segment in path {

@@ -1,5 +1,4 @@
-//! For each anomaly of critical sections and locks a bad history written by hand, and valid ones that
-//! resemble it.
+//! A hand-written bad history for each anomaly of critical sections and locks, and similar valid histories.
 
 use rashomon_checkers::coordination::critical_sections::CriticalSections;
 use rashomon_checkers::linearizable::Linearizable;

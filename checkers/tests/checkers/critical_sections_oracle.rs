@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::histories::{cases, op};
 
-/// The most effects that a section has: a read and two writes.
+/// Maximum number of effects in a section: a read and two writes.
 const MAX_EFFECTS: usize = 3;
 
 /// Sections in some order, each with the number of its effects.

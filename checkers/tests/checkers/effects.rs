@@ -31,7 +31,7 @@ pub(crate) fn outcome(state: &str) -> String {
     op("outcome", &json!({"id": 1}), "ok", &json!({"state": state}), "n1")
 }
 
-/// A read of entries of call 1: 2 is its second step, and -2 the undo of that.
+/// A ledger read with entries of call 1. The entry 2 is the call's second step, and -2 is that step's undo.
 pub(crate) fn read(backend: &str, entries: &[i32]) -> String {
     let entry = |step: &i32| json!([1, step.abs() - 1, if *step > 0 { "do" } else { "undo" }, 0]);
     op(
@@ -51,7 +51,7 @@ fn configure(backend: &str, weight: u64, end: &str, sharing: &str) -> String {
     op("configure", &json!({"backend": backend, "weight": weight}), end, &json!({"sharing": sharing}), "n1")
 }
 
-/// The backends `a` and `b` get weights, and then so many closing calls.
+/// Configures the weights of the backends `a` and `b`, then sends each its number of closing calls.
 pub(crate) fn shares(sharing: &str, weights: [u64; 2], calls: [usize; 2]) -> Vec<String> {
     let mut ops = vec![configure("a", weights[0], "ok", sharing), configure("b", weights[1], "ok", sharing)];
     for id in 0..calls[0] + calls[1] {

@@ -15,7 +15,7 @@ fn ledger(trace: &[(&str, i32)], backend: &str) -> Vec<i32> {
     trace.iter().filter(|(other, _)| *other == backend).map(|(_, entry)| *entry).collect()
 }
 
-/// Reads after each entry the backends that `gaps` names, and both at the end.
+/// After each entry, reads the backends that `gaps` names. Reads both backends at the end.
 fn observe(trace: &Trace, gaps: &[Vec<&'static str>]) -> Reads {
     let times = gaps
         .iter()

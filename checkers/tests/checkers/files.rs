@@ -106,7 +106,7 @@ struct Write {
     is_ok: bool,
 }
 
-/// Whether some order of `left`, behind `order`, is what is wanted.
+/// Whether `found` accepts `order` followed by some permutation of `left`.
 fn orders(left: &mut Vec<usize>, order: &mut Vec<usize>, found: &mut impl FnMut(&[usize]) -> bool) -> bool {
     if left.is_empty() {
         return found(order);
@@ -121,8 +121,8 @@ fn orders(left: &mut Vec<usize>, order: &mut Vec<usize>, found: &mut impl FnMut(
     })
 }
 
-/// Whether some order of the writes, in which each comes after those that had ended before it began, ends
-/// with `last`. Those of unknown outcome never end, and may be missing.
+/// Whether some order of the writes that respects real time ends with `last`. Indeterminate writes never end,
+/// and may be omitted.
 fn can_be_last(writes: &[Write], last: usize) -> bool {
     let is_before = |one: &Write, other: &Write| one.is_ok && one.ends < other.begins;
     let mut needed: Vec<usize> =

@@ -27,9 +27,9 @@ pub(crate) fn op(kind: Kind, process: u64, f: &str, value: Value) -> Op {
     Op::new(Process::Client(process), kind, f, value)
 }
 
-/// A history of one object that works, with a few wrong results. Each operation takes effect between its call
-/// and its return: `apply` updates `state` and returns the result. Now and then the history has the result of
-/// `act` instead.
+/// A mostly correct history of one object. Each operation takes effect between its call and its return:
+/// `apply` updates `state` and returns the result. Occasionally the history has the random result of `act`
+/// instead.
 ///
 /// Purely random results are impossible after a few operations. These histories are valid, or nearly, to the
 /// end.
@@ -55,7 +55,7 @@ pub(crate) fn random_results(
     generate(processes, ops, choices, (), act, |(), _, _| None)
 }
 
-/// Where `apply` returns no result, the operation ends at once with that of `act`.
+/// If `apply` returns `None`, the operation ends at once with the result of `act`.
 fn generate<S>(
     processes: u64,
     ops: usize,

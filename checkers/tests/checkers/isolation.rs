@@ -151,7 +151,7 @@ fn incompatible_order() {
         "0 ok x+1\n1 ok x+2\n--\n2 ok x=1,2\n3 ok x=2,1",
     );
     assert_anomalies(&["G1b", "incompatible-order"], "", "read-committed", "0 ok x+1 x+2\n1 ok x=2,1");
-    // A read of the later append alone cannot be: the earlier one would have to come after it.
+    // A read of only the later append is impossible: the earlier append would have to follow it.
     assert_anomalies(&["G-single", "incompatible-order"], "", "read-committed", "0 ok x+1 x+2\n1 ok x=2");
 }
 
@@ -163,7 +163,7 @@ fn lost_update() {
         "parallel-snapshot-isolation",
         "0 ok x= x+1\n1 ok x= x+2\n--\n2 ok x=1,2",
     );
-    // The order of the two appends is unknown, but only one of them is allowed.
+    // The order of the two appends is unknown, but either order is a lost update.
     assert_anomalies(
         &["G2-item", "lost-update"],
         "strong-prefix",
@@ -217,7 +217,7 @@ fn single_anti_dependency() {
     assert_anomalies(&["G-single"], "strong-read-committed", "read-atomic", "0 ok x+1 y+1\n1 ok x=1 y=");
     // The last transaction sees an effect without its cause.
     assert_anomalies(&["G-single"], "read-atomic", "causal", "0 ok x+1\n1 ok x=1 y+1\n2 ok y=1 x=");
-    // A read misses an append of its own process, to a key with an earlier append of another process.
+    // Process 0 misses its own append to x. Another process appends to x before that append takes effect.
     let verdict = check("0 ok x+1\n--\n0 ok x=\n1 ok~ x+4 x=4");
     assert_eq!(level_state(&verdict, "strong-session-read-atomic"), "violated");
     assert_eq!(level_state(&verdict, "serializable"), "holds");

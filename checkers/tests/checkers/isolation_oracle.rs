@@ -69,8 +69,8 @@ impl OracleMicroOp for MicroOp {
             all_reads(order[place], |key, shown, own| {
                 let seen = |other: &usize| visible[place] >> other & 1 == 1 && order[*other].writes(key);
                 let writer = (0..place).rev().find(seen);
-                // After an own append, it sees the version that it installs, which contains all earlier
-                // appends.
+                // After its own append, a transaction sees the version that it installs, which contains all
+                // earlier appends.
                 let installed = (0..place).rev().find(|other| order[*other].writes(key));
                 (own.is_empty() || writer == installed)
                     && shown == [&list(order, key, writer)[..], own].concat()
@@ -211,7 +211,7 @@ fn history(choices: &[Choice]) -> History {
 fn compare(history: &History) -> Result<(), TestCaseError> {
     let verdict = Isolated::lists().check(history, &Budget::unlimited());
     verdict.anomalies.iter().for_each(|anomaly| assert_can_be_drawn(history, anomaly));
-    // Then the order of some appends is unknown.
+    // With incompatible reads, the order of some appends is unknown.
     let incompatible = || verdict.stats["anomalies"].get("incompatible-order").is_some();
     crate::executions::compare::<MicroOp>(&verdict, history, |_| incompatible())
 }

@@ -57,7 +57,8 @@ fn a_cyclic_version_order_is_reported_and_ignored() {
     let anomaly = verdict.anomalies.iter().find(|anomaly| anomaly.name == "cyclic-versions").unwrap();
     assert_eq!(anomaly.key.as_deref(), Some("x"));
     assert!(anomaly.because.ends_with("so this order of its values is ignored"), "{}", anomaly.because);
-    // No rw edge comes from it: a reader of 1 is not ordered with the writer of the next value.
+    // A cyclic version order gives no rw edge: a reader of 1 is not ordered with the writer of the next
+    // value.
     let verdict = check("0 ok x==1 x:=2\n1 ok x==2 x:=1\n2 ok x==1 y:=3\n3 ok y==3");
     assert!(verdict.anomalies.iter().all(|anomaly| !anomaly.because.contains("replaced")), "{verdict:#?}");
 }

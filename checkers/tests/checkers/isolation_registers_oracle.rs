@@ -82,7 +82,8 @@ impl OracleMicroOp for MicroOp {
     }
 
     /// Registers do not show the order of writes, so each value only has to be written by some transaction.
-    /// And the versions need an order in which those of a transaction follow the ones that it read before.
+    /// The versions also need an order in which each transaction's writes follow the versions that it read
+    /// before.
     fn reads_are_written(order: &[&Transaction<MicroOp>], all: &[Transaction<MicroOp>]) -> bool {
         let written = |key: usize, value: i64| {
             all.iter().flat_map(|one| &one.micro_ops).any(
@@ -209,13 +210,12 @@ fn history(choices: &[Choice]) -> History {
 /// Compares the verdict on every level with the oracle.
 fn compare(history: &History) -> Result<(), TestCaseError> {
     let verdict = Isolated::registers().check(history, &Budget::unlimited());
-    // This is not decided if there is neither a cycle nor an order of snapshots.
+    // This level stays unknown if there is neither a cycle nor an order of snapshots.
     let is_open = |isolation| isolation == Isolation::ParallelSnapshot;
     crate::executions::compare::<MicroOp>(&verdict, history, |level| is_open(level.isolation))
 }
 
-/// The same history, but each value that is a multiple of 3 is another one. So some keys have repeated
-/// values.
+/// The same history with each multiple of 3 reduced by 2, so that some keys have repeated values.
 fn with_repeated_values(history: &History) -> History {
     let repeated = |value: &Value| match value.as_i64() {
         Some(number) if number % 3 == 0 => json!(number - 2),

@@ -274,7 +274,7 @@ fn log(choices: &[Choice]) -> History {
             if (f >> part) & 2 == 0 {
                 invoked.push(json!(["send", "k", message]));
                 let offset = if is_wrong { u64::from(one % 8) } else { log.len() as u64 };
-                // A failed message is in the log only if the result is to be wrong.
+                // A failed message enters the log only to inject an error.
                 if end % 8 != 0 || is_wrong {
                     log.push(message);
                 }

@@ -12,8 +12,8 @@ use rashomon_core::{Validity, Verdict};
 use crate::cases::cases;
 use crate::verdicts::assert_is_valid;
 
-/// A lookup of a key by the process of a node: what was asked, the position of the key, its owner, and who
-/// answered.
+/// A lookup by the process of a node. Takes the request value, the key, the owner and the answering node, the
+/// last three with their positions.
 fn lookup(value: &str, (key, position): (&str, u64), owner: (u8, u64), asked: (u8, u64)) -> String {
     let ((owner, at), (node, place)) = (owner, asked);
     format!(

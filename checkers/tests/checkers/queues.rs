@@ -243,7 +243,7 @@ proptest! {
         };
         prop_assert_eq!(verdict.valid, expected);
 
-        // No enqueue of such an element can have begun before its dequeue ended.
+        // A phantom is an element with no enqueue that began before its dequeue ended.
         let phantom = taken.iter().any(|(end, value)| {
             !enqueues.iter().any(|(begun, other)| other == value && begun < end)
         });

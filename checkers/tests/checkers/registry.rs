@@ -60,7 +60,7 @@ fn the_page_on_histories_lists_exactly_the_formats() {
     is_page(HISTORIES, &format!("{before}{HEAD}{}\n{after}", rows.concat()));
 }
 
-/// The page has this text, or gets it.
+/// Asserts that the page has this text, or writes it if `UPDATE_DOCS` is set.
 fn is_page(path: &str, expected: &str) {
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::write(path, expected).unwrap();

@@ -194,8 +194,7 @@ struct Record {
     outcome: &'static str,
 }
 
-/// Whether some order of the records is accepted, among those in which none comes before one that precedes
-/// it.
+/// Whether `accepts` accepts some order of the records that respects `precedes`.
 fn any_order(
     order: &mut Vec<Record>,
     rest: &[Record],

@@ -58,8 +58,8 @@ fn micro_op(word: &str) -> Value {
     }
 }
 
-/// A generated history of transactions over lists. If `stale` is not 0, one of so many transactions reads
-/// each key, to which it does not append, without its last element.
+/// A generated history of transactions over lists. If `stale` is not 0, about one in `stale` transactions
+/// misses the last element of each key that it only reads.
 pub(crate) fn generated_lists(operations: u64, clients: u64, open_per_mille: u64, stale: u64) -> History {
     let config = HistoryConfig { operations, clients, open_per_mille, seed: Seed(2) };
     let mut ops: Vec<Op> = HistoryKind::ListAppend.generate(config, None).collect();

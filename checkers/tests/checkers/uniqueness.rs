@@ -73,7 +73,7 @@ fn predicate_anti_dependency_cycle() {
                 0 ok insert [7,[1,null]]\n1 ok insert [7,[null,2]]";
     let verdict = assert_invalid(ADYA, text, &[("G2", &[0, 1, 2, 3])]);
     assert_eq!(verdict.anomalies[0].key.as_deref(), Some("7"));
-    // One of unknown end may not have happened.
+    // An indeterminate insert may not have happened.
     assert_valid(ADYA, &text.replace("1 ok", "1 info"));
 }
 

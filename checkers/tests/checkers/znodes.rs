@@ -191,7 +191,7 @@ const PATHS: [&str; 2] = ["/a", "/b"];
 /// The value, version and last change of each node.
 type Tree = BTreeMap<&'static str, (i64, u64, u64)>;
 
-/// One step of an execution: its client, what it does and where, how old the state is that it reads, and
+/// One step of an execution: the client, the operation, the path, the age of the state that it reads, and
 /// whether the answer is lost.
 type Step = (u64, u8, usize, u64, bool);
 
@@ -285,8 +285,8 @@ fn history(events: &[Event]) -> History {
     History::new(ops).unwrap()
 }
 
-/// Whether a correct tree can give these answers, if all writes have one: replays them in the order of their
-/// zxids, and compares every answer with the state that it names.
+/// Whether a correct tree can give these answers, assuming that every write was answered. Replays the writes
+/// in zxid order, and compares each answer with the state at its zxid.
 fn is_explained(events: &[Event]) -> bool {
     let writes: Vec<&Event> = events.iter().filter(|event| event.f != "get").collect();
     // They do not overlap, so their order is that of time.
@@ -358,7 +358,7 @@ proptest! {
         let mut events = execute(&steps);
         let count = events.len();
         prop_assume!(events.iter().any(|event| event.f == "get") && events.iter().any(|event| event.f != "get"));
-        // One answer is wrong, perhaps.
+        // Corrupt one answer. The result may still be correct.
         let event = &mut events[place % count];
         let change = |number: &mut u64| *number = if up { *number + 1 } else { number.saturating_sub(1).max(1) };
         match (part, &mut event.node) {

@@ -21,12 +21,13 @@ use sums::Sums;
 /// Operations: `add` with a whole number, which may be negative (Jepsen's checker does not allow that);
 /// `read`, whose `ok` value is the sum. Keys are separate counters.
 ///
-/// The adds that ended before a read began are in its result. Those that began before it ended may be. So the
-/// result lies between the sum of the former with all negative ones of the latter, and the sum of the former
-/// with all positive ones of the latter.
+/// A read must include the adds that ended before it began, and may include the other adds that began before
+/// it ended. The lower bound is the required adds plus all optional negative adds. The upper bound is the
+/// required adds plus all optional positive adds.
 ///
-/// - *below bounds*: less than that, so an acknowledged add is missing;
-/// - *above bounds*: more than that, so an add was counted twice, or one that failed or had not begun.
+/// - *below bounds*: a read is below the lower bound, so an acknowledged add is missing;
+/// - *above bounds*: a read is above the upper bound, so it counts an add twice, or counts an add that failed
+///   or had not begun.
 ///
 /// Each is *invalid*. An add that ended `info` may happen at any time after it began, or never, so it widens
 /// the bounds of all later reads. One that ended `fail` does not count. A wrong result between the bounds is
@@ -69,8 +70,8 @@ impl Decide for Counter {
 /// - *wrong sum*: a final read does not return the sum of all acknowledged adds and some of those that ended
 ///   `info`;
 /// - *divergent reads*: two final reads that began after all adds had ended return different sums;
-/// - *below* or *above bounds*: another read returns less or more than is possible with any of the adds that
-///   had begun. Such a read may miss any add, so the least result of a counter that only grows is 0.
+/// - *below* or *above bounds*: a non-final read is outside the range of sums of the adds that had begun.
+///   Such a read may miss any add, so the lower bound of a grow-only counter is 0.
 ///
 /// Each is *invalid*. *Unknown* when no final read succeeded, or when the adds that ended `info` make too
 /// many different sums.
@@ -170,7 +171,7 @@ impl Bounds {
             let because = format!(
                 "{from} returned {value} (op {index}), but the adds make at least {least} and at most {greatest}"
             );
-            // As text, since a sum may be greater than the numbers of JSON.
+            // Use strings, since a sum may exceed the range of JSON numbers.
             let details = [("least", least), ("greatest", greatest)];
             let details = details.map(|(name, sum)| (name.to_owned(), json!(sum.to_string())));
             anomaly(name, because, vec![read], details)
@@ -188,7 +189,7 @@ struct Operations<'h> {
 }
 
 impl<'h> Operations<'h> {
-    /// Adds an operation. Returns the memory that it takes, or what is wrong with it.
+    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
     fn add(&mut self, pair: Pair<'h>) -> Result<usize, String> {
         match (pair.invoke.f.as_str(), returned(&pair)) {
             ("add", _) => {
@@ -218,7 +219,7 @@ impl<'h> Operations<'h> {
         let mut sums = Sums::only(acknowledged.map(|(_, number)| i128::from(*number)).sum());
         for (add, number) in self.adds.iter().filter(|(add, _)| add.outcome() != Kind::Ok) {
             sums.add_optional(*number);
-            // Each add may double the memory, so time is checked each time, too.
+            // Each add may double the number of intervals, so check the time after every add too.
             budget.check(0, sums.bytes()).map_err(|reason| {
                 let index = add.invoke.index;
                 reason.map(|text| {
@@ -232,7 +233,7 @@ impl<'h> Operations<'h> {
     /// The bounds of each read. If the counter is `consistent`, adds that ended before a read began are in
     /// its result.
     fn bounds(&self, consistent: bool) -> Vec<Bounds> {
-        // An add counts for one bound from when it began, and for the other from when it had certainly ended.
+        // An add moves one bound when it begins, and the other bound when it is acknowledged.
         let sum_before = |mut list: Vec<(u64, i64)>| {
             list.sort_unstable();
             let mut sum = 0_i128;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A set of whole numbers, as intervals in order that do not touch.
+/// A set of integers, stored as sorted, non-adjacent intervals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Sums {
     intervals: Vec<(i128, i128)>,
@@ -14,7 +14,7 @@ impl Sums {
         Sums { intervals: vec![(sum, sum)] }
     }
 
-    /// Adds to the set each of its numbers plus `number`.
+    /// Extends the set with `sum + number` for each sum in it.
     pub(super) fn add_optional(&mut self, number: i64) {
         let number = i128::from(number);
         let moved = self.intervals.iter().map(|(from, to)| (from + number, to + number));
@@ -41,7 +41,7 @@ impl Sums {
     }
 }
 
-/// The first intervals.
+/// Shows only the first few intervals.
 impl fmt::Display for Sums {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let interval = |(from, to): &(i128, i128)| {

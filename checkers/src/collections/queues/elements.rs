@@ -14,11 +14,11 @@ use crate::values::{ValueId, ValueTable};
 #[derive(Debug, Default)]
 pub(super) struct Queue<'h> {
     pub(super) elements: BTreeMap<ValueId, Element<'h>>,
-    /// The operations that found it empty, in the order in which they began.
+    /// The operations that found the queue empty, in invocation order.
     pub(super) found_empty: Vec<Pair<'h>>,
-    /// The indices at which the dequeues began that have no answer. Each may have taken an element.
+    /// The invocation indices of indeterminate dequeues. Each may have taken an element.
     pub(super) open_dequeues: Vec<u64>,
-    /// The same for drains, which may have taken any number of elements.
+    /// The invocation indices of indeterminate drains. Each may have taken any number of elements.
     pub(super) open_drains: Vec<u64>,
     /// Whether its final receives have begun.
     is_draining: bool,
@@ -33,7 +33,7 @@ pub(super) struct Element<'h> {
     /// The dequeues and drains that returned the element, once for each time, in the order in which they
     /// ended.
     pub(super) dequeues: Vec<Pair<'h>>,
-    /// How many operations explain that it is not in the queue at the end.
+    /// Number of operations that may have removed the element from the queue.
     removals: usize,
 }
 
@@ -56,7 +56,7 @@ impl<'h> Queue<'h> {
         self.elements.entry(values.intern(value)).or_insert_with(empty)
     }
 
-    /// Adds an operation. Returns the memory that it takes, or what is wrong with it.
+    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
     pub(super) fn add(&mut self, pair: Pair<'h>, values: &mut ValueTable) -> Result<usize, String> {
         let result = pair.completion.map(|op| &op.value);
         let mut kept = 1;
@@ -84,8 +84,8 @@ impl<'h> Queue<'h> {
         Ok(kept * size_of::<Pair<'_>>() * 2)
     }
 
-    /// The same for a queue whose elements stay until an `ack`. What the receives before the final ones hid
-    /// is visible again.
+    /// Like `add`, for a queue that keeps elements until an `ack`. Elements hidden by earlier receives are
+    /// visible again when the final receives begin.
     pub(super) fn add_with_acks(&mut self, pair: Pair<'h>, values: &mut ValueTable) -> Result<usize, String> {
         let element = |delivery: &'h Value| delivery.get("value").unwrap_or(delivery);
         let is_final = pair.invoke.f == "receive" && pair.invoke.value == "final";
@@ -128,7 +128,7 @@ impl<'h> Element<'h> {
         self.enqueues.iter().filter(|pair| pair.outcome() == Kind::Ok)
     }
 
-    /// The acknowledged enqueues without a dequeue: if there are fewer dequeues, the last ones to end.
+    /// The acknowledged enqueues without a matching removal. Removals match the enqueues that ended first.
     pub(super) fn never_dequeued(&self) -> Vec<Pair<'h>> {
         let mut acknowledged: Vec<Pair<'h>> = self.acknowledged().copied().collect();
         acknowledged.order_by(completed);
@@ -136,9 +136,8 @@ impl<'h> Element<'h> {
         acknowledged
     }
 
-    /// The dequeues that no enqueue explains, each with the reason. There cannot be fewer: an enqueue
-    /// explains any dequeue that ended after it began, so it is best to assign each dequeue in turn one of
-    /// the enqueues that had begun.
+    /// The dequeues that no enqueue explains, each with the reason. An enqueue can explain any dequeue that
+    /// ended after the enqueue began, so greedy matching leaves the fewest dequeues unexplained.
     pub(super) fn faults(&self) -> Vec<(Fault, Pair<'h>)> {
         let begun: Vec<u64> = self.possible().map(|pair| pair.invoke.index).collect();
         let mut explained = 0;
@@ -160,7 +159,7 @@ impl<'h> Element<'h> {
         faults
     }
 
-    /// How many dequeues only enqueues without an answer explain.
+    /// Number of dequeues that only indeterminate enqueues explain.
     pub(super) fn recovered(&self) -> usize {
         let explained = self.dequeues.len() - self.faults().len();
         explained.saturating_sub(self.acknowledged().count())

@@ -1,4 +1,4 @@
-//! What happened to each element of a queue, in whatever order elements are removed.
+//! Checkers for queues that may return their elements in any order.
 //!
 //! Both checkers count how often each element was enqueued and dequeued, in linear time. [`UnorderedQueue`]
 //! checks that every dequeued element was enqueued before, [`TotalQueue`] that every enqueued element was
@@ -26,7 +26,7 @@ use elements::{Element, Fault, Queue};
 /// - *phantom dequeue*: of an element that no operation enqueued;
 /// - *aborted dequeue*: of an element whose enqueues all failed;
 /// - *future dequeue*: of an element that was enqueued later;
-/// - *duplicate dequeue*: of an element that was not enqueued as often.
+/// - *duplicate dequeue*: of an element that was dequeued more often than enqueued.
 ///
 /// Each is *invalid*. An enqueue that ended `info` may have happened, so it can explain a dequeue. A dequeue
 /// or drain that ended `info` claims nothing. Jepsen's checker also accepts a failed enqueue as an
@@ -95,8 +95,8 @@ fn queues<'h>(
 /// one that failed with an error that contains `empty` or `exhausted`.
 ///
 /// The element of an enqueue that ended `info` need not be dequeued; if it is, it counts as `recovered`. A
-/// dequeue that ended `info` may have taken one element. So a queue may miss as many elements as it has such
-/// dequeues (`unanswered`): a correct queue whose answer got lost looks the same. A drain that ended `info`
+/// dequeue that ended `info` may have taken one element. So each such dequeue excuses one missing element
+/// (`unanswered`), because a correct queue whose response was lost looks the same. A drain that ended `info`
 /// may have taken any number, so then the verdict is *unknown* if an element is missing. It is also *unknown*
 /// when acknowledged elements were never dequeued and the queue was not found empty later (`remaining`), and
 /// when nothing was acknowledged.
@@ -108,14 +108,14 @@ pub struct TotalQueue {
 impl TotalQueue {
     /// The checker of queues in which `receive` only hides an element for a while, and `ack` removes it.
     ///
-    /// An `ack` names its element, so one that ended `info` explains only that this element is missing. The
-    /// *final* receives are invoked with `"final"`, when all hidden elements are visible again. They count
-    /// like dequeues.
+    /// An `ack` names its element, so an `ack` that ended `info` excuses only the absence of that element.
+    /// The *final* receives are invoked with `"final"`, when all hidden elements are visible again. They
+    /// count like dequeues.
     pub fn with_acks() -> TotalQueue {
         TotalQueue { has_acks: true }
     }
 
-    /// The words about missing elements that indeterminate operations explain.
+    /// The part of the summary about missing elements that indeterminate operations explain.
     fn unaccounted(self, count: usize) -> String {
         match (count, self.has_acks) {
             (0, _) => "none unaccounted for".to_owned(),
@@ -212,11 +212,11 @@ impl Decide for TotalQueue {
 /// The acknowledged elements of a queue that were never dequeued.
 #[derive(Debug, Default)]
 struct Missing<'a, 'h> {
-    /// Those that were acknowledged before an operation found the queue empty, with their enqueues.
+    /// The elements, with their enqueues, that were acknowledged before `found_empty` began.
     lost: Vec<(&'a Element<'h>, Pair<'h>)>,
-    /// That operation. Of several, the one with the most losses that cannot be explained.
+    /// The operation that found the queue empty and proves the most unexplained losses.
     found_empty: Option<Pair<'h>>,
-    /// How many of the lost elements removals without an answer may have taken.
+    /// Number of lost elements that indeterminate dequeues or drains may have taken.
     unseen: usize,
     /// The number of all missing elements.
     total: usize,

@@ -1,4 +1,4 @@
-//! Sets whose nodes agree only after some time.
+//! Eventually consistent sets.
 
 use rashomon_core::history::Pair;
 use rashomon_core::{Anomaly, History, Kind, Verdict};
@@ -17,8 +17,8 @@ use crate::undecided::Undecided;
 /// has had time to spread its elements. Other reads may miss any element, since it may not have spread yet.
 ///
 /// - *lost element*: acknowledged, never removed, and missing from a final read that began later;
-/// - *resurrected element*: in a final read, although its removal was acknowledged before, and all its adds
-///   before that;
+/// - *resurrected element*: in a final read that began after its removal was acknowledged, although all its
+///   adds ended before the removal;
 /// - *divergent reads*: one final read shows it and another does not, although both began after all changes
 ///   had ended;
 /// - *phantom* and *duplicate* elements, in any read: as for [`Set`](super::Set).
@@ -40,9 +40,9 @@ const ORDER: [&str; 5] =
 /// What the final reads of a set show of one element.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct FinalReads<'h> {
-    /// A read that shows it.
+    /// A read that shows the element.
     shown: Option<Pair<'h>>,
-    /// A read that does not show it although it was acknowledged before and never removed.
+    /// A read that misses the element, which was acknowledged earlier and never removed.
     lost: Option<Pair<'h>>,
     /// Its removal, and a later read that shows it.
     resurrected: Option<[Pair<'h>; 2]>,
@@ -51,7 +51,8 @@ pub(super) struct FinalReads<'h> {
 }
 
 impl<'h> FinalReads<'h> {
-    /// `reads` are the final ones of the set. The changes of the set had ended when `quiet_from` was reached.
+    /// `reads` yields each final read, and whether it shows the element. All adds and removals of the set had
+    /// ended at the index `quiet_from`.
     pub(super) fn new(
         reads: &(impl Iterator<Item = (Pair<'h>, bool)> + Clone),
         adds: &[Pair<'h>],
@@ -146,7 +147,7 @@ impl Decide for EventualSet {
     }
 }
 
-/// A final read in words: its node, or else its index.
+/// Names a final read by its node, if known, and its index.
 fn place(read: &Pair<'_>) -> String {
     let op = read.invoke.index;
     node(read).map_or_else(|| format!("op {op}"), |node| format!("{node} (op {op})"))

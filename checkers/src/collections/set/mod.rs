@@ -24,7 +24,7 @@ use eventual::FinalReads;
 /// `info` counts from the first read that shows it, and the element is then `recovered`.
 ///
 /// - *stable*: every read that began after some time shows it;
-/// - *lost*: known, then missing from the last read that began after that, and never seen again;
+/// - *lost*: known, but missing from a read that began later, and never seen again;
 /// - *never read*: its add was not acknowledged and no read shows it, or no read began after it was known;
 /// - *stale*: stable, but missing from some read that began after it was known;
 /// - *phantom*: shown by a read that ended before any add of it began, or although all its adds failed;
@@ -89,7 +89,7 @@ impl Decide for Set {
     }
 }
 
-/// The values of elements in one state that the statistics list.
+/// Maximum number of example values per state in the statistics.
 const MAX_EXAMPLES: usize = 8;
 
 /// The states that are anomalies, the worst first, with their names.
@@ -134,14 +134,14 @@ struct Element<'h> {
     adds: Vec<Pair<'h>>,
     visibility: Visibility<'h>,
     finals: FinalReads<'h>,
-    /// The first read that shows it although no add explains that.
+    /// The first read that shows the element although no add explains it.
     phantom: Option<Pair<'h>>,
     /// The first read that shows it twice.
     duplicate: Option<Pair<'h>>,
 }
 
-/// The operations on one element, while the history is read. Reads are given by their places among those of
-/// the set.
+/// The operations on one element, collected while the history is read. Reads are indices into the set's
+/// reads.
 #[derive(Debug, Default)]
 struct Mentions<'h> {
     adds: Vec<Pair<'h>>,
@@ -208,7 +208,8 @@ fn elements<'h>(
 }
 
 impl<'h> Element<'h> {
-    /// `finals` has the places of the final reads, and the index from which on no change was open.
+    /// `finals` holds the indices of the final reads, and the event index at which the last add or removal
+    /// ended.
     fn new(value: Value, mentions: Mentions<'h>, reads: &[Pair<'h>], finals: (&[u32], u64)) -> Element<'h> {
         let Mentions { adds, removals, shown, duplicate } = mentions;
         let acknowledged = adds.iter().copied().filter(|add| add.outcome() == Kind::Ok);
@@ -236,21 +237,21 @@ impl<'h> Element<'h> {
         }
     }
 
-    /// Whether a read, but no acknowledgement, proves that it was added.
+    /// Whether only a read, and no acknowledgement, proves that the element was added.
     fn is_recovered(&self) -> bool {
         self.visibility.last_shown.is_some()
             && self.phantom.is_none()
             && self.adds.iter().all(|add| add.outcome() != Kind::Ok)
     }
 
-    /// The time from when it was known until every read showed it.
+    /// The time from when the element was known until every read showed it.
     fn stable_latency(&self) -> Option<Duration> {
         let known = self.visibility.known.filter(|_| self.is(State::Stable))?.completion?.time;
         let missing = self.visibility.last_missing;
         Some(missing.map_or(Duration::ZERO, |read| read.invoke.time.since(known)))
     }
 
-    /// The time from when it was known until a read showed it for the last time.
+    /// The time from when the element was known until a read showed it for the last time.
     fn lost_latency(&self) -> Option<Duration> {
         let known = self.visibility.known.filter(|_| self.is(State::Lost))?.completion?.time;
         let shown = self.visibility.last_shown;

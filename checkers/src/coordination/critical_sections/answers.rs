@@ -20,8 +20,8 @@ impl<'h> Lock<'h> {
         confirmed
     }
 
-    /// Reports an acknowledged section if a part of it is missing where it must be. `later` is the shortest
-    /// journal that was read after the answer.
+    /// Reports an acknowledged section whose effects are provably missing from the journal. `later` is the
+    /// shortest journal that was read after the answer.
     fn is_lost(
         &self,
         answer: &Answer<'h>,
@@ -36,7 +36,7 @@ impl<'h> Lock<'h> {
                 (Some(read.pair), format!("a later read (op {}) does not return all of it", read.invoked()))
             }
             None if whole.is_none() => {
-                // The resource accepts no effect of it after another section, or after a greater token.
+                // The missing effects cannot arrive after another section or a greater token.
                 let follows = match section {
                     Some(section) => section.followed,
                     None => self

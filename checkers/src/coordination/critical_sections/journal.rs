@@ -13,13 +13,13 @@ use crate::sort::OrderBy;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Section {
     pub(super) token: Option<u64>,
-    /// The places of its first and its last effect.
+    /// The journal indices of its first and last effect.
     pub(super) first: usize,
     pub(super) last: usize,
     /// The value that it read, and the last one that it wrote.
     pub(super) read: u64,
     pub(super) wrote: u64,
-    /// The place of the first effect of another section after its first effect.
+    /// The journal index of the first effect of another section after this section began.
     pub(super) followed: Option<usize>,
 }
 
@@ -30,7 +30,7 @@ impl Lock<'_> {
     /// Checks each effect of the longest journal. Returns its sections.
     pub(super) fn check_journal(&self, anomalies: &mut Anomalies) -> Sections {
         let mut sections = Sections::new();
-        // The value that was written last, and the place of the first effect with the greatest token.
+        // The last written value, and the index of the first effect with the greatest token.
         let (mut value, mut greatest): (u64, Option<usize>) = (0, None);
         for (place, effect) in self.journal.iter().enumerate() {
             let before = place.checked_sub(1).map(|before| self.journal[before].work);
@@ -152,7 +152,7 @@ impl Lock<'_> {
         }
     }
 
-    /// Checks that a section that was acknowledged before another was requested precedes it.
+    /// Checks that the sections in the journal follow real-time order.
     fn check_order(&self, sections: &Sections, anomalies: &mut Anomalies) {
         let requests =
             self.works.iter().filter_map(|(work, pair)| Some((*pair, *work, sections.get(work)?.first)));
@@ -174,8 +174,7 @@ impl Lock<'_> {
         }
     }
 
-    /// Checks that each journal is the start of any longer one, and that no later read returns a shorter
-    /// journal.
+    /// Checks that each journal is a prefix of the longest, and that no later read returns a shorter journal.
     pub(super) fn compare_journals(&self, anomalies: &mut Anomalies) {
         for read in &self.reads {
             let differs =

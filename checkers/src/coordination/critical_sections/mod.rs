@@ -1,4 +1,4 @@
-//! Mutual exclusion, checked by what was done under a lock.
+//! Checks mutual exclusion by the effects of critical sections.
 
 mod answers;
 mod journal;
@@ -13,14 +13,14 @@ use operations::Lock;
 
 /// Checks critical sections by their effects at the resource that a lock protects.
 ///
-/// When a process believed to hold the lock proves nothing: a process that was paused may be wrong. What
-/// counts is the *journal* of a key: every effect that the resource accepted, in order.
+/// A process's belief that it holds the lock proves nothing, because it may have been paused. So the checker
+/// uses the *journal* of a key: every effect that the resource accepted, in order.
 ///
 /// Operations: `work` with a unique number, which is one critical section. Its `ok` value is an object of
 /// `work`, `token` (null if there are none), the value `read` and the last value `wrote`. `read`, whose `ok`
 /// value is the journal: a list of `[work, token, "read" or "write", value]`. Keys are separate locks. The
-/// value of a key is 0 at first. A section reads it once, and then writes it one or several times, each time
-/// greater by one.
+/// value of a key is 0 at first. A section reads it once, and then writes it one or several times, adding 1
+/// each time.
 ///
 /// - *overlapping-sections*: an effect of a section after another section began;
 /// - *stale-token*: an effect with a smaller token than one before it;
@@ -31,8 +31,8 @@ use operations::Lock;
 /// - *rewritten-journal*: two journals that differ before the end of the shorter one;
 /// - *phantom-effect*: of a section that failed, or that no operation had requested yet; *repeated-effect*:
 ///   not the next effect of its section; *wrong-read*: not the value that was written last; *wrong-answer*:
-///   contradicted by the journal; *out-of-order*: a section before another that was acknowledged before the
-///   first was requested.
+///   contradicted by the journal; *out-of-order*: section A precedes B in the journal, although B was
+///   acknowledged before A was requested.
 ///
 /// All of these are *invalid*. A section that ended `info` may have had all of its effects, the first few, or
 /// none. *Unknown* when no read began after a section was acknowledged.

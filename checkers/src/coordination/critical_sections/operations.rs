@@ -19,13 +19,13 @@ const MAX_QUOTED: usize = 12;
 pub(super) struct Effect {
     pub(super) work: u64,
     pub(super) token: Option<u64>,
-    /// Whether it wrote the value; otherwise it read it.
+    /// True for a write, false for a read.
     pub(super) is_write: bool,
     pub(super) value: u64,
 }
 
 impl Effect {
-    /// What it did, in words.
+    /// Describes the effect, such as `wrote 3`.
     pub(super) fn action(self) -> String {
         format!("{} {}", if self.is_write { "wrote" } else { "read" }, self.value)
     }
@@ -59,7 +59,7 @@ pub(super) struct Lock<'h> {
     pub(super) reads: Vec<JournalRead<'h>>,
     /// The longest journal that was read.
     pub(super) journal: Vec<Effect>,
-    /// The place of its read in `reads`.
+    /// The index in `reads` of the read that returned `journal`.
     longest: Option<usize>,
 }
 
@@ -166,8 +166,8 @@ fn parse(value: &Value) -> Option<Effect> {
     Some(Effect { work: work.as_u64()?, token, is_write, value: value.as_u64()? })
 }
 
-/// For each item that began after another had ended: of all those that had, the one with the greatest `rank`,
-/// and the item. Items are in the order in which they began; `times` says when one began and ended.
+/// Pairs each item with the highest-ranked item that ended before it began, if any, as `(earlier, item)`.
+/// `items` must be sorted by start; `times` returns an item's start and end.
 pub(super) fn greatest_before<T, R: PartialOrd>(
     items: &[T],
     times: impl Fn(&T) -> (u64, u64),
@@ -201,7 +201,7 @@ pub(super) fn report(
     });
 }
 
-/// Effects as text. Of many, only the first and the last.
+/// Formats effects as text. Omits the middle of a long list.
 fn quote(effects: &[Effect]) -> String {
     let mut quoted: Vec<String> = effects
         .iter()

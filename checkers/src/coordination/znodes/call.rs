@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use crate::anomalies::wrong;
 
-/// What a client asked for.
+/// The arguments of a request.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Asked {
     #[serde(default)]
@@ -29,7 +29,7 @@ pub(super) struct Session {
     pub(super) zxid: u64,
 }
 
-/// What it got.
+/// The result of a successful request.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Answer {
     pub(super) zxid: u64,
@@ -54,7 +54,7 @@ pub(super) struct Node {
 pub(super) struct Call<'h> {
     pub(super) pair: Pair<'h>,
     pub(super) asked: Asked,
-    /// None if it did not succeed, as far as the client knows.
+    /// `None` if the operation failed or is indeterminate.
     pub(super) answer: Option<Answer>,
 }
 

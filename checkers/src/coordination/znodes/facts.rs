@@ -1,4 +1,4 @@
-//! What a history shows of each path and session, and the checks against that.
+//! The facts that a history proves about each path and session, and the checks that use them.
 
 use std::collections::BTreeMap;
 
@@ -15,18 +15,18 @@ struct State<'c, 'h> {
     call: &'c Call<'h>,
 }
 
-/// Everything that a history shows.
+/// The facts that a history proves.
 #[derive(Debug, Default)]
 pub(super) struct Facts<'c, 'h> {
-    /// What each path had from a zxid on.
+    /// The known states of each path, keyed by the zxid at which they began.
     paths: BTreeMap<&'c str, BTreeMap<u64, State<'c, 'h>>>,
     /// The reads that show no node at a path, by their zxids.
     absences: BTreeMap<(&'c str, u64), &'c Call<'h>>,
-    /// By the value that is written.
+    /// The write of each value.
     writers: BTreeMap<i64, &'c Call<'h>>,
     /// The writes of each path whose outcome is unknown.
     doubts: BTreeMap<&'c str, Vec<&'c Call<'h>>>,
-    /// The last zxid at which each session has got an answer.
+    /// The highest zxid in an answer to each session.
     alive: BTreeMap<u64, u64>,
     /// The zxid at which each session had certainly ended.
     ended: BTreeMap<u64, (u64, &'c Call<'h>)>,
@@ -69,8 +69,8 @@ impl<'c, 'h> Facts<'c, 'h> {
         self.paths.get(path)?.range(..=zxid).next_back().map(|(zxid, state)| (*zxid, *state))
     }
 
-    /// Whether a write without an answer may have changed the path after the state `since`, and before the
-    /// answer of this call. It follows what its client had seen, and precedes the end of its session.
+    /// Whether an indeterminate write may have changed the path between the zxid `since` and the answer to
+    /// `call`. Such a write follows the last zxid that its client saw, and precedes the end of its session.
     fn is_indeterminate(&self, path: &str, since: u64, call: &Call<'_>) -> bool {
         let to = call.answer.as_ref().map_or(u64::MAX, |answer| answer.zxid);
         let fits = |session: Session| {
@@ -80,14 +80,14 @@ impl<'c, 'h> Facts<'c, 'h> {
         doubts.any(|write| write.index() < completed(&call.pair) && write.asked.client.is_none_or(fits))
     }
 
-    /// The first change of a path after one state, up to another.
+    /// The first change of a path with a zxid in `since + 1..=to`.
     fn change(&self, path: &str, since: u64, to: u64) -> Option<(u64, State<'c, 'h>)> {
         let states = self.paths.get(path).filter(|_| since < to)?;
         states.range(since + 1..=to).next().map(|(zxid, state)| (*zxid, *state))
     }
 
-    /// What proves that the ephemeral node which a read showed is gone at the zxid `to`: the end of its
-    /// session, or a later read.
+    /// Evidence that the ephemeral node which `read` showed is gone by the zxid `to`: the end of its session,
+    /// or a later read.
     fn expiry(&self, read: &'c Call<'h>, to: u64) -> Option<(u64, &'c Call<'h>)> {
         let (answer, path) =
             (read.answer.as_ref().filter(|answer| answer.zxid < to)?, read.asked.path.as_str());
@@ -99,7 +99,7 @@ impl<'c, 'h> Facts<'c, 'h> {
     /// Whether the last known node may have ended with its session, up to this zxid.
     fn may_have_expired(&self, path: &str, zxid: u64) -> bool {
         let owner = |state: &State<'_, '_>| match state.call.pair.invoke.f.as_str() {
-            // It keeps the owner.
+            // A `set` does not change the owner.
             "set" => None,
             "get" => Some(state.call.answer.as_ref().and_then(|answer| answer.node?.owner)),
             _ => Some(
@@ -116,7 +116,7 @@ impl<'c, 'h> Facts<'c, 'h> {
         owner.is_some_and(|owner| self.alive.get(&owner).is_none_or(|alive| *alive < zxid))
     }
 
-    /// Checks what a read shows, and learns from it.
+    /// Checks the node that a read returned, and records it as a fact.
     pub(super) fn check_read(&mut self, call: &'c Call<'h>, anomalies: &mut Anomalies) {
         let (Some(answer), path) = (&call.answer, call.asked.path.as_str()) else { return };
         let op = call.index();
@@ -171,7 +171,7 @@ impl<'c, 'h> Facts<'c, 'h> {
             _ => origin.asked.client.filter(|_| origin.asked.mode == "ephemeral").map(|session| session.id),
         };
         let is_same = (node.created.unwrap_or(created), node.owner) == (created, owner);
-        // A create without an answer may have replaced the node.
+        // An indeterminate create may have replaced the node.
         let is_later =
             node.created.is_none_or(|later| later > created) && self.is_indeterminate(path, created, call);
         if node.version > 0 && !is_same && !is_later {
@@ -208,7 +208,7 @@ impl<'c, 'h> Facts<'c, 'h> {
         }
     }
 
-    /// Checks that a write was possible after the last one of its path.
+    /// Checks that a write was legal in the previous known state of its path.
     pub(super) fn check_write(&self, call: &Call<'h>, anomalies: &mut Anomalies) {
         let Some(answer) = &call.answer else { return };
         let (path, before) =
@@ -272,10 +272,10 @@ impl<'c, 'h> Facts<'c, 'h> {
         }
     }
 
-    /// Checks the watches of one session: each is announced by the first answer whose state includes a
-    /// change, and never without one.
+    /// Checks the watches of one session. The first answer whose state includes a change must carry the
+    /// event, and every event needs a change. Returns the number of events.
     pub(super) fn check_watches(&self, calls: &[&'c Call<'h>], anomalies: &mut Anomalies) -> usize {
-        // The read that left each watch, with the state that it showed.
+        // For each watched path, the zxid and the read that set the watch.
         let mut watches: BTreeMap<&str, (u64, &Call<'_>)> = BTreeMap::new();
         let mut events = 0;
         for call in calls {

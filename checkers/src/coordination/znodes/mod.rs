@@ -1,4 +1,4 @@
-//! Whether a tree like ZooKeeper's keeps its promises to clients.
+//! Checks the client guarantees of a ZooKeeper-like tree.
 
 mod call;
 mod facts;
@@ -16,20 +16,20 @@ use facts::Facts;
 
 /// Checks what a coordination service promises to its clients.
 ///
-/// Every answer has a *zxid*, the number of the state that it shows; a write has that of its own change. So
-/// the order of all writes is known, and each answer can be compared with what was written up to its state.
-/// `docs/reference/checkers.md` lists the operations.
+/// Every answer has a *zxid*, the number of the state that it shows; a write returns the zxid of its own
+/// change. So the order of all writes is known, and each answer can be compared with what was written up to
+/// its state. `docs/reference/checkers.md` lists the operations.
 ///
 /// - *lost-write*: a read misses a change that its state includes; *invented-node*: it shows a node that no
 ///   write explains;
-/// - *wrong-order*: a write has no higher zxid than an answer before it began;
-///   *impossible-write*: a write succeeded where its path has another version, no node, or one already;
+/// - *wrong-order*: a write's zxid is not higher than the zxid of an answer that arrived before the write
+///   began; *impossible-write*: a write succeeded despite a version mismatch, a missing node, or an existing
+///   node;
 /// - *view-goes-back*: a client sees a state, and then an earlier one;
 /// - *outlived-session*: an ephemeral node exists, or a request succeeds, after its session has ended;
 /// - *lost-event*: a client sees a state in which a watched path has changed, and was not notified;
 ///   *invented-event*: it was notified, and nothing had changed;
-/// - *repeated-name*: the number of a sequential node is not higher than that of one before it, or two
-///   sessions have one id.
+/// - *repeated-name*: the number of a sequential node does not increase, or two sessions share an id.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Znodes;
 
@@ -57,7 +57,7 @@ fn check_order(calls: &[Call<'_>], anomalies: &mut Anomalies) {
             format!("op {after} wrote at {two}, but op {before} was at {one}, and it was first")
         });
     };
-    // Of the answers that had ended, the last one in the order of zxids.
+    // `ended` holds the answers in completion order; `latest[i]` has the highest zxid in `ended[..=i]`.
     let mut ended: Vec<_> =
         calls.iter().filter_map(|call| Some((call.answer.as_ref()?.zxid, call))).collect();
     ended.order_by(|(_, call)| completed(&call.pair));

@@ -23,9 +23,9 @@ pub const BANK: EqualBalances = EqualBalances { accounts: 6, balance: 20 };
 /// accounts ([`Balances`]). Keys are separate banks.
 ///
 /// - *wrong accounts*: an account is missing or unknown;
-/// - *wrong total*: the sum of the balances is not that of the first ones;
+/// - *wrong total*: the balances do not add up to the initial total;
 /// - *negative balance*: a balance is negative;
-/// - *wrong balance*: a balance does not match the first one and the transfers in the same read.
+/// - *wrong balance*: a balance differs from the initial balance plus the transfers in the same read.
 ///
 /// Each is *invalid*. A transfer never changes the total, whether it happened or not, so the outcome of
 /// transfers does not matter. *Unknown* when no read succeeded, or when a value cannot be parsed.
@@ -76,13 +76,13 @@ impl Bank {
         Bank { first: FirstBalances::Given(first) }
     }
 
-    /// For banks with unknown first balances. The later reads must have the same accounts and the same total
-    /// as the first one.
+    /// For banks with unknown initial balances. Every read must have the same accounts and total as the first
+    /// read.
     pub fn as_first_read() -> Bank {
         Bank { first: FirstBalances::FirstRead }
     }
 
-    /// All that is wrong with a read of a bank. `first_read` is the first read of the same bank.
+    /// Lists the problems of a read. `first_read` is the first read of the same bank.
     fn problems(&self, read: &Balances, first_read: &Balances, transfers: &Transfers<'_>) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut add = |name, because, transfers| problems.push(Problem { name, because, transfers });
@@ -167,7 +167,7 @@ impl Decide for Bank {
 }
 
 impl<'h> Operations<'h> {
-    /// Adds an operation. Returns the memory that it takes, or what is wrong with it.
+    /// Adds an operation. Returns its size in bytes, or an error if it is malformed.
     fn add(&mut self, pair: Pair<'h>) -> Result<usize, String> {
         match (pair.invoke.f.as_str(), returned(&pair)) {
             ("transfer", _) => {

@@ -9,7 +9,7 @@ use crate::sort::OrderBy;
 pub struct EqualBalances {
     /// The number of accounts, which are numbered from 0.
     pub accounts: u32,
-    /// The first balance of each account.
+    /// The initial balance of each account.
     pub balance: i64,
 }
 
@@ -48,7 +48,7 @@ impl Transfer {
         }
     }
 
-    /// What it adds to the balance of an account.
+    /// The amount that this transfer adds to the balance of `account`.
     pub fn change(&self, account: u32) -> i64 {
         match account {
             account if account == self.from => -self.amount,

@@ -115,7 +115,7 @@ impl ListHistory<'_> {
         }
     }
 
-    /// A read whose last element has this writer, if the writer appended more to the key after that.
+    /// Reports `G1b` if `writer` appended to the key again after `element`, the last element of a read.
     fn intermediate_read(&self, reader: u32, key: u32, element: u32, writer: u32, findings: &mut Findings) {
         if writer == reader || self.transactions.outcome(writer) == Kind::Fail {
             return;
@@ -136,7 +136,7 @@ impl ListHistory<'_> {
             for pair in appends.windows(2) {
                 let (first, second) = (pair[0], pair[1]);
                 let Some(position) = second.position.filter(|_| first.key == second.key) else { continue };
-                // An append that no read shows comes after all that a read shows.
+                // An unread append comes after all appends that were read.
                 if first.position.is_some_and(|first| first <= position) {
                     continue;
                 }

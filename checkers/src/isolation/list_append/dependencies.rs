@@ -41,8 +41,7 @@ impl Vertices {
         transactions.iter().filter_map(|transaction| self.get(*transaction)).collect()
     }
 
-    /// Those of some transactions that are vertices, in the order of the list that the vertices were made
-    /// from.
+    /// Keeps the transactions that are vertices, and sorts them by rank.
     pub(super) fn ranked(&self, transactions: &[u32]) -> Vec<u32> {
         let mut vertices = self.get_all(transactions);
         vertices.order_by(|vertex| self.ranks[*vertex as usize]);
@@ -58,7 +57,7 @@ impl Vertices {
 }
 
 impl ListHistory<'_> {
-    /// The cycles among some of the transactions, if there are also these ww edges.
+    /// Finds the cycles among `vertices`, with the additional ww edges `assumed`.
     pub(super) fn cycles(
         &self,
         vertices: &Vertices,
@@ -141,7 +140,7 @@ impl ListHistory<'_> {
             }
         }
         let index_of = |position: u32| writers.partition_point(|(other, _)| *other < position);
-        // Those that come before the appends that no read shows.
+        // The readers that precede the key's unread appends.
         let mut last_readers: Vec<u32> = Vec::new();
         for (transaction, read) in reads {
             let Some(reader) = vertices.get(*transaction) else { continue };
@@ -186,7 +185,7 @@ impl ListHistory<'_> {
         }
     }
 
-    /// Why an append of one transaction comes before one of another, if it does.
+    /// Explains why `append`, made by `from`, precedes an append of `to`. Returns `None` if it does not.
     fn ww_reason(&self, from: u32, append: Append, to: u32, names: &mut Names<'_>) -> Option<Reason> {
         let Append { key, element, position } = append;
         let position = position?;

@@ -32,8 +32,7 @@ pub(super) struct Read {
 pub(super) type ListAccesses = Accesses<VersionOrders>;
 
 impl ListAccesses {
-    /// Removes everything about the keys with repeated values. What is left shows no anomaly that did not
-    /// happen.
+    /// Removes all data of keys with duplicate values. The remaining keys cause no false positives.
     pub(super) fn remove_ambiguous_keys(&mut self) {
         let Accesses { objects, writes, reads, ambiguous_keys: keys, .. } = self;
         if !keys.is_empty() {
@@ -199,7 +198,7 @@ impl<'a> ListHistory<'a> {
 
     /// The first transaction that read the element at a position, and the length of the list that it read.
     pub(super) fn first_reader(&self, key: u32, position: u32) -> (u32, u32) {
-        // Of each key, the reads that are longer than all before them.
+        // For each key, the reads that are longer than all earlier reads.
         let first_readers = self.first_readers.get_or_init(|| {
             let mut all: FxHashMap<u32, Vec<(u32, u32)>> = FxHashMap::default();
             for (transaction, Read { key, length }) in self.accesses.all_reads(self.transactions) {
@@ -213,7 +212,7 @@ impl<'a> ListHistory<'a> {
         let readers = first_readers.get(&key).map_or(&[][..], Vec::as_slice);
         let index = readers.partition_point(|(_, length)| *length <= position);
         readers.get(index).copied().unwrap_or_else(|| {
-            // A transaction may have read its own append there.
+            // Stored reads omit a transaction's own appends, so the only reader may be the element's writer.
             let order = &self.accesses.objects.orders[key as usize];
             (order.reader().expect("each element of a version order was read"), order.elements.len() as u32)
         })

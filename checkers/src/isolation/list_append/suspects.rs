@@ -15,9 +15,10 @@ use crate::{Budget, Job};
 /// What must come before a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Prerequisite {
-    /// A transaction that wrote what this one read, or the version before the one that this one wrote.
+    /// The writer of a version that this transaction read or overwrote, or the previous transaction of its
+    /// process.
     Transaction(u32),
-    /// All readers of a version, where this transaction wrote the next.
+    /// All readers of a version that this transaction overwrote.
     Readers(u32),
 }
 
@@ -25,19 +26,18 @@ enum Prerequisite {
 ///
 /// This is a topological sort, as in Kahn's algorithm. No edge is stored: the prerequisites of a transaction
 /// follow from the version orders, and each version has a count of the readers that are still to come. A
-/// transaction is considered only after all that ended before it began. So only about as many transactions
-/// wait at a time as there are clients.
+/// transaction is considered only once all transactions that ended before it began are sorted. So only about
+/// as many transactions wait at a time as there are clients.
 ///
-/// If no transaction can go on, one of them is sorted next although prerequisites are missing. These count as
-/// skipped until they come. Every transaction that is sorted in the meantime is a suspect. This covers all
-/// cycles: an edge that leads back in the order has a prerequisite that is skipped from one end of the edge
-/// to the other. So no edge leads back across a point at which nothing is skipped, and no cycle has
-/// transactions on both sides of such a point.
+/// If all waiting transactions are blocked, one is sorted anyway, and its missing prerequisites count as
+/// *skipped* until they are sorted. Every transaction sorted while a prerequisite is skipped is a suspect.
+/// This covers all cycles: a backward edge in the order has a skipped prerequisite over its whole length. So
+/// no backward edge, and hence no cycle, crosses a point at which nothing is skipped.
 ///
 /// Appends that no read shows may come in any order. Here they have the order in which their transactions are
 /// sorted. So if there are no suspects, there is no cycle with this order either.
 ///
-/// Another worker runs `other_job` in parallel. The budget is checked only after that has ended.
+/// Another worker runs `other_job` in parallel. The budget is checked only after that job ends.
 pub(super) fn find_suspects(
     history: &ListHistory<'_>,
     other_job: Job<'_>,
@@ -69,8 +69,8 @@ pub(super) fn find_suspects(
 /// The number of steps between two checks of the budget.
 const STEPS_PER_CHECK: u32 = 1 << 21;
 
-/// To find the transaction that blocks the others, at most this many waiting transactions are followed. This
-/// affects only the number of suspects.
+/// Maximum length of the chain of waiting transactions that is followed to find a blocker. This affects only
+/// the number of suspects.
 const MAX_FOLLOWED: usize = 64;
 
 /// Derives the prerequisites of transactions from the version orders.
@@ -102,8 +102,8 @@ impl<'a> Prerequisites<'a> {
 
     /// The versions that a transaction read, except those for which it wrote the next version itself.
     ///
-    /// A version has the number of the position of the next committed writer. The last version of a key has
-    /// only appends of unknown order after it, and counts once.
+    /// Versions are numbered by the position of the next committed append. The last version of a key is
+    /// followed only by unread appends, and is yielded once.
     fn versions_read(&self, transaction: u32) -> impl Iterator<Item = u32> {
         let history = self.history;
         let reads = move || history.accesses.reads_of(transaction);
@@ -147,7 +147,7 @@ struct TopologicalSort<'a> {
     next: u32,
     /// No transaction before this one is waiting.
     first_waiting: u32,
-    /// The transactions that were considered, by the events at which they ended. Some may be sorted by now.
+    /// A min-heap of the considered transactions, by completion index. Some may be sorted already.
     ends: BinaryHeap<Reverse<(u32, u32)>>,
     /// Transactions whose prerequisites may be complete.
     ready: Vec<u32>,
@@ -155,7 +155,7 @@ struct TopologicalSort<'a> {
     waiting: FxHashMap<Prerequisite, Vec<u32>>,
     /// Empty lists, to be used in `waiting` again.
     spare: Vec<Vec<u32>>,
-    /// The prerequisites that are still missing for transactions which were sorted all the same.
+    /// The missing prerequisites of transactions that were sorted early.
     skipped: FxHashSet<Prerequisite>,
     suspects: Vec<u32>,
 }
@@ -232,7 +232,7 @@ impl<'a> TopologicalSort<'a> {
         true
     }
 
-    /// Considers the next transaction from now on, if it committed.
+    /// Advances to the next transaction, and marks it ready if it committed.
     fn consider_next(&mut self) {
         let transaction = self.next;
         self.next += 1;
@@ -289,7 +289,7 @@ impl<'a> TopologicalSort<'a> {
         }
     }
 
-    /// Lets the transactions that wait for this try again.
+    /// Marks the transactions that wait for `prerequisite` as ready.
     fn wake(&mut self, prerequisite: Prerequisite) {
         if let Some(mut list) = self.waiting.remove(&prerequisite) {
             self.ready.append(&mut list);
@@ -297,7 +297,7 @@ impl<'a> TopologicalSort<'a> {
         }
     }
 
-    /// A waiting transaction, if there is one. Those whose end blocks later transactions go first.
+    /// Finds a waiting transaction. Prefers one that blocks later transactions by real-time order.
     fn find_waiting(&mut self) -> Option<u32> {
         while let Some(Reverse((_, transaction))) = self.ends.peek() {
             if !self.is_sorted[*transaction as usize] {
@@ -313,7 +313,8 @@ impl<'a> TopologicalSort<'a> {
         first
     }
 
-    /// Sorts a waiting transaction next, or one that blocks it, although prerequisites are missing.
+    /// Breaks a deadlock: follows the blockers of `first`, sorts the last one, and records its missing
+    /// prerequisites as skipped.
     fn sort_early(&mut self, first: u32) {
         let mut chosen = first;
         for _ in 0..MAX_FOLLOWED {

@@ -1,7 +1,7 @@
 //! Searches an order of the appends that no read shows.
 //!
-//! The two kinds of snapshot isolation depend on it, since the later of two writers must see the earlier one.
-//! Such a level holds if any order has no cycle that it forbids. The search begins with the order of the
+//! Both kinds of snapshot isolation depend on this order, since the later of two writers must see the earlier
+//! one. Such a level holds if any order has no cycle that it forbids. The search begins with the order of the
 //! topological sort that found the suspects, and reverses only pairs of writers on a cycle. So every cycle
 //! still consists of suspects.
 
@@ -15,8 +15,8 @@ use crate::isolation::findings::{Finding, Findings};
 use crate::isolation::graph::{EdgeKinds, TooManyEdges};
 use crate::isolation::level::{Level, Levels};
 
-/// The search for one level gives up after graphs with so many vertices and assumed edges in total, or after
-/// so many graphs.
+/// Limits of the search for one level: the total number of vertices and assumed edges in all its graphs, and
+/// the number of graphs.
 const MAX_WORK: usize = 100_000;
 const MAX_GRAPHS: usize = 256;
 
@@ -110,7 +110,7 @@ impl Search<'_> {
                 {
                     both.extend(cycles);
                 }
-                // Cycles without this pair also exist in its other order.
+                // Reversing a pair cannot remove cycles that do not use it, so backjump.
                 outcome => return Ok(outcome),
             }
         }

@@ -9,11 +9,11 @@ use crate::isolation::accesses::{Access, CheckFn, Objects, Write};
 use crate::isolation::anomalies::{InternalAnomaly, InternalKind};
 use crate::isolation::micro_ops::{Argument, MicroOp, MicroOps, ObjectKind, Verb};
 
-/// In place of a transaction where there is none.
+/// Sentinel for a missing transaction.
 pub(super) const NO_TRANSACTION: u32 = u32::MAX;
 
-/// An append is stored as its position in the version order. While no read shows it, it is stored as this bit
-/// and its element. A read is stored as its length: see [`VersionOrders`].
+/// An append is stored as its position in the version order, or as `UNREAD | element` until a read shows it.
+/// A read is stored as its length: see [`VersionOrders`].
 pub(super) const UNREAD: u32 = 1 << 31;
 
 /// The order of a key's elements, as the longest read shows it.
@@ -22,9 +22,9 @@ pub(super) struct VersionOrder {
     pub(super) elements: Vec<u32>,
     /// The transaction that appended each element, or [`NO_TRANSACTION`].
     pub(super) writers: Vec<u32>,
-    /// The first transaction that read all of it, or [`NO_TRANSACTION`].
+    /// The first transaction that read the whole order, or [`NO_TRANSACTION`].
     reader: u32,
-    /// Every element that a transaction was invoked to append is less than this.
+    /// An exclusive upper bound on the elements of all invoked appends.
     append_bound: u32,
 }
 
@@ -32,7 +32,7 @@ impl VersionOrder {
     const EMPTY: VersionOrder =
         VersionOrder { elements: Vec::new(), writers: Vec::new(), reader: NO_TRANSACTION, append_bound: 0 };
 
-    /// The first transaction that read all of it.
+    /// The first transaction that read the whole order.
     pub(super) fn reader(&self) -> Option<u32> {
         (self.reader != NO_TRANSACTION).then_some(self.reader)
     }
@@ -49,7 +49,7 @@ pub(super) struct IncompatibleRead {
     pub(super) length: u32,
     /// An element that the list contains twice.
     pub(super) duplicate: Option<u32>,
-    /// Otherwise, the transaction that had shown the version order when this read was found.
+    /// If there is no duplicate, the transaction whose read defined the version order at that time.
     pub(super) contradicts: Option<u32>,
 }
 
@@ -63,11 +63,11 @@ pub(in crate::isolation) struct VersionOrders {
     pub(super) orders: Vec<VersionOrder>,
     pub(super) incompatible_reads: Vec<IncompatibleRead>,
     pub(super) internal_anomalies: Vec<InternalAnomaly>,
-    /// The numbers and the transactions of the appends that no read has shown, by key and element.
+    /// The write number and the transaction of each unread append, by key and element.
     unread: FxHashMap<(u32, u32), (u32, u32)>,
     /// Elements that were read before any transaction was invoked to append them, with their positions.
     early: FxHashMap<(u32, u32), u32>,
-    /// The memory that anomalies take, approximately.
+    /// Approximate memory use of the anomalies.
     other_bytes: usize,
 }
 
@@ -173,7 +173,7 @@ impl VersionOrders {
 
     /// Whether the version order contains an element that a transaction was invoked to append.
     fn is_in_order(&self, key: u32, element: u32) -> bool {
-        // Elements mostly count upwards, so few orders are searched.
+        // Elements usually increase, so the bound avoids most linear searches.
         let order = self.orders.get(key as usize).filter(|order| element < order.append_bound);
         order.is_some_and(|order| order.elements.contains(&element))
     }
@@ -181,7 +181,7 @@ impl VersionOrders {
     /// Compares a list with the version order, and extends the order if the list goes on. Returns whether
     /// they agree.
     ///
-    /// A list that disagrees is stored as it is. To merge the two would invent dependencies.
+    /// A list that disagrees is stored separately, because merging it would create false dependencies.
     fn extend_order(
         &mut self,
         transaction: u32,

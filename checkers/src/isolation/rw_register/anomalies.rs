@@ -36,7 +36,7 @@ impl RegisterHistory<'_> {
         findings
     }
 
-    /// A read of a value that its transaction replaced before it ended: `G1b`.
+    /// Reports `G1b` if the writer of `value` overwrote it in the same transaction.
     fn intermediate_read(&self, reader: u32, read: Read, value: u32, findings: &mut Findings) {
         let Source::Write(write) = read.source else { return };
         let writer = self.accesses.write(write).transaction;

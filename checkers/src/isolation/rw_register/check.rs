@@ -51,7 +51,7 @@ pub(super) fn check(
     Ok(verdict.with_stat("writes", accesses.writes.all.len()).with_stat("reads", accesses.read_count))
 }
 
-/// Checks each level by itself, where no serial order that respects the strongest order was found at once.
+/// Checks each level separately. Used when the quick search finds no serial order that respects `strongest`.
 fn check_levels<'a>(
     history: &RegisterHistory<'a>,
     strongest: Order,
@@ -104,7 +104,7 @@ fn check_levels<'a>(
 /// The isolation levels that an order of snapshots and commits proves.
 const BY_ORDER: [Isolation; 3] = [Isolation::Serializable, Isolation::Snapshot, Isolation::Prefix];
 
-/// The greatest number of steps that each level gets, one after the other, before a level gets more.
+/// The step limit of each round. Every undecided level gets one round before any level gets the next.
 const STEPS: [u64; 4] = [1 << 20, 1 << 26, 1 << 32, u64::MAX];
 
 /// Decides the levels that neither a known cycle violates nor a stronger level implies. Those that decide the
@@ -141,7 +141,7 @@ fn decide_by_order(
             }
         }
     }
-    // The weakest levels first, as they say most.
+    // Report the weakest levels first, because their violations imply the most.
     impossible.order_by(|(level, _)| Reverse(Levels::implying(&[level.isolation], level.order).count()));
     for (level, transactions) in impossible {
         if !findings.violated().contains(level)

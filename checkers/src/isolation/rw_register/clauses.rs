@@ -39,9 +39,9 @@ impl Clauses {
         &self.list[clause as usize]
     }
 
-    /// Finds a clause that a transaction would violate if it came next. `is_true` says which literals would
-    /// be true then. Returns the clause, and a transaction that satisfies it by coming first. There may be
-    /// several of these. A clause with as few as possible is chosen.
+    /// Finds a clause that would be violated if `transaction` ran next; `is_true` evaluates literals for that
+    /// case. Returns a transaction that would satisfy the clause by running first, and the clause. Prefers
+    /// the clause with the fewest such transactions.
     pub(super) fn find_violated(
         &self,
         transaction: u32,

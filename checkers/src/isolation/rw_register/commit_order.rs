@@ -1,13 +1,13 @@
 //! Read atomic and causal consistency, decided by the commit order that they imply (Biswas and Enea, OOPSLA
 //! 2019).
 //!
-//! A read returns the write that committed last, of all writes to the key that the transaction sees. So if T3
-//! sees T2, which wrote a key, and reads from that key what T1 wrote, then T2 committed before T1.
+//! A read returns the last committed write to its key among those that the transaction sees. So if T3 sees
+//! T2's write to a key but reads T1's value from it, then T2 committed before T1.
 //!
-//! Under read atomic, a transaction sees those that it read from, and those before it in session order or
-//! real time. Under causal consistency, it also sees all that these see. The level is violated if the implied
-//! commit order has a cycle, together with the wr edges, session order and real time. Otherwise the level
-//! holds, as it asks nothing else of the order of writes.
+//! Under read atomic, a transaction sees the transactions that it read from, and its predecessors in session
+//! order or real time. Under causal consistency, visibility is also transitive. The level is violated if the
+//! implied commit order has a cycle, together with the wr edges, session order and real time. Otherwise it
+//! holds, as it puts no other constraint on the order of writes.
 
 use std::rc::Rc;
 
@@ -47,7 +47,8 @@ const MAX_CHAINS: usize = 1024;
 const VERTICES_PER_CHECK: usize = 1 << 7;
 
 impl RegisterHistory<'_> {
-    /// Decides read atomic or causal consistency, where no cycle of known dependencies violates the level.
+    /// Decides read atomic or causal consistency. Requires that no cycle of known dependencies violates the
+    /// level.
     pub(super) fn decide(&self, level: Level, budget: &Budget<'_>) -> Result<Decision, TooManyEdges> {
         let implied = match level.isolation {
             Isolation::ReadAtomic => Some(self.implied_by_read_atomic(level.order)),
@@ -131,8 +132,9 @@ impl RegisterHistory<'_> {
         (self.committed[writer as usize] && self.accesses.is_final(write)).then_some(writer)
     }
 
-    /// What read atomic implies. A reader sees the writers that it read from, and those that ended before it
-    /// began: all of them in real time, and those of its process in session order.
+    /// The commit orders that read atomic implies. A reader sees the writers that it read from, and the
+    /// writers that ended before it began: all of them under real time, those of its process under session
+    /// order.
     fn implied_by_read_atomic(&self, order: Order) -> Vec<ImpliedOrder> {
         let RegisterHistory { accesses, transactions, .. } = self;
         let has_real_time = order == Order::RealTime;
@@ -158,8 +160,8 @@ impl RegisterHistory<'_> {
                 let sources = accesses.reads_of(reader).filter_map(|other| self.source(other));
                 sources.filter(|other| accesses.writes_to(*other, key)).for_each(&mut add);
                 for first in ended.get(&(group(reader), key)).into_iter().flatten().rev().copied() {
-                    // Writers that do not overlap are in this order already, and the last of a process comes
-                    // after the others.
+                    // Real time already orders writers that do not overlap. Under session order, the last
+                    // writer of the process follows the others, so it is enough.
                     if has_real_time && self.end(first) < transactions.invocation(second) {
                         break;
                     }
@@ -173,8 +175,8 @@ impl RegisterHistory<'_> {
         implied
     }
 
-    /// What causal consistency implies. Returns `None` if there are too many chains, if the budget runs out,
-    /// or if visibility itself is cyclic.
+    /// The commit orders that causal consistency implies. Returns `None` if there are too many chains, if the
+    /// budget runs out, or if visibility itself is cyclic.
     fn implied_by_causal(
         &self,
         order: Order,
@@ -203,7 +205,7 @@ impl RegisterHistory<'_> {
     }
 }
 
-/// What a transaction sees: for each chain the number of transactions, from its start on.
+/// For each chain, the length of the prefix that a transaction sees.
 #[derive(Clone, Debug, Default)]
 struct VectorClock(Vec<u32>);
 
@@ -270,8 +272,8 @@ impl<'a> CausalPass<'a> {
         }
     }
 
-    /// Visits a transaction after all that it sees, and adds it to its own clock. Returns false if there are
-    /// too many chains.
+    /// Visits a transaction and adds it to its own clock. All transactions that it sees must be visited
+    /// first. Returns false if there are too many chains.
     fn visit(&mut self, transaction: u32, clock: &mut VectorClock) -> bool {
         let RegisterHistory { accesses, transactions, readers, .. } = self.history;
         for read in accesses.reads_of(transaction) {
@@ -308,7 +310,7 @@ impl<'a> CausalPass<'a> {
         self.chains.len() <= MAX_CHAINS
     }
 
-    /// A chain that no process continues and that is seen as a whole, or else a new chain.
+    /// Returns a free chain that `clock` sees completely, or else a new chain.
     fn free_chain(&mut self, clock: &VectorClock) -> u32 {
         let is_seen = |chain: &u32| clock.get(*chain) == self.chains[*chain as usize];
         if let Some(index) = self.free.iter().position(is_seen) {
@@ -318,8 +320,8 @@ impl<'a> CausalPass<'a> {
         self.chains.len() as u32 - 1
     }
 
-    /// A transaction reads from a key what `second` wrote. In each chain, the last writer of the key that it
-    /// sees committed before `second`.
+    /// Records what follows when `reader` reads the write of `second` to `key`: in each chain, the last
+    /// writer of the key that `reader` sees committed before `second`.
     fn add_implied(&mut self, reader: u32, key: u32, second: u32, clock: &VectorClock) {
         let Some((seen_by_second, reads_left)) = self.clocks.get_mut(&second) else { return };
         let seen_by_second = Rc::clone(seen_by_second);

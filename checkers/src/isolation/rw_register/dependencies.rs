@@ -48,14 +48,14 @@ impl<'a> RegisterHistory<'a> {
         self.transactions.numbers().filter(|transaction| self.committed[*transaction as usize])
     }
 
-    /// The committed transactions, in the order in which they ended. Those of unknown end come last.
+    /// The committed transactions in completion order. Indeterminate transactions come last.
     pub(super) fn committed_by_end(&self) -> Vec<u32> {
         let mut transactions: Vec<u32> = self.committed_transactions().collect();
         transactions.sort_by_key(|transaction| self.end(*transaction));
         transactions
     }
 
-    /// The event with which a transaction ended ok. Without one, it is later than all events.
+    /// The index of a transaction's ok completion, or `u32::MAX` if it has none.
     pub(super) fn end(&self, transaction: u32) -> u32 {
         self.transactions.ok_completion(transaction).unwrap_or(u32::MAX)
     }
@@ -159,8 +159,9 @@ impl VersionCycles {
         VersionCycles::of_reads(history, &|_, _| true)
     }
 
-    /// Those that no level allows: each transaction on them read the value of another before it wrote to the
-    /// key. The others are cycles of reads, which only read committed forbids.
+    /// Finds the version cycles that no level allows: each transaction on them read another transaction's
+    /// value before writing the key. The other version cycles are cycles of reads, which read uncommitted
+    /// allows.
     pub(super) fn of_external_reads(history: &RegisterHistory<'_>) -> VersionCycles {
         let late = &history.accesses.objects.reads_after_writes;
         VersionCycles::of_reads(history, &|reader, version| {
@@ -172,7 +173,7 @@ impl VersionCycles {
     /// `counts` selects reads by their transaction and their version.
     fn of_reads(history: &RegisterHistory<'_>, counts: &dyn Fn(u32, u32) -> bool) -> VersionCycles {
         let accesses = history.accesses;
-        // For each write the versions that it replaced, as its transaction had read them.
+        // The versions that a write replaced, according to the reads of its transaction.
         let replaced = |write: u32| {
             let write = accesses.write(write);
             accesses.reads_of(write.transaction).filter_map(move |Read { key, source }| match source {
@@ -266,7 +267,7 @@ impl<T: Copy + Default> SparseRows<T> {
         self.starts.len() - 1
     }
 
-    /// The memory that it takes.
+    /// Memory use in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.starts.len() * 4 + self.items.len() * size_of::<T>()
     }

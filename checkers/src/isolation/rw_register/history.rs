@@ -33,30 +33,31 @@ pub(super) enum Source {
 
 /// All writes to registers, and the reads that contradict their own transactions.
 ///
-/// A write is stored as its value. A read is stored as the number of the write whose value it returned,
-/// unless the transaction itself wrote or read this value before: then it is not stored.
+/// A write is stored as its value, and a read as the number of the write that it returned. A read is not
+/// stored if it repeats the transaction's previous read or write of the key.
 #[derive(Debug, Default)]
 pub(in crate::isolation) struct RegisterWrites {
     /// The transaction of each write.
     writers: Vec<u32>,
     /// For each write whether it is the last of its transaction to its key. Known after the last event.
     is_final: Vec<bool>,
-    /// The keys that each transaction with many writes writes. Some histories begin with one that writes all
-    /// keys.
+    /// The `(transaction, key)` pairs of transactions with more than `MANY_WRITES` writes. Some histories
+    /// begin with a transaction that writes all keys.
     keys_of_large: FxHashSet<(u32, u32)>,
     /// The number of each write, by key and value.
     numbers: FxHashMap<(u32, u32), u32>,
     pub(super) internal_anomalies: Vec<InternalAnomaly>,
-    /// The transaction, key and value of stored reads that came only after an own write to the key.
+    /// The transaction, key and value of each stored read that follows the transaction's own write to the
+    /// key.
     pub(super) reads_after_writes: FxHashSet<(u32, u32, u32)>,
 }
 
-/// A transaction with more writes than this has many.
+/// Transactions with more writes than this use a hash set instead of a linear search.
 const MANY_WRITES: usize = 32;
 
-/// A read of the initial state is stored as this.
+/// Sentinel for a read of the initial state.
 const INITIAL: u32 = u32::MAX;
-/// A read of a value that no transaction had been invoked to write is stored as this bit and the value.
+/// A read of a value whose write was not invoked yet is stored as `UNWRITTEN | value`.
 const UNWRITTEN: u32 = 1 << 31;
 
 impl Objects for RegisterWrites {
@@ -123,9 +124,8 @@ impl Objects for RegisterWrites {
 pub(super) type RegisterAccesses = Accesses<RegisterWrites>;
 
 impl RegisterAccesses {
-    /// After the last event, looks up the values again that no transaction had written when they were read.
-    /// Removes everything about the keys with repeated values: what is left shows no anomaly that did not
-    /// happen.
+    /// Call after the last event. Resolves reads of values that were unwritten at the time. Removes all data
+    /// of keys with duplicate values; the remaining keys cause no false positives.
     pub(super) fn finish(&mut self) {
         let Accesses { objects, writes, reads, keys: next_key, ambiguous_keys: keys, .. } = self;
         let numbers = std::mem::take(&mut objects.numbers);
@@ -137,8 +137,7 @@ impl RegisterAccesses {
         if !keys.is_empty() {
             reads.remove(keys);
             objects.internal_anomalies.retain(|anomaly| !keys.contains(&anomaly.key));
-            // Reads refer to writes by their numbers. So each write stays, as the only one to a key of its
-            // own.
+            // Reads refer to writes by number, so keep each write and move it to a fresh key.
             for write in writes.all.iter_mut().filter(|write| keys.contains(&write.key)) {
                 (write.key, *next_key) = (*next_key, *next_key + 1);
             }
@@ -218,8 +217,8 @@ impl RegisterAccesses {
         }
     }
 
-    /// The version that a read returned. The number of a version is that of its write. The initial versions
-    /// of the keys come after these. A value that no transaction wrote is not a version.
+    /// The version that a read returned, or `None` for an unwritten value. A version has the number of its
+    /// write; initial versions are numbered after all writes.
     pub(super) fn version(&self, read: Read) -> Option<u32> {
         match read.source {
             Source::Initial => Some(self.initial_version(read.key)),

@@ -6,12 +6,13 @@
 //! - A serial order of all transactions that explains every read proves every level. A quick search finds
 //!   most of them ([`serialization`]).
 //! - A cycle of known dependencies violates levels ([`dependencies`]).
-//! - For read atomic and causal consistency, what a transaction saw determines the commit order as far as it
-//!   matters ([`commit_order`]).
+//! - For read atomic and causal consistency, the reads imply all relevant constraints on the commit order
+//!   ([`commit_order`]).
 //! - For the other levels, a search looks for an order of snapshots and commits ([`polygraph`], [`solver`]).
-//!   If there is none, a few transactions that have none explain why ([`unserializable`]).
+//!   If there is none, a small subset of transactions without such an order explains why
+//!   ([`unserializable`]).
 //!
-//! An order counts only after it was replayed ([`witness`]).
+//! An order is accepted only after a replay confirms it ([`witness`]).
 
 mod history;
 

@@ -17,7 +17,7 @@ use crate::undecided::Undecided;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Operation<'a> {
     pub(crate) pair: Pair<'a>,
-    /// What it read, and whether an operation had written it.
+    /// The value read, and whether some operation wrote it.
     pub(crate) reads: Option<(&'a Value, bool)>,
     pub(crate) writes: Option<&'a Value>,
 }

@@ -1,4 +1,4 @@
-//! A polygraph (Papadimitriou 1979): what the order of transactions must respect, and what it may choose.
+//! A polygraph (Papadimitriou 1979): the fixed constraints and the open choices for an order of transactions.
 //!
 //! A transaction takes its snapshot at its *start*, and its writes become visible at its *commit*. Both are
 //! vertices. For serializability, they are one vertex. Known dependencies, session order and real time are
@@ -14,13 +14,13 @@ use crate::isolation::graph::{EdgeKinds, Graph, TooManyEdges};
 use crate::isolation::level::{Isolation, Level, Order};
 use crate::sort::OrderBy;
 
-/// What some transactions must respect at one isolation level.
+/// The constraints on a set of transactions at one isolation level.
 #[derive(Debug)]
 pub(super) struct Polygraph {
     isolation: Isolation,
-    /// In the order of their invocations. The start of each has its index here as its vertex.
+    /// In invocation order. A transaction's index here is its start vertex.
     pub(super) transactions: Vec<u32>,
-    /// Added to the start of a transaction, this is its commit.
+    /// A transaction's commit vertex is its start vertex plus this offset.
     commit_offset: u32,
     pub(super) edges: FixedEdges,
     /// For each transaction the registers that it reads, each with the transaction that wrote the value or
@@ -34,7 +34,7 @@ pub(super) struct Polygraph {
     by_end: Vec<u32>,
 }
 
-/// The initial value of a register was not written.
+/// Sentinel for the writer of a register's initial value.
 pub(super) const INITIAL: u32 = u32::MAX;
 
 /// A place where an order does not explain the history yet.
@@ -47,8 +47,8 @@ pub(super) struct Conflict {
 }
 
 impl Polygraph {
-    /// The polygraph of some committed transactions, which are sorted. Reads of what others wrote are
-    /// ignored. So if these transactions have no order, no history that contains them has one.
+    /// Builds the polygraph of a sorted subset of the committed transactions. Ignores reads from writers
+    /// outside the subset. So if the subset has no valid order, neither has the whole history.
     pub(super) fn new(
         history: &RegisterHistory<'_>,
         level: Level,
@@ -141,7 +141,7 @@ impl Polygraph {
     /// The edge that follows if one of two writers of a key commits first.
     pub(super) fn writer_edge(&self, first: u32, second: u32) -> (u32, u32) {
         match self.isolation {
-            // It must not overwrite what it does not see.
+            // The second writer must see the write that it overwrites.
             Isolation::Snapshot => (self.commit(first), second),
             _ => (self.commit(first), self.commit(second)),
         }
@@ -150,8 +150,8 @@ impl Polygraph {
     /// An order of all vertices that respects all edges, and explains most reads. Returns `None` if the edges
     /// have a cycle.
     ///
-    /// A vertex lets those go first that it depends on. A writer also waits for those that still have to read
-    /// the previous value, unless they depend on the writer.
+    /// A vertex is placed after its predecessors. A writer also waits for the remaining readers of the
+    /// previous value, unless they depend on the writer.
     pub(super) fn initial_order(&self) -> Option<Vec<u32>> {
         let vertices = self.edges.successors.len();
         let mut order = Vec::with_capacity(vertices);
@@ -176,7 +176,7 @@ impl Polygraph {
                 if let Some(other) = predecessors.get(top.predecessors).copied() {
                     next = Some(other);
                     if states[other as usize] == Progress::Waiting {
-                        // The last vertex of this cycle that waits for a reader must go on without it.
+                        // Break the cycle: its last vertex that waits for a reader stops waiting.
                         let start = stack.iter().rposition(|one| one.vertex == other)?;
                         let last = start + stack[start..].iter().rposition(|one| one.is_for_reader)?;
                         for one in stack.drain(last + 1..) {
@@ -230,7 +230,7 @@ impl Polygraph {
         conflicts
     }
 
-    /// The memory that it takes, approximately.
+    /// Approximate memory use.
     pub(super) fn bytes(&self) -> usize {
         let edges = 2 * self.edges.successors.bytes();
         edges + self.reads.bytes() + self.writes.bytes() + 8 * self.transactions.len()
@@ -260,8 +260,7 @@ struct Registers<'a> {
     writers: Vec<u32>,
     /// For each register the transaction that started and will write it.
     owners: Vec<u32>,
-    /// For each register and writer those that read what it wrote, and how many of these are known to be
-    /// done.
+    /// The readers of each `(register, writer)`, and how many of them are known to be done.
     readers: FxHashMap<(u32, u32), (Vec<u32>, usize)>,
 }
 
@@ -277,8 +276,8 @@ impl<'a> Registers<'a> {
         Registers { polygraph, writers: unknown.clone(), owners: unknown, readers }
     }
 
-    /// A vertex that should come before this one: the commit of a concurrent writer, or a reader of what is
-    /// replaced.
+    /// A vertex that should precede `vertex`: the commit of a concurrent writer, or a reader of the value
+    /// that `vertex` overwrites.
     fn blocker(&mut self, vertex: u32, states: &[Progress]) -> Option<u32> {
         let polygraph = self.polygraph;
         let (start, commit) = polygraph.events(vertex);

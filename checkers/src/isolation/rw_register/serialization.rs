@@ -15,9 +15,9 @@ use crate::isolation::level::{Isolation, Level, Order};
 /// another.
 ///
 /// A transaction can be executed if the registers hold what it reads, and if no other transaction still has
-/// to read a value that it replaces. A transaction that is blocked lets those that block it go first. If
-/// transactions block each other in a cycle, a value was replaced too early. The orders of writers that led
-/// there cannot all be true: this is learned as a clause, and the last of these writers is undone.
+/// to read a value that it replaces. The blockers of a transaction run first. If transactions block each
+/// other in a cycle, a value was replaced too early. The search then learns a clause that rules out this
+/// combination of writer orders, and undoes the last of these writers.
 ///
 /// This is conflict-driven clause learning, where a variable says which of two writers comes first. With real
 /// time, little has to be undone, as conflicts are local.
@@ -40,12 +40,12 @@ enum Blocker {
     Reader(u32, u32),
     /// This transaction must come first, or this clause would be violated.
     Clause(u32, u32),
-    /// It can never be executed from here on.
+    /// The transaction can never be executed from this state.
     Forever,
 }
 
-/// The search gives up after it has undone a number of transactions: this many for each transaction of the
-/// history, and some in addition.
+/// The search gives up after undoing this many transactions per committed transaction, plus
+/// `MAX_UNDONE_EXTRA`.
 const MAX_UNDONE_EACH: usize = 4;
 const MAX_UNDONE_EXTRA: usize = 1 << 12;
 
@@ -58,7 +58,7 @@ const NOT_EXECUTED: u32 = u32::MAX;
 struct Search<'a> {
     history: &'a RegisterHistory<'a>,
     order: Order,
-    /// The committed transactions, in the order in which they ended. Those of unknown end come last.
+    /// The committed transactions in completion order. Indeterminate transactions come last.
     by_end: Vec<u32>,
     /// The index of each transaction in `by_end`.
     ranks: Vec<u32>,
@@ -79,7 +79,7 @@ struct Search<'a> {
     clauses: Clauses,
     /// A transaction to try next.
     next: Option<u32>,
-    /// For each transaction its depth in the stack, from 1 on, or 0 if it is not there.
+    /// For each transaction, its 1-based depth in the stack, or 0 if it is not on the stack.
     depths: Vec<u32>,
 }
 
@@ -236,8 +236,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Learns a clause from transactions that block each other in a cycle. Returns the position in the trail
-    /// from which on transactions must be undone, or `None` if there is no serial order.
+    /// Learns a clause from transactions that block each other in a cycle. Returns the trail position to
+    /// backtrack to, or `None` if there is no serial order.
     fn resolve_conflict(&mut self, cycle: &[(u32, Blocker)]) -> Option<usize> {
         let mut conflict = Clause::default();
         for (transaction, blocker) in cycle {
@@ -245,8 +245,7 @@ impl<'a> Search<'a> {
         }
         let is_open = |literal: &Before| self.positions[literal.0 as usize] == NOT_EXECUTED;
         if conflict.iter().any(is_open) {
-            // A clause can be satisfied by one of several transactions. If any of these can go on, it is
-            // next.
+            // Several transactions may satisfy a clause. If one of them is unblocked, run it next.
             match self.find_unblocked(cycle) {
                 Ok(unblocked) => {
                     self.next = Some(unblocked);
@@ -263,8 +262,8 @@ impl<'a> Search<'a> {
         Some(last as usize)
     }
 
-    /// A transaction that can be executed, among those of a cycle and all that may unblock them. The error
-    /// says why there is none.
+    /// Finds an executable transaction in the cycle or among its transitive blockers. If there is none, the
+    /// error is the conflict clause.
     fn find_unblocked(&self, cycle: &[(u32, Blocker)]) -> Result<u32, Clause> {
         let mut list: Vec<u32> = cycle.iter().map(|(transaction, _)| *transaction).collect();
         let mut seen: FxHashSet<u32> = list.iter().copied().collect();
@@ -290,7 +289,7 @@ impl<'a> Search<'a> {
         Err(conflict)
     }
 
-    /// Adds to a conflict why a transaction is blocked.
+    /// Adds the literals that block a transaction to `conflict`.
     fn add_cause(&self, transaction: u32, blocker: Blocker, conflict: &mut Clause) {
         match blocker {
             Blocker::Forever | Blocker::Transaction(_) => {}

@@ -1,11 +1,11 @@
-//! The search for an order of transactions that a polygraph allows: conflict-driven clause learning, where
-//! the theory is that an order has no cycles.
+//! Searches for an order of transactions that a polygraph allows, by conflict-driven clause learning with an
+//! acyclicity theory.
 //!
 //! A variable says which of two writers of a key commits first. A choice adds edges: from one writer to the
 //! other, and from the readers of the first value to the second writer. The search keeps an order of all
 //! vertices that respects all edges. It replays this order, makes choices only where the order does not
 //! explain the history yet, and prefers the one that changes least. If an edge would close a cycle, the
-//! choices on it cannot all be true. This is learned as a clause.
+//! search learns a clause that rules out the choices on that cycle.
 //!
 //! `PolySI` (Huang et al. 2023) and `VeriStrong` (Cai et al. 2026) solve the same problem with all variables
 //! at once.
@@ -23,7 +23,7 @@ use crate::Budget;
 pub(super) enum Solution {
     /// An order of all vertices that explains the history.
     Order(Vec<u32>),
-    /// There is none. These transactions show it.
+    /// No order exists. These transactions prove it.
     Impossible(Vec<u32>),
     /// The search was too long, or the budget ran out.
     Unknown,
@@ -88,20 +88,20 @@ struct Search<'a> {
     /// The variable of each pair of transactions.
     variables: FxHashMap<(u32, u32), u32>,
     pairs: Vec<(u32, u32)>,
-    /// For each literal the edges that follow from it, as far as they are known to matter.
+    /// For each literal, the edges that it implies. Edges are added lazily, as conflicts require them.
     edges: Vec<Vec<(u32, u32)>>,
     /// By variable.
     assignments: Vec<Assignment>,
     /// The literals that are true, in the order in which they became so.
     trail: Vec<Literal>,
-    /// For each literal of the trail whose edges were added, the number of edges before.
+    /// For each propagated literal of the trail, the number of edges before its own were added.
     edge_counts: Vec<usize>,
     /// The position in the trail of each decision.
     decisions: Vec<usize>,
-    /// Decisions that were undone because of an earlier mistake.
+    /// Decisions that backjumping undid. They are retried first.
     undone: Vec<Literal>,
     clauses: Vec<Vec<Literal>>,
-    /// For each literal the clauses that have it in one of their first two places.
+    /// For each literal, the clauses that watch it. A clause watches its first two literals.
     watches: Vec<Vec<u32>>,
     /// The number of literals in all clauses.
     literals: usize,
@@ -114,7 +114,7 @@ struct Search<'a> {
 impl Search<'_> {
     fn run(&mut self, steps: u64, budget: &Budget<'_>) -> Result<(), Stop> {
         let mut replayed = 0;
-        // At first, each choice is tried alone. Many turn out to be impossible in any case.
+        // Start by probing each choice alone, because many choices fail regardless of the others.
         let mut is_alone = true;
         loop {
             replayed += self.order.vertices.len() as u64 / 8;
@@ -151,8 +151,8 @@ impl Search<'_> {
         }
     }
 
-    /// Adds the edge that a conflict asks for, if its writers have this order already. Otherwise returns the
-    /// choice.
+    /// Adds the edge that a conflict requires, if the order of its writers is already chosen. Returns the
+    /// literal if that order is still open.
     fn add_conflict(&mut self, conflict: Conflict) -> Result<Option<Literal>, Stop> {
         let Conflict { writers: (first, second), edge } = conflict;
         if first == INITIAL {
@@ -236,7 +236,7 @@ impl Search<'_> {
         }
     }
 
-    /// Adds all that follows from the trail, and learns from each contradiction.
+    /// Propagates the literals on the trail, and learns a clause from each conflict.
     fn propagate(&mut self) -> Result<(), Stop> {
         while let Some(literal) = self.trail.get(self.edge_counts.len()).copied() {
             self.edge_counts.push(self.order.len());
@@ -262,7 +262,8 @@ impl Search<'_> {
         None
     }
 
-    /// Assigns what clauses imply now that a literal is true. Returns literals that violate a clause.
+    /// Runs unit propagation for a literal that became true. On a conflict, returns the literals that violate
+    /// a clause.
     fn propagate_clauses(&mut self, literal: Literal) -> Option<Vec<Literal>> {
         let is_false = literal ^ 1;
         let mut watching = std::mem::take(&mut self.watches[is_false as usize]);
@@ -364,7 +365,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// The memory that it takes, approximately.
+    /// Approximate memory use.
     fn bytes(&self) -> usize {
         let vertices = self.order.vertices.len() * 28;
         self.polygraph.bytes()

@@ -77,7 +77,7 @@ impl<'a> TopologicalOrder<'a> {
         self.edges.len()
     }
 
-    /// Removes the edges that were added last, up to this number of edges. The order stays valid.
+    /// Removes the most recently added edges until `len` remain. The order stays valid.
     pub(super) fn truncate(&mut self, len: usize) {
         while self.edges.len() > len {
             let Some(edge) = self.edges.pop() else { return };
@@ -126,7 +126,7 @@ impl<'a> TopologicalOrder<'a> {
             let successors = fixed.successors.get(vertex).iter().map(|next| (*next, FIXED));
             for (next, label) in successors.chain(added) {
                 let state = &mut self.states[next as usize];
-                // Fixed edges cost nothing, so what they lead to comes first.
+                // 0-1 breadth-first search: fixed edges cost nothing, so their targets go to the front.
                 let is_better = *state == State::New || (*state == State::Queued && label == FIXED);
                 if self.positions[next as usize] > end || !is_better {
                     continue;
@@ -157,7 +157,7 @@ impl<'a> TopologicalOrder<'a> {
         }
     }
 
-    /// Moves all that leads to `from` before all that `to` reaches, within the positions of both.
+    /// Moves the ancestors of `from` before the descendants of `to`, reusing the positions that they occupy.
     fn reorder(&mut self, from: u32, to: u32, mut after: Vec<u32>) {
         let start = self.positions[to as usize];
         let mut before = vec![from];

@@ -10,12 +10,12 @@ use crate::Budget;
 use crate::isolation::findings::Finding;
 use crate::isolation::level::{Isolation, Level, Levels, Order};
 
-/// The number of steps to find out whether fewer transactions have no order either.
+/// Step limit of each solver call while a core is minimized.
 const STEPS: u64 = 1 << 22;
 
 impl RegisterHistory<'_> {
-    /// The anomaly of some of these transactions, which have no order at this level. Returns `None` if that
-    /// is not confirmed for them alone.
+    /// Builds an anomaly from a small subset of `transactions` that has no order at this level. Returns
+    /// `None` if the solver cannot confirm that for these transactions alone.
     pub(super) fn without_order(
         &self,
         level: Level,
@@ -54,8 +54,8 @@ impl RegisterHistory<'_> {
         })
     }
 
-    /// As few as possible of these transactions without an order, and whether there is an order without any
-    /// one of them. Returns `None` if they have an order, or if that is not found out.
+    /// Shrinks `transactions` to a small subset without an order. Also returns whether the subset is minimal.
+    /// Returns `None` if the transactions have an order or the solver gives up.
     fn find_core(
         &self,
         level: Level,

@@ -1,5 +1,5 @@
-//! Whether an order explains a history of registers at an isolation level. It is replayed, whatever search
-//! found it.
+//! Replays an order to confirm that it explains a history of registers at an isolation level, independently
+//! of the search that found it.
 
 use super::dependencies::RegisterHistory;
 use crate::isolation::level::{Isolation, Level, Order};
@@ -30,8 +30,8 @@ pub(super) fn is_witness(
         && explains_reads(history, level.isolation, events)
 }
 
-/// Whether each committed transaction starts once and then commits once. Those of a serial order do so at
-/// once.
+/// Whether each committed transaction starts once and then commits once. In a serial order, each commit
+/// directly follows its start.
 fn is_complete(
     history: &RegisterHistory<'_>,
     isolation: Isolation,
@@ -127,8 +127,7 @@ mod tests {
     use crate::isolation::level::{Isolation, Level, Order};
     use crate::isolation::micro_ops::{Argument, Interner, MicroOp, Verb};
 
-    /// Process 0 writes 1. After that this process writes 2. A concurrent transaction, which is number 0,
-    /// reads 1.
+    /// Process 0 writes 1, then `process` writes 2. Transaction 0 is concurrent with both and reads 1.
     fn with_history(process: u64, check: impl Fn(&RegisterHistory<'_>)) {
         let write = |value| MicroOp { verb: Verb::Write, key: 0, argument: Argument::Value(value) };
         let read = |argument| MicroOp { verb: Verb::Read, key: 0, argument };

@@ -6,7 +6,7 @@ use rashomon_core::Anomaly;
 use super::history::SessionHistory;
 use crate::cycle;
 
-/// In each group of nodes with cycles, this many are tried as the start of a short one.
+/// Number of start nodes that are tried per strongly connected component to find a short cycle.
 const STARTS: usize = 64;
 
 /// One node must precede another.
@@ -16,12 +16,12 @@ pub(super) struct Constraint {
     to: u32,
     /// The guarantees that ask for it, as bits.
     pub(super) kinds: u8,
-    /// The operations behind the two ends. An end has [`NO_OP`] if it is an auxiliary node: then the next
-    /// constraint of the path has the operation.
+    /// The operations that cause the two ends. An auxiliary end has [`NO_OP`]; its operation is in a
+    /// neighbouring constraint of the path.
     ops: (u32, u32),
 }
 
-/// In place of an operation where there is none.
+/// Sentinel for a missing operation.
 pub(super) const NO_OP: u32 = u32::MAX;
 
 /// A graph of constraints, with nodes from 0 on. The first nodes are the versions of a history.

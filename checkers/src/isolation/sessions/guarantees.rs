@@ -44,8 +44,8 @@ impl Guarantee {
         }
     }
 
-    /// The guarantees with which it is checked, as bits. Without monotonic reads, no read can show whether
-    /// writes are in order.
+    /// The bit set of guarantees that are checked together with this one. Reads show the order of writes only
+    /// if they are monotonic.
     fn checked_with(self) -> u8 {
         match self {
             Guarantee::MonotonicWrites => self.bit() | Guarantee::MonotonicReads.bit(),
@@ -65,7 +65,7 @@ impl Guarantee {
     }
 }
 
-/// The kind of the constraints from an initial version to all others. They are part of every question.
+/// The kind of the constraints from an initial version to all others. Every check includes them.
 const INITIAL: u8 = 16;
 
 /// Decides which session guarantees a history of registers satisfies, where written values are unique.
@@ -74,8 +74,8 @@ const INITIAL: u8 = 16;
 /// - *Invalid*: their constraints have a cycle. The anomaly is named for the guarantees of these constraints.
 /// - *Unknown*: nothing succeeded, a value was written twice, or the budget ran out.
 ///
-/// Monotonic writes are always checked together with monotonic reads: a session whose reads go back cannot
-/// show them. The stat `guarantees` says for each of the four by itself whether it holds.
+/// Monotonic writes are always checked together with monotonic reads, because only monotonic reads show the
+/// order of writes. The stat `guarantees` has a separate result for each of the four.
 #[derive(Clone, Debug)]
 pub struct SessionGuarantees {
     guarantees: Vec<Guarantee>,
@@ -175,12 +175,12 @@ fn constraints(sessions: &SessionHistory<'_>, budget: &Budget<'_>) -> Result<Con
 #[derive(Debug, Default)]
 struct Session {
     last_read: Option<(Version, u32)>,
-    /// Its writes, with their operations. Each has the node that comes after all writes up to it.
+    /// The session's writes: version, operation, and an auxiliary node that follows all writes so far.
     writes: Vec<(Version, u32, u32)>,
-    /// For each version that it wrote, its index among the writes, and the number of writes that are
-    /// constrained to precede it.
+    /// For each version that the session wrote: its index in `writes`, and how many writes already have
+    /// read-your-writes constraints for it.
     written: BTreeMap<Version, (usize, usize)>,
-    /// The node that comes after all versions that it read.
+    /// An auxiliary node that follows all versions that the session read.
     reads: Option<u32>,
 }
 

@@ -41,8 +41,8 @@ pub(super) struct SessionHistory<'h> {
     unwritten_read: Option<(u32, Option<u32>)>,
 }
 
-/// The states that a register certainly had: those that were read, and those that a cas replaced by such a
-/// state.
+/// The states that a register certainly held: the states that were read and, transitively, the states that a
+/// cas replaced with them.
 fn held_states(key: &KeyHistory) -> Vec<bool> {
     let mut held = vec![false; key.object.state_count()];
     let mut replaced = vec![None; held.len()];

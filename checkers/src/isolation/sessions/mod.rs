@@ -1,7 +1,7 @@
 //! Session guarantees and sequential consistency of registers whose written values are unique.
 //!
-//! A *session* is what one process does, in its order. Unlike [`linearizable`](crate::linearizable), both
-//! questions ignore real time. So replicas may lag behind, as long as each session sees the versions in a
+//! A *session* is the sequence of operations of one process. Unlike [`linearizable`](crate::linearizable),
+//! both checks ignore real time. So replicas may lag, as long as each session sees the versions in a
 //! consistent order.
 //!
 //! - The four *session guarantees* (Terry et al. 1994) ask for an order of the versions of each key.
@@ -14,7 +14,7 @@
 //!   and explains every result. That is serializability, where each operation is a transaction: so
 //!   [`isolation`](crate::isolation) decides it.
 //!
-//! If a value was written twice, a read does not name its write. These questions are NP-hard then, and the
+//! If a value was written twice, a read does not identify its write. The problems are then NP-hard, and the
 //! verdict is `unknown`.
 //!
 //! A write or cas that ended `info` counts if its value was read. It took effect after the earlier operations

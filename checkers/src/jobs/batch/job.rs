@@ -52,7 +52,8 @@ pub(super) struct Job {
     pub(super) submits: Claims<Content>,
     pub(super) statuses: Vec<Status>,
     pub(super) reads: Vec<(Arc<Output>, Span)>,
-    /// The statuses with which a client has given up, and their states if they were answered.
+    /// The final status requests of clients that timed out waiting for the job, with the returned state if
+    /// any.
     pub(super) overdue: Vec<(Span, Option<State>)>,
 }
 
@@ -80,7 +81,8 @@ impl Job {
         self.statuses.iter().copied().find(|status| status.state != State::Running)
     }
 
-    /// If submits with different contents are indeterminate, the one that explains most counts.
+    /// Checks the job. If several indeterminate submits have different contents, uses the one with the fewest
+    /// anomalies.
     pub(super) fn check(&self, id: u64, inputs: &Inputs<'_>) -> Checked {
         if let Some(both) = self.submits.conflict() {
             let mut checked = Checked::default();

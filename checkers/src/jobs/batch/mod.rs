@@ -2,17 +2,16 @@
 //!
 //! # Specification
 //!
-//! **Where a reply comes from.** A job exists only through a `submit` that was not refused, and that began
-//! before the reply ended (`phantom`). An id has one content: a `submit` or `upload` that reuses it for
-//! another is refused, and has no effect (`reused`). Every id or word in an output comes from the serial run
-//! of that content, and is there no more often than in that run (`wrong-rows`, `duplicate`).
+//! **Where a reply comes from.** A job exists only through a `submit` that was not refused and began before
+//! the reply ended (`phantom`). An id has one content: a `submit` or `upload` that reuses the id for other
+//! content is refused and has no effect (`reused`). Every id or word in an output occurs at least as often in
+//! the serial run of that content (`wrong-rows`, `duplicate`).
 //!
-//! **Changes of state.** A job is `running`, and then `succeeded` or `failed` for ever (`changed`). From its
-//! success on, its counter and its output are exactly those of the serial run (`wrong-counter`, `lost`).
-//! Before that, and after a failure, the output may be any part of that result, and the counter means
-//! nothing.
+//! **Changes of state.** A job is `running`, and then `succeeded` or `failed` for ever (`changed`). Once it
+//! succeeds, its counter and its output match the serial run exactly (`wrong-counter`, `lost`). Before that,
+//! and after a failure, the output may be any part of that result, and the counter means nothing.
 //!
-//! **At the end.** Every job has ended (`stuck`), and one that was submitted after all faults has succeeded
+//! **At the end.** Every job has ended (`stuck`), and every job submitted after the last fault has succeeded
 //! (`failed`). The verdict is unknown unless the history shows the end of each job, and the output of each
 //! one that succeeded.
 //!
@@ -159,7 +158,7 @@ impl Recorder for Jobs {
     }
 
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
-        // A request that makes no sense may be refused.
+        // A malformed request is acceptable if the system refused it.
         let refused = (pair.outcome() == Kind::Fail).then_some(());
         let id = pair.invoke.key.as_ref().and_then(|key| key.parse().ok());
         let result = match (pair.invoke.f.as_str(), id) {

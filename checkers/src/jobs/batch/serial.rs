@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use crate::jobs::Span;
 
-/// The most ids of a job that the checker computes.
+/// Maximum number of ids in a job that the checker recomputes.
 const MAX_IDS: u64 = 1 << 20;
 /// `[:space:]` of the C locale.
 const SPACES: [char; 6] = [' ', '\t', '\n', '\x0b', '\x0c', '\r'];
@@ -28,12 +28,12 @@ pub(super) enum Step {
 #[derive(PartialEq, Eq)]
 pub(super) enum Program {
     Rows(u64, Vec<Step>),
-    /// The words in so many parts of a file.
+    /// Counts the words in the first `parts` parts of a file.
     Words {
         file: u64,
         parts: u64,
     },
-    /// The user's functions on the lines in so many parts of a file.
+    /// Runs the user's functions on the lines in the first `parts` parts of a file.
     Lines {
         file: u64,
         parts: u64,
@@ -45,7 +45,8 @@ pub(super) enum Program {
 pub(super) struct Inputs<'t> {
     /// The text of each file and part.
     pub(super) parts: BTreeMap<(u64, u64), &'t str>,
-    /// For each file and part, the first upload that was not refused, or else a refused one with `true`.
+    /// For each file and part, the first upload that was not refused, or else a refused upload. The flag is
+    /// true if it was refused.
     pub(super) uploads: BTreeMap<(u64, u64), (Span, bool)>,
     /// The result of the user's functions for a file and a number of parts.
     pub(super) pairs: BTreeMap<(u64, u64), Output>,
@@ -161,7 +162,7 @@ pub(super) enum Output {
     Pairs(Vec<(String, String)>),
 }
 
-/// What an output has a number of times.
+/// An element of an output, viewed as a multiset.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Item<'o> {
     Id { key: u64, id: u64 },
@@ -278,8 +279,8 @@ impl Output {
         }
     }
 
-    /// The first item that a read has lost, its first duplicate, and its first item that does not belong.
-    /// Only a complete output can lose one. Returns `None` if the read is of another kind than this result.
+    /// Compares a read with this result: the first lost item, the first duplicate, and the first unexpected
+    /// item. Only a complete output can lose items. Returns `None` if the read has another kind of output.
     pub(super) fn differences(&self, read: &Output, is_complete: bool) -> Option<Vec<Difference>> {
         let mut differences: Vec<Difference> = Vec::new();
         if self == read || !is_complete && read.is_empty() {

@@ -1,4 +1,5 @@
-//! What clients have applied: the only source of instances, and the desired state at the end.
+//! The `apply` requests of clients. They are the only source of instances, and define the desired final
+//! state.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,7 @@ pub(super) struct Apply {
 }
 
 impl Apply {
-    /// Whether it has this version. A history may leave versions out.
+    /// Whether this `apply` may have `version`. A missing version matches any.
     pub(super) fn may_have(&self, version: Option<u32>) -> bool {
         self.template.version.zip(version).is_none_or(|(own, other)| own == other)
     }
@@ -71,7 +72,8 @@ impl Apps {
         self.0.values().map(|app| size_of::<App>() + size_of_val(&*app.applies)).sum()
     }
 
-    /// Returns its position in its app. An `apply` that cannot be parsed is refused when it completes.
+    /// Records an `apply` and returns its index in its app. A malformed `apply` causes an error only when it
+    /// completes.
     pub(super) fn invoke(&mut self, invoke: &Op) -> usize {
         let Ok((name, mut apply)) = Apply::parse(invoke) else { return 0 };
         let app = self.0.entry(name).or_default();

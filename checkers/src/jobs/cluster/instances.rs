@@ -1,4 +1,4 @@
-//! The instances: where each comes from, and whether the lists are true to its runs.
+//! Checks that each instance comes from an `apply`, and that the lists agree with its runs.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::workers::{Life, Workers};
 use super::{Report, Subject};
 use crate::jobs::span::Span;
 
-/// What was first seen of an instance, each with its read.
+/// The first observed value of each field of an instance, with the read that showed it.
 struct Instance {
     row: Row,
     first: Span,
@@ -101,7 +101,7 @@ impl Instance {
         }
     }
 
-    /// Each of its fields must come from an `apply`. A master has its own kind and size.
+    /// Checks that each field of the instance comes from an `apply`. A master has its own kind and size.
     fn check_source(&self, apps: &Apps, report: &mut Report) {
         let Row { app, ordinal, .. } = self.row;
         let mut require = |read: Span, is_source: &dyn Fn(&Apply) -> bool, claim: &dyn Fn() -> String| {
@@ -141,7 +141,7 @@ impl Instance {
         require(self.first, &has_ordinal, &|| format!("is replica {ordinal}"));
     }
 
-    /// An instance that no worker has had can neither run nor finish.
+    /// Reports an instance that is listed as running or finished, although no worker started it.
     fn check_unplaced(&self, workers: &Workers, report: &mut Report) {
         let claim = self
             .running
@@ -160,7 +160,7 @@ impl Instance {
         }
     }
 
-    /// Compares what the lists have said with its runs, which are in the order of their starts.
+    /// Compares the listed states of the instance with its runs. `lives` is in start order.
     fn check_runs(&self, lives: &[&Life], workers: &Workers, report: &mut Report) {
         let (row, Some((node, _))) = (&self.row, self.node) else {
             return self.check_unplaced(workers, report);
@@ -227,7 +227,7 @@ fn covers(listed: &str, run: &Row, is_task: bool) -> bool {
         ("lost", _) => true,
         ("failed", ended) => ended != "finished",
         ("rejected" | "conflict", "running") => false,
-        // It may be stopped while it waits for its restart.
+        // An instance may be stopped while it waits for a restart.
         ("killed", "failed") => !is_task,
         (_, ended) => listed == ended || !run.is_final(),
     }
@@ -237,11 +237,11 @@ fn covers(listed: &str, run: &Row, is_task: bool) -> bool {
 struct Tenant {
     share: Option<(u32, Span)>,
     preempts: Option<(bool, Span)>,
-    /// The instances that its lists have shown, and that have not ended.
+    /// The listed instances of the tenant that have not ended.
     live: Vec<usize>,
 }
 
-/// Takes reads in the order of their completions.
+/// All instances. Reads must be added in completion order.
 #[derive(Default)]
 pub(super) struct Instances {
     /// By the numbers of their ids.

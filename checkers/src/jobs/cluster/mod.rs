@@ -36,7 +36,7 @@
 //! - Replicas have the latest version, kind and size, unless the rollout needs room that no worker has
 //!   (`outdated`).
 //! - No replica within its tenant's share waits for room that another tenant has borrowed (`starved`).
-//!   Without shares, none waits for room that a lower `priority` occupies (`inverted`). A list with
+//!   Without shares, no replica waits for room that a lower `priority` occupies (`inverted`). A list with
 //!   `preempts: false` withdraws these two promises.
 //! - Short tasks finish (`stuck`), and each tenant gets its share (`unfair`). Within a tenant, free room goes
 //!   to the higher `priority` (`inverted`).
@@ -66,7 +66,7 @@ use progress::Progress;
 use values::{Names, Reply, Row};
 use workers::Workers;
 
-/// Compares what workers have run with what the control plane was asked and has said.
+/// Compares the runs on the workers with the requests to the control plane and its replies.
 ///
 /// `docs/reference/checkers.md` defines its operations and anomalies.
 #[derive(Clone, Copy, Debug, Default)]
@@ -77,7 +77,7 @@ const NAME: &str = "cluster";
 const SAFETY: [&str; 7] = ["overlap", "reused", "phantom", "changed", "overcommit", "misreported", "missing"];
 const LIVENESS: [&str; 6] = ["stuck", "leak", "outdated", "starved", "inverted", "unfair"];
 
-/// What an anomaly is about. Many replies may show it, and it counts once.
+/// The subject of an anomaly. An anomaly counts once per subject, even if many replies show it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Subject {
     Instance(u32),

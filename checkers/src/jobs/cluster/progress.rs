@@ -1,8 +1,8 @@
 //! What must happen in the closing phase, when all faults are healed.
 //!
-//! Each step applies some apps, and then reads all lists and workers in rounds. It passes with the first
-//! round that shows its goal, and fails with an overdue one that does not. Closing operations are numbered,
-//! and nothing after a gap counts.
+//! Each step applies some apps, and then reads all lists and workers in rounds. A step passes in the first
+//! round that meets its goal, and fails if an overdue round does not. Closing operations are numbered, and
+//! nothing after a gap counts.
 
 use std::cmp::Reverse;
 
@@ -28,8 +28,8 @@ struct Step {
 }
 
 impl Step {
-    /// Counts the results of a round. Of those that fail, the one that has failed most often is the likely
-    /// cause: in a livelock, others come and go.
+    /// Counts the failed checks of a round, and returns the one that has failed most often. That check is the
+    /// likely cause, because in a livelock the others fail only intermittently.
     fn add(&mut self, results: Vec<Result<(), Shortfall>>) -> Result<(), Shortfall> {
         self.failures.resize(results.len(), 0);
         let failed = results.into_iter().zip(&mut self.failures).filter_map(|(result, failures)| {

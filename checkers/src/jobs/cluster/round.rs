@@ -41,14 +41,14 @@ impl Round<'_> {
         Some(self.desired.get(&run.row.app)?.apply.tenant)
     }
 
-    /// What the runs of a tenant occupy.
+    /// The resources that the running runs of a tenant use.
     pub(super) fn used(&self, tenant: u32) -> Resources {
         let own = self.running().filter(|(_, run)| self.tenant(run) == Some(tenant));
         own.map(|(_, run)| run.template.resources).sum()
     }
 
-    /// The result of each check, in the same order in every round of a step. `misplaced` names the anomaly
-    /// for a replica that is extra, or that fits and is missing.
+    /// The result of each check, in the same order in every round of a step. `misplaced` is the anomaly name
+    /// for an extra replica, or a missing replica that would fit.
     pub(super) fn check(
         &self,
         misplaced: &'static str,
@@ -62,7 +62,7 @@ impl Round<'_> {
             let may_surge = app.apply.template.kind == "service" && outdated(name, app).is_some();
             self.check_surplus(*name, &app.apply, may_surge, misplaced)
         }));
-        // Between two tasks of an app, a round may see none.
+        // A round may fall between two tasks of an app, and see no task.
         let steady = certain.filter(|(name, app)| {
             app.apply.is_closing
                 || app.apply.template.kind != "task"
@@ -76,7 +76,8 @@ impl Round<'_> {
         results
     }
 
-    /// The lists must show as running exactly what runs. All else must be pending or final.
+    /// The lists must show exactly the running replicas as running. All other instances must be pending or
+    /// final.
     fn check_lists(&self) -> Result<(), Shortfall> {
         let replicas = || self.running().filter(|(_, run)| run.template.kind != "master");
         let mut unlisted: FxHashMap<u32, u32> =
@@ -152,7 +153,8 @@ impl Round<'_> {
         Err(Shortfall { name, calls: vec![apply.invoked, worker.read.invoked], because })
     }
 
-    /// An app lacks replicas only if there is no room that is free, or that preemption must free.
+    /// An app may lack replicas only if no worker has room, even after the preemption that the system
+    /// promises.
     fn check_lack(&self, app: u32, desired: &Desired, name: &'static str) -> Result<(), Shortfall> {
         let Apply { invoked, tenant, replicas, template, .. } = desired.apply;
         let (count, needed) = (self.replicas(app).count(), template.resources);
@@ -209,8 +211,8 @@ impl Round<'_> {
         self.inspections.iter().find(|worker| to_free(worker, needed, &may_stop).is_some())
     }
 
-    /// A rollout may wait for room: that of a service starts a new replica first, and that of a stateful app
-    /// goes on only while all replicas run.
+    /// Whether a rollout can proceed: a worker has room for a new replica, or the app is stateful and all its
+    /// replicas run. Tasks have no rollout.
     fn can_roll(&self, app: u32, Apply { replicas, template, .. }: &Apply) -> bool {
         template.kind == "stateful" && self.replicas(app).count() == *replicas as usize
             || template.kind != "task"
@@ -230,7 +232,7 @@ impl Round<'_> {
             let own = if let Some(own) = run.template.version {
                 (own != version).then(|| format!("version {own}"))
             } else {
-                // It is older if it existed before this version did.
+                // An instance is outdated if it existed before this version was applied.
                 let mut sources = apps.sources(app, instances.first_read(&run.row)?);
                 sources
                     .all(|apply| apply.template.version != Some(version))
@@ -249,7 +251,7 @@ impl Round<'_> {
     }
 }
 
-/// What the replicas occupy that must stop, the smallest first, to make room on a worker.
+/// The resources freed by stopping replicas, smallest first, until `needed` fits on the worker.
 fn to_free(worker: &Inspection, needed: Resources, may_stop: impl Fn(&Run) -> bool) -> Option<Resources> {
     let victims = worker.running().filter(|run| run.template.kind != "master" && may_stop(run));
     let mut sizes: Vec<Resources> = victims.map(|run| run.template.resources).collect();

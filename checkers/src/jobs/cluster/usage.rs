@@ -6,20 +6,23 @@ use super::apps::Apply;
 use super::round::{Round, Shortfall};
 use super::values::{Inspection, List, Resources};
 
-/// The fewest rounds over which usage is measured.
+/// Minimum number of rounds over which usage is measured.
 const ROUNDS: usize = 10;
-/// The percentage of its due that a tenant or an app must get. Tasks take time to start.
+/// The percentage of its entitlement that a tenant or app must get. Below 100, because tasks take time to
+/// start.
 const TOLERANCE: u128 = 75;
 
-/// Sums over the rounds. Those of a tenant are [loads](Resources::load), as in dominant resource fairness.
+/// Usage summed over the rounds. A tenant's usage is a [load](Resources::load), as in dominant resource
+/// fairness.
 #[derive(Default)]
 pub(super) struct Usage {
     rounds: usize,
     has_finished_task: bool,
     total: u128,
-    /// What each tenant has had, and a hundred times the least that it must have had.
+    /// For each tenant, its total usage, and 100 times its required minimum.
     tenants: BTreeMap<u32, (u128, u128)>,
-    /// The tasks of an app and of a rival with a lower priority, in the rounds in which the first has waited.
+    /// For an app and a lower-priority rival, the task counts of both, summed over the rounds in which the
+    /// app waited.
     rivals: BTreeMap<(u32, u32), (u128, u128)>,
 }
 
@@ -48,7 +51,7 @@ impl Usage {
             let demand =
                 tasks.clone().map(|(task, count)| task.saturating_mul(count)).fold(0, u128::saturating_add);
             let due = (total * u128::from(share.unwrap_or(0).min(100)) / 100).min(demand);
-            // Tasks cannot be divided, so it may get its due rounded down to whole tasks.
+            // Tasks are indivisible, so a tenant's entitlement may be rounded down to whole tasks.
             let whole = due - due % tasks.map(|(task, _)| task).fold(1, u128::max);
             let (had, least) = self.tenants.entry(*tenant).or_default();
             *had += round.used(*tenant).load(capacity);

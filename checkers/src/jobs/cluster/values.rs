@@ -58,7 +58,8 @@ impl Resources {
         self.cpu <= room.cpu && self.mem <= room.mem
     }
 
-    /// The largest fraction that this is of a resource of `total`. The denominator is `total.load(total)`.
+    /// The dominant share: the largest fraction of any resource in `total`. Returns the numerator; the
+    /// denominator is `total.load(total)`.
     pub(super) fn load(self, total: Resources) -> u128 {
         (u128::from(self.cpu) * u128::from(total.mem)).max(u128::from(self.mem) * u128::from(total.cpu))
     }
@@ -92,13 +93,13 @@ impl fmt::Display for Resources {
     }
 }
 
-/// An integer that is small enough for sums.
+/// Parses a field as a `u32`, so that sums cannot overflow.
 pub(super) fn number(object: &Value, field: &str) -> Result<u32, String> {
     let number = object[field].as_u64().and_then(|number| number.try_into().ok());
     number.ok_or_else(|| format!("`{field}` is not an integer from 0 to {}", u32::MAX))
 }
 
-/// The same in a field that may be absent.
+/// Like `number`, for a field that may be absent.
 pub(super) fn optional(object: &Value, field: &str) -> Result<Option<u32>, String> {
     (!object[field].is_null()).then(|| number(object, field)).transpose()
 }
@@ -110,7 +111,7 @@ pub(super) fn word(object: &Value, field: &str, words: &[&[&'static str]]) -> Re
 }
 
 impl Span {
-    /// The one that began later.
+    /// Whichever of the two spans began later.
     pub(super) fn or_later(self, other: Option<Span>) -> Span {
         other.filter(|other| other.invoked > self.invoked).unwrap_or(self)
     }
@@ -158,7 +159,7 @@ impl Row {
     }
 }
 
-/// What an instance takes from its app.
+/// The properties that an instance inherits from its app.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Template {
     pub(super) kind: &'static str,
@@ -238,7 +239,7 @@ impl Reply {
         }
         let node = answer.node.as_deref().or(invoke.node.as_deref()).ok_or("an `inspect` needs a node")?;
         let run = |object| {
-            // The other states of a live instance are views of the control plane.
+            // The other live states exist only in the control plane.
             word(object, "state", &[&["running"], &ENDED, &NEVER_STARTED])?;
             Ok(Run {
                 row: Row::parse(object, Some(node), names)?,

@@ -12,17 +12,17 @@ use crate::sort::OrderBy;
 /// What the inspections have shown of a run.
 pub(super) struct Life {
     pub(super) node: u32,
-    /// With its final state, once that is known.
+    /// The run, with its final state once that is known.
     pub(super) run: Run,
-    /// The read that showed that state.
+    /// The read that showed the state in `run`.
     pub(super) shown: Span,
     first: Span,
-    /// The last read at which it did not exist yet.
+    /// The last read before the run existed.
     pub(super) absent: Option<Span>,
-    /// The first read at which it had started, and the last at which it ran.
+    /// The first read that showed the run as started, and the last that showed it as running.
     started: Option<Span>,
     running: Option<Span>,
-    /// The first read at which it no longer ran.
+    /// The first read that showed that the run had stopped.
     stopped: Option<Span>,
 }
 
@@ -85,7 +85,7 @@ struct Worker {
     /// An inspection may have left out new runs below this number.
     skipped: u32,
     last: Option<Span>,
-    /// The last read after which all earlier runs were known.
+    /// The last inspection that, together with earlier ones, showed all runs that existed at its time.
     complete: Option<Span>,
 }
 
@@ -144,7 +144,8 @@ impl Worker {
         }
     }
 
-    /// The reply must have each run from `from` on that an earlier reply or a higher number proves to exist.
+    /// Checks that the reply has every run numbered `from` or higher that is known to exist, from an earlier
+    /// reply or a higher run number.
     fn check_numbers(&self, inspection: &Inspection, report: &mut Report) {
         let Inspection { read, node, from, ref runs, .. } = *inspection;
         if let Some(twice) = runs.windows(2).find(|pair| pair[0].number == pair[1].number) {
@@ -200,7 +201,8 @@ impl Worker {
     }
 }
 
-/// A run that still runs was alive when each later run of the reply started.
+/// Reports duplicate runs within one reply. A run that is still running overlaps every later run that has
+/// started.
 fn check_pairs(inspection: &Inspection, report: &mut Report) {
     let (mut by_id, mut by_ordinal) = (FxHashMap::default(), FxHashMap::default());
     let (node, calls) = (inspection.node, [inspection.read.invoked]);
@@ -232,7 +234,7 @@ fn overlap(names: &Names, one: (u32, &Run), two: (u32, &Run)) -> String {
     )
 }
 
-/// Takes inspections in the order of their completions.
+/// All workers. Inspections must be added in completion order.
 #[derive(Default)]
 pub(super) struct Workers(BTreeMap<u32, Worker>);
 
@@ -255,7 +257,7 @@ impl Workers {
         self.0.values().flat_map(|worker| worker.lives.values())
     }
 
-    /// An inspection that proves that all runs are known which a worker had started at the time of `read`.
+    /// An inspection after `read` that proves that all runs which the worker had started by then are known.
     pub(super) fn complete_after(&self, node: u32, read: Span) -> Option<Span> {
         self.0.get(&node)?.complete.filter(|complete| read.precedes(*complete))
     }
@@ -277,7 +279,7 @@ impl Workers {
         let ordinal = |life: &Life| (life.run.row.app, life.run.row.ordinal);
         spans.order_by(|(life, started, _)| (ordinal(life), started.ended));
         for same in spans.chunk_by(|one, two| ordinal(one.0) == ordinal(two.0)) {
-            // For each position, the run up to there that was alive last.
+            // `longest[i]` is the run in `same[..=i]` that was alive last.
             let mut longest: Vec<(&Life, Span, Span)> = Vec::new();
             for span @ &(life, started, alive) in same {
                 let earlier = same[..longest.len()].partition_point(|(_, other, _)| other.precedes(alive));

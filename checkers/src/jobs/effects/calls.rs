@@ -45,7 +45,7 @@ impl Call {
 
 #[derive(Debug)]
 pub(super) struct Step {
-    /// The backend that a saga names, or the one that has answered another call.
+    /// For a saga, the backend that the step names. For a plain call, the backend that answered.
     pub(super) backend: u32,
     pub(super) amount: i64,
     pub(super) done: Option<Place>,
@@ -60,9 +60,10 @@ impl Step {
 
 #[derive(Debug, Default)]
 pub(super) struct Calls {
-    /// It has the sagas after `finish`.
+    /// Plain calls. `finish` adds the sagas.
     pub(super) list: Vec<Call>,
-    /// The positions in the list. A saga has none if the ledgers fit several requests with other steps.
+    /// The index in `list` of each id. `None` for a saga whose ledger entries match several different
+    /// requests.
     by_id: BTreeMap<u64, Option<u32>>,
     /// The backends and amounts that were requested for each id.
     sagas: BTreeMap<u64, Claims<Steps>>,
@@ -73,7 +74,7 @@ pub(super) struct Calls {
 }
 
 impl Calls {
-    /// Adds a call, and reports a reply that belongs to another.
+    /// Adds a call. Reports a reply that belongs to another call.
     pub(super) fn add(
         &mut self,
         balancer: u32,
@@ -138,7 +139,7 @@ impl Calls {
         self.list.push(call);
     }
 
-    /// Decides which request has begun each saga. Returns the number of sagas for which that is not known.
+    /// Determines which request started each saga. Returns the number of sagas for which that is ambiguous.
     pub(super) fn finish(&mut self, ledgers: &Ledgers, findings: &mut Findings) -> usize {
         self.check_dropped(findings);
         let contested = self.sagas.iter().filter(|(_, requests)| requests.candidates().count() > 1);
@@ -160,7 +161,7 @@ impl Calls {
             };
             let mut fitting: Vec<_> = requests.candidates().filter(|request| misfits(request) == 0).collect();
             if fitting.is_empty() {
-                // The entries that do not fit are then reported.
+                // Use the closest request. Its mismatched entries are reported later.
                 fitting.extend(requests.candidates().min_by_key(misfits));
             }
             match fitting[..] {
@@ -227,7 +228,7 @@ impl Calls {
 }
 
 impl Recorded {
-    /// Assigns each entry to its step. Reports those that have none, and those that are there twice.
+    /// Assigns each ledger entry to its step. Reports unmatched and duplicate entries.
     pub(super) fn match_entries(
         &mut self,
         findings: &mut Findings,
@@ -273,8 +274,7 @@ impl Recorded {
         Ok(())
     }
 
-    /// Checks that the backend that has answered a call has applied it. Returns false if no read shows
-    /// whether it has.
+    /// Checks that the backend that answered a call also applied it. Returns false if no read confirms that.
     pub(super) fn check_call(&self, call: &Call, findings: &mut Findings) -> bool {
         let (Some(answer), id) = (call.acknowledged, call.id) else { return true };
         let mut is_verified = true;

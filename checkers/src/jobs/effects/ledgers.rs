@@ -39,9 +39,10 @@ pub(super) struct Place {
 
 #[derive(Debug, Default)]
 struct Ledger {
-    /// By position. Each entry has the first read that ended and showed it.
+    /// The entries by position, each with the first completed read that showed it.
     entries: BTreeMap<u64, (Entry, Span)>,
-    /// For some lengths, the last read to begin that found the end there. After `finish`: there or before.
+    /// For each observed length, the latest read that found the ledger that long. After `finish`: at most
+    /// that long.
     ends: BTreeMap<u64, Span>,
     /// The first position that no read has shown, after `finish`.
     known: u64,
@@ -58,7 +59,7 @@ impl Ledger {
 #[derive(Debug, Default)]
 pub(super) struct Ledgers {
     by_backend: BTreeMap<u32, Ledger>,
-    /// The reads that showed another entry than an earlier one, each with the first such place.
+    /// The reads that contradict an earlier read, each with its first differing place.
     conflicts: Vec<(Place, Span)>,
 }
 
@@ -123,17 +124,17 @@ impl Ledgers {
         let ledger = self.by_backend.get(&backend)?;
         let position =
             place.filter(|place| place.backend == backend).map_or(u64::MAX, |place| place.position);
-        // It may also be among the entries that no read has shown.
+        // The entry may be at a position that no read has shown.
         ledger.last_without(position.min(ledger.known))
     }
 
-    /// Such a read that began after an operation.
+    /// Like `last_without`, but only if the read began after the operation `after` ended.
     pub(super) fn lacks(&self, backend: u32, place: Option<Place>, after: Span) -> Option<Span> {
         self.last_without(backend, place).filter(|read| after.precedes(*read))
     }
 
     pub(super) fn bytes(&self) -> usize {
-        // The check of their order needs as much again.
+        // The order check doubles the memory use.
         let rows = self.by_backend.values().map(|ledger| 1 + ledger.entries.len() + ledger.ends.len());
         160 * rows.sum::<usize>() + size_of_val(&self.conflicts[..])
     }

@@ -2,12 +2,12 @@
 //!
 //! # Specification
 //!
-//! **Where a reply comes from.** The reply to a call has the id of that call (`crossed`), and names a backend
-//! that has applied it (`lost`). Each entry of a ledger is a step of a call, with its amount, and in a saga
-//! at its service. Each state other than `unknown` is that of a saga. That call was sent before the reply
-//! ended, and was not refused (`phantom`). A step is applied at most once, unless its call is idempotent and
-//! no saga (`duplicate`). A call that reuses the id of a saga for other steps is refused, and has no effect
-//! (`reused`).
+//! **Where a reply comes from.** The reply to a call has that call's id (`crossed`), and names a backend that
+//! applied it (`lost`). Each ledger entry is a step of a call, with the step's amount and, in a saga, at the
+//! step's service. Each state other than `unknown` belongs to a saga. In both cases, the call was sent before
+//! the reply ended and was not refused (`phantom`). A step is applied at most once, unless its call is
+//! idempotent and not a saga (`duplicate`). A call that reuses a saga's id for other steps is refused, and
+//! has no effect (`reused`).
 //!
 //! **Changes of state.** A ledger only grows at its end (`lost`), in the order of time (`misordered`). A saga
 //! is `unknown`, then `running`, and then `committed` or `compensated` for ever (`lost`, `changed`). Its
@@ -16,12 +16,12 @@
 //! refused. A backend with weight 0 gets no new call, with or without faults (`drained`). A balancer always
 //! promises the same `sharing` (`changed`).
 //!
-//! **At the end.** Every saga has ended (`stuck`). Closing calls meet no fault: they succeed, and commit if
-//! they take nothing (`dropped`). Each balancer shares them by its weights (`skew`). The verdict is unknown
-//! unless the history shows what became of each call that is known to have begun.
+//! **At the end.** Every saga has ended (`stuck`). Closing calls run without faults, so they succeed, and
+//! they must commit if no step has a positive amount (`dropped`). Each balancer shares them by its weights
+//! (`skew`). The verdict is unknown unless the history shows what became of each call that is known to have
+//! begun.
 //!
-//! An entry counts as missing only if a read proves that: it began late enough, and reached the end of the
-//! ledger.
+//! An entry counts as missing only if a read began late enough and reached the end of the ledger without it.
 
 mod calls;
 mod ledgers;
@@ -62,7 +62,7 @@ fn number(value: &Value, field: &str) -> Result<u64, String> {
     value[field].as_u64().ok_or_else(|| format!("`{field}` is not a non-negative integer"))
 }
 
-/// What is kept of a history until it is checked.
+/// The data recorded from a history for checking.
 #[derive(Debug, Default)]
 struct Recorded {
     /// Numbers the balancers and backends.
@@ -116,7 +116,7 @@ impl Recorder for Recorded {
             let check = if call.is_saga { Recorded::check_saga } else { Recorded::check_call };
             unverified += usize::from(!check(&self, call, &mut findings));
         }
-        // After any other anomaly, this one would mostly repeat it.
+        // Skip the timing check after any other anomaly, because it would mostly report the same problem.
         if findings.is_empty() {
             self.check_times(&mut findings, budget)?;
         }

@@ -1,8 +1,8 @@
 //! Whether the entries of all ledgers can have been applied one after the other.
 //!
-//! An entry follows the one before it in its ledger, and the one before it in its saga. It also follows its
-//! call, and each read that lacks it. It precedes the reply that confirms it. The check merges the ledgers,
-//! and applies each entry as early as that allows.
+//! An entry follows its predecessor in its ledger and its predecessor in its saga. It also follows its call,
+//! and each read that lacks it. It precedes the reply that confirms it. The check merges the ledgers, and
+//! applies each entry as early as these constraints allow.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,7 +13,8 @@ use crate::jobs::{Span, report};
 use crate::recorder::Findings;
 use crate::undecided::Undecided;
 
-/// An operation that began before an entry was applied, and that entry. All that follow it are later still.
+/// A lower bound on the time of an entry: an operation that began before the entry was applied, and the
+/// entry's place. The bound also holds for all later entries.
 type Earliest = (Span, Place);
 
 impl Recorded {
@@ -26,7 +27,7 @@ impl Recorded {
         undone.iter().find_map(|step| step.undone).or(done.iter().rev().find_map(|step| step.done))
     }
 
-    /// The first operation that ended after the entry was applied.
+    /// The earliest completed operation that proves that the entry was applied.
     fn confirmation(&self, place: Place) -> Span {
         let (entry, shown) = self.ledgers.at(place);
         let answer = self.calls.get(entry.id).and_then(|call| {

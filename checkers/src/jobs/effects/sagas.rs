@@ -18,10 +18,10 @@ struct Outcome {
     /// The first answers with each of the final states.
     committed: Option<Span>,
     compensated: Option<Span>,
-    /// The last requests that got each of the other states.
+    /// The latest requests that returned `unknown` and `running`.
     unknown: Option<Span>,
     running: Option<Span>,
-    /// The first request with which a client has given up.
+    /// The first request that was marked overdue and did not return a final state.
     overdue: Option<Span>,
 }
 
@@ -163,7 +163,7 @@ impl Recorded {
         begun.is_none() || committed.or(compensated).is_some_and(is_read_after)
     }
 
-    /// Reports the first entry that was applied before one that precedes it in T1..Tj Cj..C1.
+    /// Reports the first entry that was applied out of the order T1..Tj Cj..C1.
     fn check_order(&self, call: &Call, findings: &mut Findings) {
         let steps = &call.steps;
         let reached =

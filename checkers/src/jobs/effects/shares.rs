@@ -13,7 +13,7 @@ use crate::jobs::{Span, report};
 use crate::recorder::Findings;
 use crate::undecided::Undecided;
 
-/// The probability that a correct random policy is reported, in a whole history.
+/// The accepted probability, per history, of a false positive for a correct random policy.
 const FALSE_POSITIVE: f64 = 1e-9;
 
 /// What one backend got in one window.
@@ -22,10 +22,10 @@ struct Share {
     balancer: u32,
     backend: u32,
     sharing: Sharing,
-    /// Its own part, and that of all backends.
+    /// The calls of this backend and of all backends. `weight` has the same form.
     calls: (usize, usize),
     weight: (f64, f64),
-    /// Other calls that may have had their turns among these: at this backend, and at another.
+    /// Calls outside the count that may have taken turns in the window: at this backend, and at the others.
     uncounted: (usize, usize),
     ops: Vec<Span>,
 }
@@ -39,8 +39,7 @@ impl Share {
             if surplus > 0.0 { self.uncounted.1 as f64 * due } else { self.uncounted.0 as f64 * (1.0 - due) };
         let excess = (surplus.abs() - explained).max(0.0);
         match self.sharing {
-            // Only a part of one rotation is incomplete, and that has at most `weight` calls for this
-            // backend.
+            // Only one rotation is incomplete, and it has at most `weight` calls for this backend.
             Sharing::Rotation => excess > self.weight.0 + 1e-6,
             Sharing::Random => {
                 // Chernoff's bound for the tails of the binomial distribution, by the Kullback-Leibler
@@ -87,7 +86,7 @@ fn measure(number: u32, balancer: &Balancer, window: &[&Call], calls: &[&Call]) 
     let mut weights = balancer.weights(time);
     weights.retain(|_, period| period.weight > 0);
     let total = weights.values().map(|period| period.weight as f64).sum();
-    // A closing call without a reply may get its turn at any later time.
+    // A closing call without a reply may be routed at any later time.
     let has_ended =
         |call: &Call| call.sent.precedes(time) && (call.acknowledged.is_some() || !call.is_closing);
     let overlapping: Vec<&Call> =

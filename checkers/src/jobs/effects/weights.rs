@@ -1,4 +1,4 @@
-//! When the weights of each balancer are certain, and whether a drained backend got a call.
+//! Tracks when the weights of each balancer are certain, and checks that drained backends get no calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -38,7 +38,7 @@ struct Request {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Period {
     pub(super) weight: u64,
-    /// It begins when this request ends.
+    /// The request that set the weight. The period begins when it ends.
     pub(super) set_by: Span,
     until: u32,
 }
@@ -80,7 +80,7 @@ impl Balancer {
         };
         for (backend, mut requests) in std::mem::take(&mut self.requests) {
             requests.order_by(|request| request.span.invoked);
-            // For each weight, until when an earlier request may set it.
+            // For each weight, the last event at which an earlier request may still set it.
             let mut pending: BTreeMap<u64, u32> = BTreeMap::new();
             let mut runs = requests.chunk_by(|one, next| one.weight == next.weight).peekable();
             while let Some(run) = runs.next() {
@@ -173,7 +173,7 @@ impl Weights {
 }
 
 impl Recorded {
-    /// Reports the calls that a backend has answered or applied, although it was drained all the time.
+    /// Reports calls that a backend answered or applied although it was drained during the whole call.
     pub(super) fn check_drains(&self, findings: &mut Findings, budget: &Budget<'_>) -> Result<(), Undecided> {
         let drain = |balancer: u32, backend, time| {
             Some(

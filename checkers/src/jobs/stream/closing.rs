@@ -7,7 +7,8 @@ use super::records::{ByKey, Record, Records};
 use crate::jobs::report;
 use crate::recorder::Findings;
 
-/// Returns false if the history lacks a closing record, so that nothing is due.
+/// Checks that the output is complete at a closing read. Returns false if the history lacks a closing record,
+/// in which case nothing is required.
 pub(super) fn check(
     Closing { read, ids }: &Closing,
     records: &Records,

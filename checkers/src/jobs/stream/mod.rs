@@ -4,17 +4,17 @@
 //!
 //! The input is a log with partitions. A record *precedes* another if it was acknowledged before the other
 //! was sent to the same partition, or if it was in the output before the other was sent at all. The job
-//! processes the records in some order that respects this. Records of different partitions may overtake
-//! each other, however far, since a partition may seem idle.
+//! processes the records in some order that respects this. Records of different partitions may be reordered
+//! without limit, since a partition may seem idle.
 //!
-//! **Where a reply comes from.** Each id in the output is that of a record with this key, which was sent
+//! **Where a reply comes from.** Each id in the output belongs to a record with that key, which was sent
 //! before the reply ended and was not refused (`phantom`). It is there at most once in the counts, and at
 //! most once in a window or as late (`duplicate`). Its count is its position among the records of its key, in
 //! the order of processing (`wrong-count`). Its window follows from its time (`wrong-window`).
 //!
 //! **Changes of state.** The output only grows (`retracted`), but not in the order of processing, since sinks
-//! commit separately. The watermark is at most the highest time that was processed. A window closes only
-//! when the watermark has reached its end, and a record is late only if that has happened before the record
+//! commit separately. The watermark is at most the highest time that was processed. A window closes only when
+//! the watermark has reached its end, and a record is late only if its window had closed before the record
 //! was processed (`early-window`). A window may close again for further records, as it does after a recovery.
 //!
 //! **At the end.** The input accepts the closing records (`stuck`). Each record that is known to exist has a
@@ -42,7 +42,7 @@ use crate::{Budget, Checker, StreamingChecker};
 use reads::Reads;
 use records::{Record, Records};
 
-/// The worst first. Only a deadline shows the last two: a record that is missing may still be on its way.
+/// The anomalies, worst first. The last two need a deadline, because a missing record may still arrive.
 const ANOMALIES: [&str; 8] =
     ["duplicate", "retracted", "early-window", "wrong-count", "wrong-window", "phantom", "lost", "stuck"];
 
@@ -80,7 +80,7 @@ impl Recorder for Recorded {
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
         match pair.invoke.f.as_str() {
             "emit" => {
-                // A request that makes no sense may be refused.
+                // A malformed request is acceptable if the system refused it.
                 let added = self.records.add(pair).or((pair.outcome() == Kind::Fail).then_some(()));
                 added.ok_or_else(|| wrong(pair, "a record needs a unique `id`, a `key` and a `time`"))
             }

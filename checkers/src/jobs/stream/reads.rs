@@ -1,5 +1,5 @@
-//! Reads of the output. A cursor stands for the entries before it: none for 0, and for another those of the
-//! reads that have led there. Its value means nothing else.
+//! Reads of the output. A cursor is opaque and identifies the entries before it. Cursor 0 has none; any other
+//! has the entries of the reads that led to it.
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hasher};
@@ -79,8 +79,8 @@ pub(super) struct Sighting {
     pub(super) read: Span,
 }
 
-/// A read that has reached the end of the output, after the client has waited for the effect of the records
-/// with these ids. They close the windows of all others.
+/// A read that reached the end of the output after the client waited for the records in `ids`. These records
+/// close the windows of all other records.
 pub(super) struct Closing {
     pub(super) read: Span,
     pub(super) ids: Vec<u64>,
@@ -91,7 +91,7 @@ struct Step {
     from: u64,
     read: Span,
     sightings: Vec<u32>,
-    /// That of all sightings before its cursor.
+    /// The digest of all sightings before the cursor.
     digest: u64,
 }
 
@@ -99,16 +99,16 @@ struct Step {
 #[derive(Default)]
 struct Prefix {
     cursor: u64,
-    /// The positions of their sightings, each with the read on the way to the cursor that showed it.
+    /// The indices of their sightings, each with the read of this pass that showed it.
     shown: FxHashMap<u32, Span>,
     /// A hash of these positions that does not depend on their order.
     digest: u64,
-    /// So many sightings were looked for at an end of the output.
+    /// Number of sightings that `find_retracted` has already checked.
     compared: usize,
 }
 
 impl Prefix {
-    /// Returns the read that has shown this sighting before.
+    /// Adds a sighting. Returns the read that showed it earlier in this pass, if any.
     fn add(&mut self, position: u32, read: Span) -> Option<Span> {
         let before = self.shown.insert(position, read);
         if before.is_none() {
@@ -128,9 +128,9 @@ pub(super) struct Reads {
     positions: FxHashMap<(u64, bool), u32>,
     /// By the cursor that they returned.
     steps: FxHashMap<u64, Step>,
-    /// Where the last read has ended. The next one usually continues there.
+    /// The prefix at which the last read ended. The next read usually continues there.
     last: Prefix,
-    /// The first one for each set of closing records.
+    /// The first closing read for each set of closing records.
     pub(super) closing: Vec<Closing>,
     step_bytes: usize,
 }
@@ -189,8 +189,8 @@ impl Reads {
         prefix
     }
 
-    /// Reports that a read has reached a cursor with other entries than the first one did. Returns those of
-    /// the first.
+    /// Reports a pass that reached a cursor with different entries than the first pass. Returns the first
+    /// pass's prefix.
     fn compare(&self, prefix: &Prefix, read: Span, findings: &mut Findings) -> Prefix {
         let (first, cursor) = (self.before(prefix.cursor), prefix.cursor);
         let differs =
@@ -208,7 +208,7 @@ impl Reads {
         first
     }
 
-    /// Compares an entry with the earlier ones for its record. Returns the position of the first.
+    /// Compares an entry with earlier entries for the same record. Returns the index of the first sighting.
     fn see(&mut self, prefix: &mut Prefix, sighting: Sighting, findings: &mut Findings) -> u32 {
         let Sighting { id, entry, read } = sighting;
         let position = *self.positions.entry((id, entry.is_count())).or_insert_with(|| {
@@ -232,7 +232,7 @@ impl Reads {
         position
     }
 
-    /// A pass that has reached the end must have shown all that was visible before.
+    /// A pass that reached the end must have shown every entry that was visible before.
     fn find_retracted(&self, prefix: &mut Prefix, end: Span, findings: &mut Findings) {
         let known = self.sightings.partition_point(|sighting| sighting.read.precedes(end));
         if let Some(missing) =

@@ -17,16 +17,16 @@ const WINDOW: u64 = 100;
 /// A record that was not refused.
 pub(super) struct Record {
     pub(super) id: u64,
-    /// Without one, nothing is known about its order in the input.
+    /// If `None`, the record's order in the input is unknown.
     pub(super) partition: Option<u64>,
     pub(super) key: u64,
     pub(super) time: u64,
     pub(super) emit: Span,
     pub(super) is_acknowledged: bool,
     pub(super) count: Option<Sighting>,
-    /// Its window, or that it is late.
+    /// The sighting of the record in a window or as late.
     pub(super) place: Option<Sighting>,
-    /// The first read that showed it, or a record that follows it in its partition.
+    /// The first read that showed this record or a later record of its partition.
     processed: Option<Span>,
 }
 
@@ -123,7 +123,7 @@ impl Records {
         }
     }
 
-    /// Finds out by when each record was processed, after `match_output`.
+    /// Computes `processed` for each record. Call after `match_output`.
     pub(super) fn propagate_reads(&mut self) {
         let earlier = |one: Option<Span>, other: Option<Span>| {
             one.into_iter().chain(other).min_by_key(|read| read.ended)
@@ -167,12 +167,12 @@ impl Records {
     }
 }
 
-/// Some records, as far as they precede others.
+/// Summarizes a set of records by its earliest members, to test whether any of them precedes another record.
 #[derive(Default)]
 pub(super) struct Earliest<'r> {
-    /// The first one that was known to be processed, with the read that shows it.
+    /// The record that was first known to be processed, with the read that proves it.
     processed: Option<(&'r Record, Span)>,
-    /// The first one that each partition has acknowledged.
+    /// The first acknowledged record of each partition.
     appended: FxHashMap<u64, &'r Record>,
 }
 

@@ -37,8 +37,8 @@ pub(super) fn check(
         let mut placed: Vec<_> = of_key.iter().filter_map(|record| Some((*record, record.place?))).collect();
         placed.order_by(|(record, _)| record.window_end());
         // One operator processes all records of a key, and its watermark only rises. So the watermark reaches
-        // the end of a window before the late records of that window and of all later ones, and before the
-        // records with higher counts than these.
+        // a window's end before any late record of that or a later window is processed. The same holds for
+        // records with a higher count than such a late record.
         let mut behind = Earliest::default();
         let mut ahead: BTreeMap<u64, &Record> =
             of_key.iter().filter_map(|record| Some((record.number()?, *record))).collect();

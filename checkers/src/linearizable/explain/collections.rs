@@ -38,8 +38,8 @@ impl Explainer<'_> {
         }
     }
 
-    /// A value was removed although another one should have been removed first, if the core says no more than
-    /// that: the other one was removed later or never.
+    /// Explains a core in which a value was removed ahead of another value that should have come first, and
+    /// that was removed later or never.
     fn out_of_order(&self) -> Option<Explanation> {
         let core = || self.core.iter().zip(self.ops.iter().copied());
         let inserts = || {
@@ -166,7 +166,7 @@ impl Explainer<'_> {
     }
 }
 
-/// Whether an operation on one element of a set found it there, if it says so.
+/// Whether a set operation found its element present, if its result shows that.
 fn was_present(op: CollectionOp) -> Option<bool> {
     match op {
         CollectionOp::Toggle(_, present) => Some(!present),

@@ -10,7 +10,7 @@ use crate::linearizable::minimal_core::Core;
 use crate::linearizable::search::FarthestConfiguration;
 use crate::linearizable::{CollectionOp, ObjectType};
 
-/// The most operations that a sentence lists.
+/// Maximum number of operations that a sentence lists.
 const LISTED: usize = 6;
 
 /// The name of an anomaly, and the reason in words.
@@ -122,8 +122,8 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// The anomaly of a result with a value that no operation wrote or added, as `fact` says. `is_source`
-    /// recognizes operations that would have done so: one of them may have failed.
+    /// Explains a result with a value that no operation wrote or added; `fact` describes it. If a failed
+    /// operation matches `is_source`, this is a dirty read; otherwise a garbage read.
     pub(super) fn unwritten(
         &self,
         fact: String,

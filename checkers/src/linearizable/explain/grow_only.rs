@@ -37,8 +37,8 @@ impl<'a> Explainer<'a> {
         result.map_or(&[], Vec::as_slice)
     }
 
-    /// A result that is impossible by itself: it contains a value that was never added, or one too many
-    /// times.
+    /// A result that is impossible by itself: it contains a value that was never added, or contains a value
+    /// too often.
     fn impossible_result(
         &self,
         read: &Operation,
@@ -98,7 +98,8 @@ impl<'a> Explainer<'a> {
         if is_stale { "stale-read".to_owned() } else { "lost-element".to_owned() }
     }
 
-    /// Two results of which neither contains the other, or of which the smaller came later.
+    /// Explains two reads where neither result contains the other, or where the later read has the smaller
+    /// result.
     fn incompatible_reads(&self, one: &Operation, two: &Operation) -> Option<Explanation> {
         let (first, second) = (self.elements(one), self.elements(two));
         let (name, other) = (self.full_name(one), self.full_name(two));

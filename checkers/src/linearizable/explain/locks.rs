@@ -1,7 +1,7 @@
 //! Explains a lock with two holders by their two acquires.
 //!
-//! A minimal core is a poor explanation here. It lets all other releases happen at any time, so it needs more
-//! operations, or others than the two that conflict.
+//! A minimal core is a poor explanation here. It lets all other releases happen at any time, so it may
+//! contain more operations than the two conflicting acquires, or different ones.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,7 +13,7 @@ use crate::describe::operation;
 use crate::linearizable::LockOp;
 use crate::linearizable::key_history::{KeyHistory, NEVER, Operation};
 
-/// The anomaly of a lock that certainly had two holders, if it had.
+/// The anomaly `two-holders`, if the lock certainly had two holders at once.
 pub(in crate::linearizable) fn two_holders(
     archive: &dyn Archive,
     history: &KeyHistory,

@@ -39,7 +39,7 @@ pub enum BankAction {
     Transfer(Transfer),
     /// Read exactly these accounts.
     Read(Arc<Vec<Arc<AccountState>>>),
-    /// Read other accounts than the bank has.
+    /// Read a different set of accounts than the bank has.
     Impossible,
 }
 

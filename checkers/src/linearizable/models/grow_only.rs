@@ -35,7 +35,7 @@ pub struct GrowOnly<const IS_LIST: bool> {
 pub enum GrowOnlyAction {
     /// Added this element.
     Add(ValueId),
-    /// Read exactly these elements: of a set by their numbers, of a list in its order.
+    /// Read exactly these elements: sorted by id for a set, in list order for a list.
     Read(Arc<Vec<ValueId>>),
     /// Read a list with duplicates, which no set returns.
     Impossible,

@@ -191,7 +191,7 @@ impl<C: Contents> DataType for Buffer<C> {
         if C::TYPE == ObjectType::PriorityQueue { self.values.integer(value) } else { 0 }
     }
 
-    /// All but a removal that found nothing depend on more than the state.
+    /// Only a removal that found nothing requires one known state. The other effects depend on the contents.
     fn effect(&self, action: &CollectionOp) -> Effect<Arc<C>> {
         if *action == CollectionOp::FindEmpty { Effect::Read(Arc::default()) } else { Effect::Unknown }
     }

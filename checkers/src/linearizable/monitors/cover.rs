@@ -5,7 +5,7 @@
 pub(super) struct Cover {
     /// Start, end and label, sorted.
     intervals: Vec<(u32, u32, u32)>,
-    /// For each index in `intervals`, the end and the label of the interval up to there that ends last.
+    /// `latest[i]` is the end and the label of the interval in `intervals[..=i]` that ends last.
     latest: Vec<(u32, u32)>,
 }
 
@@ -22,8 +22,7 @@ impl Cover {
         Cover { intervals, latest }
     }
 
-    /// The labels of as few intervals as possible that together cover the time from `start` to `end`, as far
-    /// as that is covered.
+    /// The labels of a smallest set of intervals that covers `start..end`. Stops at the first gap.
     pub(super) fn find(&self, start: u32, end: u32) -> Vec<u32> {
         let mut found = Vec::new();
         let mut from = start;

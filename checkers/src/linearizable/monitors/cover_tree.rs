@@ -3,8 +3,8 @@
 /// A segment tree over moments. It counts how many values cover each moment, and finds those that no value
 /// covers any more. It also holds ranges with labels, and finds the ones that contain such a moment.
 ///
-/// Each range is stored at the few nodes that together cover it. So what concerns a moment is at the nodes
-/// above its leaf.
+/// Each range is stored at the few nodes that together cover it. So the ranges that contain a moment are on
+/// the path from its leaf to the root.
 #[derive(Debug)]
 pub(super) struct CoverTree {
     nodes: Vec<Node>,
@@ -16,7 +16,7 @@ pub(super) struct CoverTree {
 
 #[derive(Clone, Copy, Debug)]
 struct Node {
-    /// The least count below this node, without what was added to nodes above.
+    /// The minimum count in this subtree, excluding the `added` of its ancestors.
     least: i32,
     /// What was added to all moments below this node.
     added: i32,

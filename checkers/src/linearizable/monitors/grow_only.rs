@@ -1,11 +1,11 @@
 //! A grow-only set or list that is read as a whole, where each element was added only once.
 //!
 //! The results of the reads must form a chain: each contains the next smaller one, as a subset or, for a
-//! list, as a prefix. In any order the reads follow this chain, and reads with equal results stand together.
-//! Each addition stands directly before the first read that returned its element. Additions that no read
-//! returned stand last. These *slots* leave nothing to decide: there is an order exactly when no operation
-//! returned before the call of an operation in an earlier slot. For a set, the additions of one slot can be
-//! in any order, so they follow their calls. For a list, each addition has its own slot.
+//! list, as a prefix. Any valid order follows this chain, with equal reads adjacent. Each addition goes
+//! directly before the first read that returned its element, and unread additions go last. These *slots* are
+//! fixed, so an order exists exactly when no operation returned before the call of an operation in an earlier
+//! slot. For a set, the additions of one slot can be in any order, so they follow their calls. For a list,
+//! each addition has its own slot.
 //!
 //! A pending addition takes effect if a read returned its element.
 

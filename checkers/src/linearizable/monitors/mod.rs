@@ -1,8 +1,8 @@
 //! Near-linear algorithms for special cases.
 //!
 //! Checking linearizability is hard in general because one value may be present many times. Where each value
-//! is inserted or written only once, a result determines *when* it was possible, and sorting replaces
-//! searching.
+//! is inserted or written only once, each result determines *when* its operation could take effect, and
+//! sorting replaces searching.
 //!
 //! A monitor looks at the operations on a key, and leaves the key to the search when its conditions are not
 //! met. Its results are checked like those of the search: an order is replayed, and a conflict is reduced to
@@ -44,8 +44,8 @@ impl Conflict {
 /// An order of the operations that explains their results, or operations that have none.
 pub(crate) type Decision = Result<Vec<u32>, Conflict>;
 
-/// The places of two operations that an order contradicts: the second one returned before the first one was
-/// called.
+/// Finds two positions in `order` that contradict real time: the second operation returned before the first
+/// was called.
 fn find_reversal(history: &KeyHistory, order: impl Iterator<Item = u32>) -> Option<(usize, usize)> {
     let mut latest = (0, 0);
     for (place, op) in order.enumerate() {
@@ -61,7 +61,7 @@ fn find_reversal(history: &KeyHistory, order: impl Iterator<Item = u32>) -> Opti
 /// One of the monitors.
 struct Monitor {
     name: &'static str,
-    /// Why it can check every key that it does not leave to the search.
+    /// The condition under which this monitor applies, for the verdict's statistics.
     reason: &'static str,
     /// The approximate memory that it needs for each operation.
     bytes_per_op: usize,
@@ -97,7 +97,7 @@ impl Monitor {
     }
 }
 
-/// Checks a key, and names the monitor that did, with the reason. The error says why no monitor can.
+/// Checks a key. Also returns the monitor's name and reason. The error says why no monitor applies.
 pub(crate) fn check(history: &KeyHistory) -> Result<((&'static str, &'static str), Decision), &'static str> {
     let Monitor { name, reason, check, .. } = Monitor::of(history);
     check(history).map(|decision| ((name, reason), decision))

@@ -1,14 +1,13 @@
 //! A priority queue where each value was inserted only once.
 //!
-//! A value is certainly in the queue from the return of its insert to the call of its poll: it is *critical*
-//! then. A poll can take effect at a moment when no greater value is critical, and a poll that found the
-//! queue empty at a moment when no value is. Polls do not hinder each other: if two can take effect at one
-//! moment, the greater value comes out first. A value that is inserted at the last possible moment hinders no
-//! poll while it is not critical. So a sweep over the events that lets each poll take effect as early as
-//! possible finds an order if there is one.
+//! A value is *critical* from the return of its insert to the call of its poll, because it is certainly in
+//! the queue then. A poll can take effect when no greater value is critical; a poll that found the queue
+//! empty, when no value is critical. Polls do not block each other: if two can take effect at once, the
+//! greater value goes first. A value that is inserted as late as possible blocks polls only while it is
+//! critical. So a sweep that applies each poll as early as possible finds an order if one exists.
 //!
-//! A pending insert takes effect if its value came out, directly before its poll. The search checks keys with
-//! polls that have no response.
+//! A pending insert takes effect directly before its poll, if its value was polled. Keys with pending polls
+//! are left to the search.
 
 use std::collections::BinaryHeap;
 
@@ -31,11 +30,11 @@ pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
 /// The queue at one moment of the sweep.
 struct Sweep<'v> {
     history: &'v KeyHistory,
-    /// For each operation the other one on its value, or [`NO_OP`].
+    /// For each insert its poll, and for each poll its insert, or [`NO_OP`].
     partner: Vec<u32>,
     /// Whether the operation is in the order.
     is_placed: Vec<bool>,
-    /// The critical values, and some that no longer are: priority and insert.
+    /// The priority and the insert of each critical value. Stale entries are removed lazily.
     critical: BinaryHeap<(i64, u32)>,
     /// The open polls that have not taken effect: priority and poll.
     polls: BinaryHeap<(i64, u32)>,
@@ -144,8 +143,8 @@ impl<'v> Sweep<'v> {
         }
     }
 
-    /// The conflict of a poll that could not take effect, with greater values that were critical one after
-    /// the other during the whole poll.
+    /// The conflict of a poll that could not take effect: the poll, and the greater values whose critical
+    /// intervals cover it.
     fn conflict(&self, poll: u32) -> Conflict {
         let operations = &self.history.operations;
         let insert = self.partner[poll as usize];

@@ -9,23 +9,23 @@
 //! - Value u was in the queue before v was enqueued, and v was out before the dequeue of u was called.
 //! - A dequeue found the queue empty, but some value was certainly in the queue at every moment of that
 //!   dequeue.
-//! - Too few dequeues without a response: a value that no response contains must have been removed before its
-//!   *deadline*, when a value that was enqueued later came out. Fewer than k such dequeues were called before
-//!   the k-th deadline.
+//! - There are too few pending dequeues. A value that no response contains must be removed by its *deadline*:
+//!   the time when a value enqueued after it was dequeued. This fails if fewer than k pending dequeues were
+//!   called before the k-th deadline.
 //!
-//! A pending enqueue takes effect if its value came out. The search checks keys with both dequeues without a
-//! response and dequeues that found the queue empty.
+//! A pending enqueue takes effect if its value was dequeued. Keys with both pending dequeues and dequeues
+//! that found the queue empty are left to the search.
 //!
 //! The order of values follows from two interval orders: u precedes v if the enqueue of u returned before
-//! that of v was called, or likewise for their dequeues. If no remaining value can come next, then two of
-//! them contradict each other: the one whose enqueue returned first, and the one whose dequeue did.
+//! that of v was called, or likewise for their dequeues. If no remaining value can come next, then two values
+//! conflict: the value whose enqueue returned first, and the value whose dequeue returned first.
 
 use super::cover::Cover;
 use super::values::OpsByValue;
 use super::{Conflict, Decision};
 use crate::linearizable::key_history::{KeyHistory, NEVER, NO_OP, Operation};
 
-/// The latest event that the monitor supports, since it doubles times to have moments between events.
+/// The highest supported event index. The monitor doubles indices to create moments between events.
 const LATEST: u32 = NEVER / 2 - 1;
 
 /// When a value was enqueued and dequeued, in doubled event indices. A dequeue that found the queue empty is
@@ -100,9 +100,9 @@ pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     }))
 }
 
-/// The lifetimes of all values that were certainly enqueued, by the calls of their enqueues. Values that had
-/// to come out but are in no response get one of the dequeues without a response. Dequeues that found the
-/// queue empty come last.
+/// The lifetimes of all values that were certainly enqueued, sorted by enqueue call. A value that must have
+/// been removed, but is in no response, is assigned a pending dequeue. Dequeues that found the queue empty
+/// come last.
 fn lifetimes(history: &KeyHistory, ops: &OpsByValue) -> Result<Vec<Lifetime>, Conflict> {
     ops.check_values(history)?;
     let mut list = Vec::with_capacity(ops.values.len() + ops.found_empty.len());
@@ -141,7 +141,7 @@ fn deadlines(list: &[Lifetime]) -> Vec<Deadline> {
     if list.iter().all(|value| value.dequeue != NO_OP) {
         return Vec::new();
     }
-    // For each index, the value from there on that was dequeued first.
+    // `first[i]` is the value in `list[i..]` whose dequeue returned first.
     let mut first: Vec<usize> = (0..list.len()).collect();
     for index in (1..list.len()).rev() {
         let next = first[index];
@@ -271,8 +271,7 @@ impl IntervalOrder {
     }
 }
 
-/// The order of the operations that follows from that of the values: the enqueue and the dequeue of each, in
-/// order.
+/// Converts an order of values, each given as its enqueue and dequeue, into an order of operations.
 ///
 /// [`NO_OP`] stands for the dequeue of a value that stays, and for the enqueue of a dequeue that found the
 /// queue empty.
@@ -290,7 +289,7 @@ pub(crate) fn order_queue(operations: &[Operation], values: &[(u32, u32)]) -> Ve
 /// Orders the enqueues and dequeues of values that are in order: each dequeue as early as possible, but after
 /// every enqueue that returned before the dequeue was called.
 fn order_part(operations: &[Operation], values: &[(u32, u32)], ops: &mut Vec<u32>) {
-    // For each index, the first return of the enqueues from there on.
+    // `first_return[i]` is the earliest return of the enqueues in `values[i..]`.
     let mut first_return = vec![NEVER; values.len() + 1];
     for (index, (enqueue, _)) in values.iter().enumerate().rev() {
         first_return[index] = first_return[index + 1].min(operations[*enqueue as usize].ret);

@@ -2,28 +2,28 @@
 //!
 //! Then the value that an operation read identifies the operation that wrote it. The algorithm follows
 //! Gibbons and Korach (1997), extended by cas. A *cluster* is a write, its reads, the cas that replaced its
-//! value, the reads of that value, and so on. In any order the operations of a cluster stand together, and
-//! the cluster of the initial value comes first. Let f be the first return in a cluster and s the last call.
-//! Cluster A must precede cluster B exactly when f(A) < s(B). The interval between f and s is the *zone* of
-//! the cluster:
+//! value, the reads of that value, and so on. In any valid order the operations of a cluster are adjacent,
+//! and the cluster of the initial value comes first. Let f be the first return in a cluster and s the last
+//! call. Cluster A must precede cluster B exactly when f(A) < s(B). The interval between f and s is the
+//! *zone* of the cluster:
 //!
 //! - With f < s it is a *forward* zone: the register certainly had these values from f to s.
 //! - With s < f it is a *backward* zone: the cluster fits into any instant between s and f.
 //!
 //! There is no order if two forward zones overlap or if a backward zone lies inside a forward one, because
-//! then each of the two clusters must precede the other. Otherwise there is one. (A longer cycle of clusters
-//! would contain such a pair: where no cluster of a minimal cycle precedes the one after the next, s grows
-//! all the way round.)
+//! then each of the two clusters must precede the other. Otherwise there is one. (Longer cycles need no
+//! check. In a minimal longer cycle, no cluster precedes its successor's successor, so s would increase all
+//! the way round, which is impossible.)
 //!
 //! A pending operation takes effect if an operation that takes effect requires its value. Otherwise it is
 //! left out, since it could not help.
 //!
-//! A cas that failed shows only what the value was not. It is placed into the order of the other operations,
-//! where the register has another value. It has no place if its value was certainly there from its call to
-//! its return. In the rare case that it has no place only in this order, the search looks for another one.
+//! A failed cas shows only what the value was not. The monitor inserts it into the order of the other
+//! operations, at a point between its call and return where the register has another value. If there is no
+//! such point, the key is left to the search.
 //!
-//! A conflict between clusters needs at most two operations of each. For each of these that is pending it
-//! needs one more, which read its value.
+//! A conflict between clusters needs only a few operations of each. Each pending operation among them also
+//! needs a definite operation that requires its value.
 
 use rustc_hash::FxHashMap;
 
@@ -40,7 +40,7 @@ struct Version {
     replaced_by: u32,
     /// The first of its reads in the order of their calls. The others follow in [`Versions::next_read`].
     first_read: u32,
-    /// The first return and the last call of all these operations but the cas that replaced it.
+    /// The first return and the last call among the writer and the reads.
     first_return: u32,
     last_call: u32,
 }
@@ -70,8 +70,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// The start of its zone, by which clusters are ordered. A backward zone that starts inside a forward one
-    /// so comes directly after it.
+    /// The start of the zone, which is the sort key of clusters. A backward zone that starts inside a forward
+    /// zone thus sorts after it.
     fn start(&self) -> u32 {
         self.first_return.min(self.last_call)
     }
@@ -184,8 +184,8 @@ impl<'v> Versions<'v> {
         Ok(())
     }
 
-    /// An order of the operations that explains all of them: the clusters by the start of their zones. If
-    /// that order contradicts real time, so does any other.
+    /// Orders the clusters by the start of their zones. If that order contradicts real time, so does any
+    /// other.
     fn order(&self) -> Result<Vec<u32>, Conflict> {
         let operations = &self.history.operations;
         let writes = operations.iter().zip(0..).filter_map(|(operation, op)| match operation.effect {
@@ -265,9 +265,9 @@ impl<'v> Versions<'v> {
     }
 }
 
-/// Adds the failed cas to an order of all other operations.
+/// Inserts the failed cas operations into an order of all other operations.
 ///
-/// The error says that an order may exist in which the others stand differently.
+/// An error leaves the key to the search, since another order of the other operations may work.
 fn place_failed_cas(history: &KeyHistory, order: Vec<u32>) -> Result<Decision, &'static str> {
     let operations = &history.operations;
     let failed: Vec<u32> = (0..operations.len() as u32)
@@ -297,7 +297,7 @@ fn place_failed_cas(history: &KeyHistory, order: Vec<u32>) -> Result<Decision, &
             None => return Err("a cas failed, although its value seems to have been there"),
         }
     }
-    // Stable, so those at one place stay in the order of their calls.
+    // The sort is stable, so operations at the same place stay in call order.
     placed.sort_by_key(|(place, _)| *place);
     let mut complete = Vec::with_capacity(operations.len());
     let mut placed = placed.into_iter().peekable();

@@ -1,11 +1,10 @@
 //! A set whose operations each concern one element and return whether they found it.
 //!
-//! An element is a bit. Adds and removes that changed the set *toggle* it, and all other operations read it.
-//! The monitor postpones toggles as long as possible: until an operation returns that has not taken effect.
-//! If that operation is a read, the bit must be toggled once. If it is a toggle, once or, where the bit
-//! already has the new value, there and back. Of the toggles that can be used, the monitor takes the one that
-//! returns first, because any other could serve later in its place. Elements may be added and removed many
-//! times.
+//! Each element is a bit. Adds and removes that changed the set *toggle* it, and all other operations read
+//! it. The monitor postpones toggles until an operation returns that has not taken effect yet. A read then
+//! needs one toggle. A toggle needs itself, and first an opposite toggle if the bit already has the new
+//! value. The monitor always uses the open toggle that returns first, because the others stay available
+//! longer. Elements may be added and removed many times.
 //!
 //! A pending toggle may take effect at any time after its call, or never. The search checks keys with updates
 //! that returned without saying whether they found the element.
@@ -104,8 +103,8 @@ impl Sweep<'_> {
         if is_toggle && self.elements[element as usize].is_present == present {
             self.toggle(element, !present)?;
         }
-        // This places the operation: a read with the others that wait, a toggle because it is the first of
-        // its kind to return.
+        // This toggle places `op`: a read is among the waiting reads, and a toggle is the first of its kind
+        // to return.
         self.toggle(element, present)?;
         debug_assert!(self.is_placed[op as usize], "the operation took effect before it returned");
         Some(())

@@ -1,10 +1,10 @@
 //! A stack where each value was pushed only once.
 //!
 //! A value is certainly in the stack from the return of its push to the call of its pop: it *covers* the
-//! moments between them. Take any set of values, and the one that an order pushes first onto the empty stack.
-//! Its push and its pop each have a moment that no other value of the set covers. So the monitor peels off
-//! values from the outermost to the innermost: a value can be peeled when its push and its pop each have a
-//! *free* moment, which no remaining value covers. Peeling it uncovers the moments that it covered.
+//! moments between them. In any set of values, consider the value that a valid order pushes first. Its push
+//! and its pop each have a moment that no other value of the set covers. So the monitor peels off values from
+//! the outermost to the innermost: a value can be peeled when its push and its pop each have a *free* moment,
+//! which no remaining value covers. Peeling it uncovers the moments that it covered.
 //!
 //! There is no order exactly when one of these holds:
 //!
@@ -16,8 +16,8 @@
 //! of its pop. No moment between them is free then. So a value that is peeled later lies entirely inside or
 //! entirely outside.
 //!
-//! A pending push takes effect if its value came out, directly before its pop. The search checks keys with
-//! pops that have no response.
+//! A pending push takes effect directly before its pop, if its value was popped. Keys with pending pops are
+//! left to the search.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,7 @@ use super::values::OpsByValue;
 use super::{Conflict, Decision};
 use crate::linearizable::key_history::{KeyHistory, NO_OP};
 
-/// To find a small conflict, this many of the remaining values are tried as its start.
+/// Number of remaining values that are tried as the start of a small conflict.
 const STARTS: usize = 16;
 
 /// Checks a key. The error says why it is left to the search.
@@ -50,9 +50,8 @@ pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
 
 /// The moments that matter: those directly before a return that follows a call.
 ///
-/// Between two of these moments, first some operations return, so that values start to cover. Then others are
-/// called, so that values stop covering. So whatever is possible at a moment in between is also possible at
-/// the later of the two.
+/// Between two such moments, operations first return, so values start covering; then others are called, so
+/// values stop covering. So anything that is possible in between is also possible at the later moment.
 #[derive(Debug)]
 struct Moments {
     count: u32,
@@ -117,8 +116,8 @@ const POP: u8 = 2;
 struct Peeling<'m> {
     moments: &'m Moments,
     values: Vec<StackValue>,
-    /// The moments with the ranges of operations of values that cover something. Value i has the labels 2i
-    /// for its push and 2i + 1 for its pop.
+    /// The cover counts, labeled with the push and pop ranges of each value that covers a moment. Value i has
+    /// the label 2i for its push and 2i + 1 for its pop.
     tree: CoverTree,
     free: BTreeSet<u32>,
     /// For each value, whether its push and its pop have a free moment.
@@ -188,7 +187,7 @@ impl<'m> Peeling<'m> {
         [push, pop]
     }
 
-    /// What these values cover.
+    /// The intervals that the values selected by `includes` cover.
     fn cover(&self, includes: impl Fn(u32) -> bool) -> Cover {
         let values = self.values.iter().zip(0..).filter(|(_, index)| includes(*index));
         Cover::new(
@@ -236,8 +235,8 @@ impl<'m> Peeling<'m> {
         Conflict::between(values.into_iter().flat_map(|value| self.ops(value)))
     }
 
-    /// The moments of the operation of a remaining value that has no free moment: the shorter range if there
-    /// are two.
+    /// The range of a remaining value's push or pop, whichever has no free moment. If neither has one, the
+    /// shorter range.
     fn covered_range(&self, value: u32) -> (u32, u32) {
         let StackValue { push_range, pop_range, .. } = self.values[value as usize];
         match self.has_free_moment[value as usize] {

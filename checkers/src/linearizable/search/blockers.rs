@@ -1,8 +1,8 @@
 //! Which operations blocked a search that found no order.
 //!
-//! Most operations play no part in a contradiction: the search could place them as soon as it was their turn.
-//! The *blocking* operations are the rest. They are a good guess at a smaller contradiction, but no proof, so
-//! the caller must search again with these operations alone.
+//! Most operations play no part in a contradiction, because the search could place them at once. The others
+//! are *blocking*. They are a good candidate for a smaller contradiction, but not a proof, so the caller must
+//! search again with only these operations.
 
 use super::path::{Blockers, Search};
 use crate::linearizable::key_history::NEVER;

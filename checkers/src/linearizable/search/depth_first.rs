@@ -1,4 +1,4 @@
-//! The depth-first search: enters configurations, tries the operations that could come next, and gives up.
+//! The depth-first search: enters configurations, tries the candidate operations, and backtracks.
 
 use super::path::{FarthestConfiguration, Frame, NONE, Node, Placed, Search};
 use super::{Effort, FindOrder, KeyHistory, visited};
@@ -17,8 +17,7 @@ pub(crate) enum Progress {
 }
 
 impl Frame {
-    /// Whether the operation leads to the state `next` also without the pending operation placed just before
-    /// it.
+    /// Whether `op` would lead to `next` even without the pending operation that was placed just before it.
     fn absorbs_pending(self, history: &mut KeyHistory, op: usize, next: u32) -> bool {
         let without = self.state_without_pending;
         without != NONE && history.step(without, op) == Some(next)
@@ -132,7 +131,7 @@ impl Search {
         false
     }
 
-    /// Gives up a configuration.
+    /// Backtracks from a configuration.
     fn leave(&mut self, top: Frame) {
         self.update_farthest(top.state, top.first_return);
         self.frames.pop();

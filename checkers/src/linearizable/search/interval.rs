@@ -24,8 +24,8 @@ impl Interval {
     }
 }
 
-/// The operations in the order of their calls, without pending ones that cannot help. `None` if one of them
-/// does something else.
+/// The operations in the order of their calls, without pending ones that cannot help. `None` if an operation
+/// is not a queue or stack operation.
 ///
 /// A pending insert can only help a removal that returned, and a pending removal only an insert that
 /// returned. Equal pending operations are interchangeable, so only the first ones are kept.
@@ -71,8 +71,8 @@ pub(super) fn intervals(history: &KeyHistory, ops: &[SearchOp]) -> Option<Vec<In
 
 /// Which intervals of a list are placed.
 ///
-/// An operation is placed only if it was called before the first return among the others. So few of those
-/// before the last placed one are not placed.
+/// An operation is placed only if it was called before the first return among the unplaced operations. So
+/// only a few operations before the last placed one are unplaced.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Placed {
     /// The intervals before the last placed one that are not placed, in order.
@@ -99,12 +99,12 @@ impl Placed {
         self.skipped.iter().copied().chain(self.end..list.len() as u32)
     }
 
-    /// The others that were called before `time`.
+    /// The unplaced intervals that were called before `time`.
     pub(super) fn called_before(&self, list: &[Interval], time: u32) -> impl Iterator<Item = u32> {
         self.others(list).take_while(move |index| list[*index as usize].call < time)
     }
 
-    /// The first return of the others, or [`NEVER`] if only pending ones are left.
+    /// The first return among the unplaced intervals, or [`NEVER`] if all of them are pending.
     pub(super) fn first_return(&self, list: &[Interval]) -> u32 {
         let mut first = NEVER;
         for index in self.others(list) {
@@ -123,9 +123,8 @@ impl Placed {
     }
 }
 
-/// Of the intervals with equal actions, only the one that returns first: if another one could come next, so
-/// could this one, and the other one could take its place later. If a late call matters too, those that were
-/// called earlier stay.
+/// Keeps, among intervals with equal actions, only the one that returns first: swapping it with another keeps
+/// an order valid. If `late_calls_matter`, also keeps the intervals that were called before it.
 pub(super) fn first_of_each(
     list: &[Interval],
     indices: impl Iterator<Item = u32>,

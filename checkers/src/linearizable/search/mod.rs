@@ -17,17 +17,18 @@
 //!   state that some candidate requires.
 //! - *Absorption.* Directly after a pending operation x, the search skips every operation that would lead to
 //!   the same state without x, because then x would have had no effect.
-//! - *Abandonment.* The search leaves a state only if no unplaced operation requires it, or another one can
-//!   lead back to it.
+//! - *Abandonment.* The search leaves a state only if no unplaced operation requires that state, or if an
+//!   unplaced operation can restore it.
 //! - *Dead writes.* A write whose value no unplaced operation requires is placed directly before another
 //!   write.
-//! - *Lookahead.* Where states only grow, the search gives up a state from which a state required soon is
-//!   unreachable.
+//! - *Lookahead.* If states only grow, the search backtracks from a state that cannot reach a state that is
+//!   required soon.
 //! - *Equal operations.* Of equal operations that could come next, such as two adds of 3, the search tries
-//!   only the one that returns first. In any order that begins with another one, the two can change places.
+//!   only the one that returns first. Any order that begins with another of them stays valid if the two are
+//!   swapped.
 //!
-//! Abandonment and dead writes need to know every effect, so they are off where one is
-//! [`Effect::Unknown`](crate::linearizable::Effect::Unknown). The last two rules are on only there.
+//! Abandonment and dead writes need to know every effect, so they are off if any effect is
+//! [`Effect::Unknown`](crate::linearizable::Effect::Unknown). The last two rules apply only in that case.
 //!
 //! Queues and stacks have searches of their own, `queue` and `stack`, whose configurations do not contain the
 //! values.
@@ -51,7 +52,7 @@ use crate::linearizable::ObjectType;
 pub(crate) use depth_first::Progress;
 pub(crate) use path::{FarthestConfiguration, Search};
 
-/// One step of a search for queues or stacks takes about as long as this many of the general one.
+/// One step of the queue or stack search costs about this many steps of the general search.
 const COST: u64 = 16;
 
 /// A search for an order, which can run in slices.
@@ -65,11 +66,11 @@ pub(crate) trait FindOrder: Send {
     /// The farthest configuration so far.
     fn farthest(&mut self, initial: u32) -> FarthestConfiguration;
 
-    /// How much it has done.
+    /// The work and memory that the search has used.
     fn effort(&self) -> Effort;
 }
 
-/// How much a search has done.
+/// The work and memory that a search has used.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Effort {
     /// How many operations must be placed.
@@ -82,7 +83,7 @@ pub(crate) struct Effort {
     pub(crate) bytes: usize,
 }
 
-/// The search for the type of this object, if it has one of its own. The operations are sorted by call.
+/// The specialized search for this type of object, if there is one. `ops` must be sorted by call.
 pub(crate) fn special(history: &KeyHistory, ops: &[SearchOp], seed: u64) -> Option<Box<dyn FindOrder>> {
     match history.object.object_type() {
         ObjectType::Queue => Some(Box::new(queue::QueueSearch::new(history, ops, seed)?)),

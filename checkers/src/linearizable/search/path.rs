@@ -12,8 +12,8 @@ pub(super) const NONE: u32 = u32::MAX;
 /// How many of the placed operations [`FarthestConfiguration`] stores.
 const LAST_PLACED: usize = 64;
 
-/// A search that starts again keeps the memory for this many visited configurations. Clearing more takes
-/// time.
+/// A restarted search keeps capacity for this many visited configurations, because clearing a larger set is
+/// slow.
 const SMALL_SET: usize = 64;
 
 /// The configuration in which the search reached the latest return.
@@ -48,7 +48,8 @@ pub(super) struct Node {
     previous: u32,
     pub(super) op: u32,
     pub(super) effect: Effect<u32>,
-    /// The number that it shares with equal operations of unknown effect, or [`NONE`] if there are none.
+    /// The class of equal operations with an unknown effect, or [`NONE`] if no other operation equals this
+    /// one.
     pub(super) class: u32,
 }
 
@@ -91,12 +92,13 @@ pub(super) struct Frame {
 /// How the search recognizes dead ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Pruning {
-    /// Every effect is known, so it counts the operations that require each state and those that lead to it.
+    /// Counts the operations that require each state and those that lead to it. Needs every effect to be
+    /// known.
     #[default]
     ByCounts,
-    /// It looks at the next operations.
+    /// Looks ahead at the next operations.
     ByLookahead,
-    /// It does not.
+    /// No pruning.
     Off,
 }
 
@@ -169,11 +171,11 @@ pub(crate) struct Search {
     pub(super) frames: Vec<Frame>,
     /// The groups of pending operations that frames have yet to try.
     pub(super) choices: Vec<u32>,
-    /// Scratch memory: required states, those that were seen and those that are still to follow.
+    /// Scratch memory: the required states that were seen, and those that are still to be visited.
     pub(super) seen_states: StateSet,
     pub(super) open_states: Vec<u32>,
     pub(super) farthest: FarthestConfiguration,
-    /// Which operations blocked the search, where the caller wants to know.
+    /// The operations that blocked the search, if the caller asked for them.
     pub(super) blockers: Option<Blockers>,
     pub(super) started: bool,
     pub(super) steps: u64,
@@ -187,8 +189,7 @@ impl Search {
         search
     }
 
-    /// A search without lookahead of any kind. It gets stuck where a reader would, which makes it useful for
-    /// explanations.
+    /// A search without pruning. It gets stuck where a person would, which makes it useful for explanations.
     pub(crate) fn without_pruning(history: &KeyHistory, ops: &[SearchOp], seed: u64) -> Search {
         let mut search = Search::new(history, ops, seed);
         search.pruning = Pruning::Off;

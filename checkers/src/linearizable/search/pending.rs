@@ -7,7 +7,7 @@ use crate::linearizable::states::StateSet;
 /// Pending operations that do the same thing.
 ///
 /// They are interchangeable, because none of them has to be placed. The search uses them in the order of
-/// their calls: that excludes no result, and avoids trying equivalent orders.
+/// their calls: this loses no solution and avoids trying equivalent orders.
 #[derive(Clone, Copy, Debug)]
 struct Group {
     effect: Effect<u32>,

@@ -1,5 +1,4 @@
-//! What keeps the search small: which configurations are dead ends, and which pending operations are worth a
-//! try.
+//! Pruning rules: which configurations are dead ends, and which pending operations are worth trying.
 
 use super::path::{FarthestConfiguration, Frame, NONE, Node, Pruning, Search};
 use crate::linearizable::Effect;
@@ -47,9 +46,9 @@ impl Search {
     /// Whether an operation that must come soon requires a state that can no longer be reached. For searches
     /// where some effects are unknown.
     ///
-    /// Of the next operations in the list, consider one that returned before the first operation behind them
-    /// was called: only the others in this group can precede it. The state it requires must be reachable from
-    /// the current state, or from a state that such an operation leads to.
+    /// Consider an operation in the lookahead window that returned before the first operation after the
+    /// window was called. Only operations in the window and pending operations can precede it. So its
+    /// required state must be reachable from the current state, or from a state that one of them leads to.
     pub(super) fn is_dead_end(&self, history: &KeyHistory, state: u32) -> bool {
         if self.pruning != Pruning::ByLookahead {
             return false;

@@ -3,8 +3,8 @@
 //! A configuration of the general search contains the whole queue. If two enqueues overlapped, it has to
 //! guess their order, and finds out much later, when one of the values comes out. So wrong guesses multiply.
 //! This search places an enqueue together with its dequeue instead: the next value to enter the queue is also
-//! the next to leave it. A configuration is the set of placed operations, and only those that overlap make a
-//! difference.
+//! the next to leave it. A configuration is then just the set of placed operations, and only overlapping
+//! operations cause branching.
 //!
 //! The pairs placed so far have an order exactly if each new one meets these conditions, where *the others*
 //! are the operations to be placed later that have returned:
@@ -111,7 +111,8 @@ impl QueueSearch {
                 return true;
             }
             let Configuration { enqueues: enqueued, dequeues: dequeued, .. } = &configuration;
-            // A late call keeps the queue from having been empty before it.
+            // If a later dequeue finds the queue empty, call times matter: the queue cannot be empty before a
+            // placed call.
             let is_empty_later = empty_return != NEVER;
             let next = enqueued.called_before(enqueues, end.min(enqueue_return));
             let next = first_of_each(enqueues, next, is_empty_later);
@@ -127,7 +128,8 @@ impl QueueSearch {
                     choices.push((enqueue, dequeue));
                 }
             }
-            // A pair that belongs together may come now, unless that keeps the queue from being empty later.
+            // A unique enqueue and dequeue can be placed without branching, unless that prevents an empty
+            // queue later.
             let is_safe = |(enqueue, dequeue): &&(u32, u32)| {
                 let dequeue = &dequeues[*dequeue as usize];
                 enqueues[*enqueue as usize].is_unique

@@ -4,8 +4,8 @@
 //! overlapping pushes multiply until the values are popped. This search treats a push like a call of a
 //! procedure, and the pop of its value like the return. What happens between them does not depend on the
 //! values below. So each *level* of the stack, from a push in one configuration, is searched only once, and
-//! its results serve every stack on which it may stand. This is the tabulation of Reps, Horwitz and Sagiv
-//! (1995). The time is polynomial in the number of operations, if few overlap.
+//! its results are reused for every stack below it. This is the tabulation of Reps, Horwitz and Sagiv (1995).
+//! The time is polynomial in the number of operations, if few overlap.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -25,8 +25,8 @@ const BOTTOM: u32 = 0;
 struct Level {
     /// The value, which a pop may remove. `None` for the empty stack.
     value: Option<ValueId>,
-    /// Whether only a pop that returned may remove it: the push is pending, so both would be superfluous
-    /// otherwise.
+    /// Whether the push is pending. Then only a definite pop may remove the value, since a pending pair has
+    /// no effect.
     is_pending: bool,
     /// The pushes that lead here, each with the path before it.
     callers: Vec<(u32, u32)>,
@@ -143,14 +143,15 @@ impl StackSearch {
             && let Some(empty) =
                 next.iter().find(|index| self.ops[**index as usize].action == CollectionOp::FindEmpty)
         {
-            // Placing it changes nothing else, so it can come at once.
+            // A pop that finds the stack empty changes nothing, so place it without branching.
             let op = self.ops[*empty as usize].op;
             let after = self.place(configuration, *empty);
             self.reach(level, after, LastStep::Op { before: path, op });
             return;
         }
         if let Some((push, pop)) = self.unique_pair(&next) {
-            // Without the value in between, everything else stays possible.
+            // A unique push directly followed by its pop leaves the stack unchanged, so place both without
+            // branching.
             let pushed = self.place(configuration, push);
             let popped = self.place(pushed, pop);
             let [push, pop] = [push, pop].map(|index| self.ops[index as usize].op);
@@ -195,7 +196,7 @@ impl StackSearch {
         })
     }
 
-    /// Continues after a push: in a new level, or with what is known about it.
+    /// Enters the level of a push, and reuses its known exits.
     fn enter(&mut self, before: u32, push: u32, (after, value, is_pending): (u32, ValueId, bool)) {
         let next = self.levels.len() as u32;
         let level = *self.level_numbers.entry((after, value, is_pending)).or_insert(next);
@@ -226,7 +227,7 @@ impl StackSearch {
     }
 }
 
-/// What is left to write down of an order, from its end to its beginning.
+/// The remaining work while an order is reconstructed backwards.
 enum Rest {
     Path(u32),
     Op(u32),

@@ -8,7 +8,7 @@ use rustc_hash::FxHashSet;
 /// confirmed by another search with another seed.
 pub(super) type Visited = FxHashSet<u128>;
 
-/// The memory in use, including what the next growth needs when it is near.
+/// The memory in use. If the set is nearly full, includes the memory for its next resize.
 pub(super) fn bytes(visited: &Visited) -> usize {
     let is_nearly_full = visited.len() * 8 >= visited.capacity() * 7;
     visited.capacity() * 20 * if is_nearly_full { 3 } else { 1 }

@@ -38,7 +38,7 @@ impl<'h> Highest<'h> {
     }
 }
 
-/// Each process of a producer gets an epoch of its own, above those of the processes before it.
+/// Checks that each process of a producer gets a unique epoch, higher than the epochs of earlier processes.
 pub(super) fn check_epochs(name: &str, epochs: &[(u64, Pair<'_>)], anomalies: &mut Anomalies) {
     let (highest, mut given) = (Highest::of(epochs.iter().copied()), BTreeMap::new());
     for (epoch, pair) in epochs {
@@ -51,7 +51,8 @@ pub(super) fn check_epochs(name: &str, epochs: &[(u64, Pair<'_>)], anomalies: &m
     }
 }
 
-/// Generations only rise, and a commit must be of the latest. A log has one member in each generation.
+/// Checks that generations only increase, that commits use the latest generation, and that a log has one
+/// member per generation.
 pub(super) fn check_generations(
     subscriptions: &[Subscription<'_>],
     commits: &[(u64, Pair<'_>)],
@@ -83,7 +84,8 @@ pub(super) fn check_generations(
 }
 
 impl Log<'_> {
-    /// A member continues behind a commit, and not before one that was acknowledged.
+    /// Checks that a member resumes right after some commit, and never before the end of an acknowledged
+    /// commit.
     pub(super) fn check_starts(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! Whether a consumer group processes every message once, and a new process of a producer fences the earlier
+//! Checks that a consumer group processes every message once, and that a new producer process fences earlier
 //! ones.
 
 mod coordinator;
@@ -26,24 +26,25 @@ use polls::Poll;
 ///   then on;
 /// - `send` and `poll` as for [`Kafka`](crate::logs::kafka::Kafka), with one micro-op each;
 /// - `commit` with `{"generation": g, "offsets": {log: [first, last]}}`: the messages that a member has
-///   processed since its last commit. What it did with them takes effect if the commit succeeds;
+///   processed since its last commit. The processing takes effect if the commit succeeds;
 /// - `subscribe`, which returns `{"generation": g, "offsets": {log: next}}`: the logs of the member.
 ///
 /// Anomalies:
 ///
 /// - *never-processed*: the group has committed a later offset, and no commit includes the message;
 /// - *processed-twice*: two successful commits include the same offset;
-/// - *fenced-message*: a message of a producer's process follows one of a later process with the same name;
+/// - *fenced-message*: a message from an old process of a producer follows a message from a newer process of
+///   that producer;
 /// - *inconsistent-offsets*, *garbage-read*, *poll-skip*, *nonmonotonic-poll*, *nonmonotonic-send*: as for
 ///   `Kafka`. A message may have several offsets, since a producer need not be idempotent;
 /// - *stale-generation*: a commit or a subscription succeeds in a generation that had ended before it began;
 ///   *shared-log*: two members of a generation have the same log;
-/// - *wrong-offset*: a member does not continue behind the last commit; *wrong-epoch*: the epoch of a new
-///   process is not new.
+/// - *wrong-offset*: a member does not resume right after the last commit; *wrong-epoch*: a new process gets
+///   an old epoch.
 ///
-/// A commit of unknown outcome may have included its messages, so it excuses a gap and never counts as the
-/// second one. *Unknown* is a history in which no message was processed, or in which the final polls miss
-/// an acknowledged one.
+/// An indeterminate commit may have included its messages, so it excuses a gap but never counts as a
+/// duplicate. The verdict is *unknown* if no message was processed, or if the final polls miss an
+/// acknowledged message.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ConsumerGroup;
 
@@ -223,8 +224,7 @@ impl<'h> Log<'h> {
         furthest
     }
 
-    /// Finds messages that are in no commit, although the group has gone on. Returns the number of those that
-    /// are in one.
+    /// Reports uncommitted messages below the furthest commit. Returns the number of committed messages.
     fn find_unprocessed(&self, name: &str, furthest: Commit<'h>, anomalies: &mut Anomalies) -> usize {
         let (mut commits, mut covered, mut processed) = (self.commits.iter().peekable(), None, 0);
         for (offset, (message, shown_by)) in self.messages.range(..=furthest.last) {
@@ -262,7 +262,7 @@ impl<'h> Log<'h> {
         }
     }
 
-    /// Finds messages that follow one of a later process with the same name as a producer.
+    /// Reports messages that follow a message from a newer epoch of the same producer.
     fn find_fenced(&self, name: &str, senders: &BTreeMap<u64, Sender<'h>>, anomalies: &mut Anomalies) {
         let mut latest: BTreeMap<&str, (u64, u64, Pair<'h>)> = BTreeMap::new();
         for (offset, (message, _)) in &self.messages {

@@ -10,13 +10,13 @@ use crate::recorder::{Finding, Findings};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 
-/// An attempt to order transactions ends after so many passes.
+/// Maximum number of passes in `have_instants`.
 const MAX_PASSES: usize = 16;
 
-/// Whether every transaction can have an instant between its call and its end, such that it polls only
-/// messages of earlier ones. Then there is no cycle. Also returns false if that takes too long to find out.
+/// A fast proof that there is no cycle: gives each transaction an instant between its call and its end, later
+/// than the senders of the messages that it polled. Returns false if that fails or takes too many passes.
 fn have_instants(transactions: &Transactions) -> bool {
-    // The index of an event, and a count of transactions right after it.
+    // An instant is an event index and a tie-breaking counter.
     let mut instants: Vec<(u32, u32)> =
         transactions.list.iter().map(|transaction| (transaction.call, 0)).collect();
     for _ in 0..MAX_PASSES {
@@ -45,8 +45,7 @@ fn have_instants(transactions: &Transactions) -> bool {
     false
 }
 
-/// The names of cycles: of those of messages alone, and of those that need the order of a process, or real
-/// time.
+/// The names of cycles that need only messages, also process order, or also real time.
 const NAMES: [&str; 3] = ["G1c", "G1c-process", "G1c-realtime"];
 
 /// Finds cycles of transactions.

@@ -79,7 +79,7 @@ impl Logs {
     }
 
     fn add_entries(&mut self, transactions: &Transactions) {
-        // A message usually has the same offset everywhere. So only another one is added again.
+        // A message usually has one offset, so add another entry only if the offset differs.
         let mut offsets: Vec<Option<u64>> = vec![None; self.places.len()];
         for number in 0..transactions.list.len() {
             let sends = if self.committed[number] { transactions.sends(number) } else { &[] };
@@ -113,11 +113,11 @@ impl Logs {
         &self.entries
     }
 
-    /// The places of the messages between two entries of a log, or before `to` if there is no other. The
-    /// offset of `to` is greater.
+    /// The indices of the log entries between `from` and `to`, or before `to` if `from` is `None`. `to` must
+    /// have the greater offset.
     pub(super) fn between(&self, from: Option<Entry>, to: Entry) -> Range<usize> {
         let places = |entry: Entry| self.places[entry.message as usize];
-        // Mostly two messages follow each other, and have one offset each.
+        // Fast path: the two messages are adjacent and have one offset each.
         if let Some([first, last]) = from.map(places)
             && first == last
             && places(to) == [last + 1; 2]
@@ -127,7 +127,7 @@ impl Logs {
         self.before(to, from.map_or(0, |from| from.offset + 1))
     }
 
-    /// The places of the messages before an entry, from this offset on.
+    /// The indices of the log entries from the offset `from` up to, but excluding, `to`.
     pub(super) fn before(&self, to: Entry, from: u64) -> Range<usize> {
         let place =
             |offset| self.entries.partition_point(|entry| (entry.key, entry.offset) < (to.key, offset));

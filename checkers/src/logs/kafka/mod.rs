@@ -34,15 +34,15 @@ use transactions::{Entry, Transactions};
 ///
 /// - *inconsistent-offsets*: two messages have the same offset; *duplicate*: one message has two offsets;
 /// - *garbage-read*, *G1a*: a poll returns a message that was never sent, or whose transaction failed;
-///   *precommitted-read*: one that its own transaction sent;
+///   *precommitted-read*: a poll returns a message that its own transaction sent;
 /// - *lost-write*: a message was sent and never polled, although a later one was;
 /// - *poll-skip*, *nonmonotonic-poll*: between two polls of a process, a message is skipped, or the offset
-///   does not increase. After a process went back to the beginning, this holds for its first poll, too.
-///   So it does for a poll that is invoked with its offsets, as `["poll", null, {key: offset}]`.
-///   *int-poll-skip*, *int-nonmonotonic-poll*: the same within one operation;
+///   does not increase. This also applies to the first poll after a seek to the beginning, and to a poll that
+///   is invoked with its offsets, as `["poll", null, {key: offset}]`. *int-poll-skip*,
+///   *int-nonmonotonic-poll*: the same within one operation;
 /// - *nonmonotonic-send*, *int-nonmonotonic-send*: the offsets of a process's messages to a key do not
 ///   increase;
-/// - *invented-offset*: an `assign` returns an offset that no `commit` has named. An old one is allowed;
+/// - *invented-offset*: an `assign` returns an offset that no `commit` has named. A stale offset is allowed;
 /// - *G1c*, *G1c-process*, *G1c-realtime*: transactions polled each other's messages in a cycle, which may
 ///   also need the order of a process, or real time.
 ///
@@ -81,7 +81,7 @@ const ORDER: [&str; 17] = [
     "unseen",
 ];
 
-/// What is kept of a history until it is checked.
+/// The data recorded from a history for checking.
 #[derive(Debug, Default)]
 struct KafkaRecorder(Transactions);
 

@@ -34,7 +34,7 @@ pub(super) fn check(
     findings: &mut Findings,
     budget: &Budget<'_>,
 ) -> Result<Vec<bool>, Undecided> {
-    // Differences between the numbers of times that an entry and the one before it were skipped.
+    // A difference array of how often each entry was skipped.
     let skips = vec![0; logs.entries().len() + 1];
     let mut checker = OffsetChecker { transactions, logs, findings, skips, sorted: Vec::new() };
     let mut clients: FxHashMap<Process, Client> = FxHashMap::default();
@@ -162,8 +162,8 @@ impl OffsetChecker<'_> {
         self.sorted = sorted;
     }
 
-    /// Checks the first message of a consumer that is new in a log, if the history says where it asked to
-    /// begin.
+    /// Checks a consumer's first message from a log against its requested start offset, if the history
+    /// records one.
     fn check_start(&mut self, number: u32, first: Entry) {
         let Some(asked) = self.transactions.asked(number, first.key) else { return };
         if first.offset < asked {
@@ -214,7 +214,8 @@ impl OffsetChecker<'_> {
         self.sorted = sorted;
     }
 
-    /// Finds messages between two that were polled one after the other, by these transactions.
+    /// Reports messages that were skipped between two consecutively polled messages. `polls` are the polling
+    /// transactions.
     fn check_skip(&mut self, name: &'static str, polls: [u32; 2], from: Option<Entry>, to: Entry) {
         let start = || from.map_or("the beginning".to_owned(), |from| format!("the offset {}", from.offset));
         self.report_skip(name, polls, self.logs.between(from, to), &start, to);

@@ -13,7 +13,7 @@ use crate::values::{ValueId, ValueTable};
 /// No index or number.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// The offset of a message whose offset is not known.
+/// Sentinel for an unknown offset.
 const NO_OFFSET: u64 = u64::MAX;
 
 /// A message in the log of a key, as an operation shows it.
@@ -48,7 +48,7 @@ fn offsets(value: &Value) -> impl Iterator<Item = (&str, u64)> {
 pub(super) struct Message {
     pub(super) key: u32,
     value: ValueId,
-    /// The transaction that sent it, or [`NONE`]. One that failed counts only if there is no other.
+    /// The transaction that sent it, or [`NONE`]. A failed sender counts only if there is no other.
     pub(super) sender: u32,
 }
 
@@ -224,7 +224,7 @@ impl Transactions {
         Ok(())
     }
 
-    /// Notes that a transaction sent a message. The error says that another one did, too.
+    /// Records the sender of a message. Fails if two transactions that did not fail both sent it.
     fn set_sender(&mut self, message: u32, number: u32, pair: &Pair<'_>) -> Result<(), String> {
         let Message { key, sender, .. } = self.messages[message as usize];
         // The transaction itself is not in the list yet.
@@ -283,7 +283,7 @@ impl Transactions {
         self.keys.name(key)
     }
 
-    /// The memory that it takes, approximately.
+    /// Approximate memory use.
     pub(super) fn bytes(&self) -> usize {
         self.entries.capacity() * size_of::<Entry>()
             + self.list.capacity() * size_of::<Transaction>()

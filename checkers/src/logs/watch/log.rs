@@ -15,7 +15,7 @@ use crate::values::{ValueId, ValueTable};
 pub(super) enum Change {
     Put(ValueId),
     Delete,
-    /// Nothing: a stream is complete up to its revision.
+    /// No change: the stream is complete up to this revision.
     Progress,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Notice {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Event {
     pub(super) notice: Notice,
-    /// Whether the operation did not cause the event itself.
+    /// Whether a range or a watch showed the event, rather than the write that caused it.
     pub(super) is_read: bool,
     /// The indices of its invocation and its completion.
     pub(super) call: u32,
@@ -89,7 +89,7 @@ pub(super) struct Miss {
     pub(super) end: u32,
 }
 
-/// Everything that a history shows.
+/// The facts that a history proves.
 #[derive(Debug, Default)]
 pub(super) struct Log {
     /// By revision and key, each once, after [`Log::explain`].
@@ -103,7 +103,7 @@ pub(super) struct Log {
     /// For each key the first delete without an answer, and how many there are. After [`Log::explain`],
     /// those that an event shows are not counted.
     unanswered: FxHashMap<u32, (u32, usize)>,
-    /// Each greater than the one before.
+    /// The returned revisions that set a new maximum, in completion order.
     answers: Vec<Answer>,
     keys: KeyTable,
     values: ValueTable,
@@ -187,7 +187,7 @@ impl Log {
                 let due = self.answer_before(call).filter(|_| argument["final"] == true);
                 self.streams.push(Stream { call, from, notices, due });
             }
-            // It takes events from later watches only.
+            // Compaction affects only later watches.
             "compact" => {}
             _ => return None,
         }
@@ -221,8 +221,8 @@ impl Log {
         self.answers[..self.answers.partition_point(|answer| answer.end < call)].last().copied()
     }
 
-    /// Checks that revisions follow real time: a write has a higher one than all answers before it, and a
-    /// range none lower.
+    /// Checks that revisions follow real time: a write's revision is higher than all earlier answers, and a
+    /// range's is not lower.
     fn check_real_time(&mut self, pair: &Pair<'_>, findings: &mut Findings) {
         let Some(completion) = pair.completion else { return };
         let result = &completion.value;
@@ -249,7 +249,8 @@ impl Log {
     /// Sorts the events, and finds those that contradict each other or that no write explains.
     pub(super) fn explain(&mut self, findings: &mut Findings) {
         let mut events = std::mem::take(&mut self.events);
-        // Of equal events the first one stays: that of the write, if it was acknowledged.
+        // Deduplication keeps the first of equal events, which is the write's own if the write was
+        // acknowledged.
         events.sort_unstable();
         events.dedup_by(|next, event| {
             let is_same =
@@ -345,7 +346,7 @@ impl Log {
         }
     }
 
-    /// The memory that it takes, approximately.
+    /// Approximate memory use.
     pub(super) fn bytes(&self) -> usize {
         self.events.capacity() * size_of::<Event>()
             + self.notices.capacity() * size_of::<Notice>()

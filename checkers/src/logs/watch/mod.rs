@@ -28,7 +28,7 @@ use log::{Change, Event, Log, Miss, Notice, Range, Stream};
 ///   before it has delivered all that was acknowledged when it began.
 /// - `compact` with a revision: later watches begin there or after it.
 ///
-/// Every event that another operation proves is expected in each stream that went beyond its revision.
+/// A stream that passes a revision must deliver every event of that revision that another operation proves.
 ///
 /// - *lost-event*: a stream skipped an event; *duplicate-event*: it delivered one twice; *out-of-order*:
 ///   revisions went back; *early-event*: an event from before the first revision wanted;
@@ -72,7 +72,7 @@ impl Checker for Watch {
     }
 }
 
-/// What is kept of a history until it is checked.
+/// The data recorded from a history for checking.
 #[derive(Debug, Default)]
 struct WatchRecorder {
     log: Log,
@@ -154,7 +154,7 @@ fn check_stream(log: &Log, stream: &Stream, delivered: (&mut [u32], u32), findin
             });
             continue;
         }
-        // Events mostly follow each other.
+        // Events are usually consecutive, so try the next one before a binary search.
         let place = |notice: &Notice| (notice.revision, notice.key);
         if log.events.get(next).is_none_or(|event| place(&event.notice) != (revision, key)) {
             next = log.events.partition_point(|event| place(&event.notice) < (revision, key));
@@ -202,7 +202,7 @@ fn check_stream(log: &Log, stream: &Stream, delivered: (&mut [u32], u32), findin
     }
 }
 
-/// The revisions that streams went through, as first and last of each interval. All their events are known.
+/// The inclusive ranges of revisions that streams covered. All events in them are known.
 struct Streamed(Vec<(u64, u64)>);
 
 impl Streamed {
@@ -222,7 +222,7 @@ impl Streamed {
         Streamed(intervals)
     }
 
-    /// Whether all events after the first revision are known, up to the second.
+    /// Whether all events with revisions in `after + 1..=last` are known.
     fn covers(&self, after: u64, last: u64) -> bool {
         let begun = self.0.partition_point(|(first, _)| *first <= after.saturating_add(1));
         after >= last || self.0[..begun].last().is_some_and(|(_, end)| *end >= last)
@@ -234,7 +234,7 @@ fn check_deletes(log: &Log, streamed: &Streamed, findings: &mut Findings) {
     let (mut by_key, perhaps_put) = (BTreeMap::<u32, Vec<&Event>>::new(), log.perhaps_put());
     for event @ Event { notice, call, .. } in &log.events {
         let events = by_key.entry(notice.key).or_default();
-        // A key may be older than the history.
+        // A key may predate the history, so its first event may be a delete.
         if let Some(before) =
             events.last().filter(|before| [before.notice.change, notice.change] == [Change::Delete; 2])
             && (!perhaps_put.contains(&notice.key)

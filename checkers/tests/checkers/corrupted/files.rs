@@ -48,7 +48,7 @@ fn differs_only(change: &Change<'_>, is_free: &dyn Fn(usize) -> bool) -> bool {
     differing.all(|block| is_free(block) && (new[block].is_null() || is_written(block)))
 }
 
-/// Whether the last acknowledged mutation of a block is not certain to be in it.
+/// Whether a block may hold something other than its last acknowledged mutation.
 fn is_unsettled(change: &Change<'_>, block: usize) -> bool {
     let covering: Vec<_> =
         mutations(change).filter(|pair| covers(pair, block) && change.may_follow(pair)).collect();

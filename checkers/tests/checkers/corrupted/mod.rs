@@ -16,12 +16,12 @@ impl Change<'_> {
         self.apply().ops()[self.completion.index as usize].value.clone()
     }
 
-    /// Whether this operation had succeeded before the changed one began.
+    /// Whether `other` succeeded before the changed operation began.
     fn follows(&self, other: &Pair<'_>) -> bool {
         other.completion.is_some_and(|end| end.kind == Kind::Ok && end.index < self.invoke.index)
     }
 
-    /// Whether this operation may have had an effect before the changed one ended.
+    /// Whether `other` may have taken effect before the changed operation ended.
     fn may_follow(&self, other: &Pair<'_>) -> bool {
         other.outcome() != Kind::Fail && other.invoke.index < self.completion.index
     }

@@ -6,7 +6,7 @@ use super::{items, number};
 use crate::corruption::Edit::{Decrement, Duplicate, Erase, Increment, Insert, Invent, Refuse, Remove, Swap};
 use crate::corruption::{Change, assert_catches_corruption, harmless, recording};
 
-/// Whether no write has a revision after the lower of these, up to the higher.
+/// Whether no write has a revision above the lower of the two revisions and up to the higher.
 fn is_same_state(change: &Change<'_>, one: &Value, two: &Value) -> bool {
     let between = number(one).min(number(two)) + 1..=number(one).max(number(two));
     let writes = change.others("put").chain(change.others("delete"));

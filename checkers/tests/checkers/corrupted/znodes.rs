@@ -12,7 +12,8 @@ fn writes<'h>(change: &Change<'h>) -> impl Iterator<Item = (Pair<'h>, &'h Value)
     ["connect", "create", "set", "delete"].into_iter().flat_map(|f| change.others(f))
 }
 
-/// Whether a read sees the same in both states: no write between them has its path, or one that it watches.
+/// Whether the read has the same result at the old and the new zxid: no write in between changes its path or
+/// a watched path.
 fn is_same_view(change: &Change<'_>) -> bool {
     let [one, two] = [change.old(), &change.new].map(number);
     let between = one.min(two) + 1..=one.max(two);

@@ -7,7 +7,7 @@ use rashomon_core::{Validity, Verdict};
 
 use super::{check_recording, check_text};
 
-/// This checker is chosen, and gives this answer.
+/// Asserts that this checker is selected and returns this validity.
 #[track_caller]
 fn is(text: &str, checker: &str, valid: Validity) -> Verdict {
     let verdict = check_text(text).unwrap();

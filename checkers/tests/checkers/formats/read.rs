@@ -118,7 +118,7 @@ fn any_process_may_release_a_mutex_of_knossos() {
                 {:process 6 :type :invoke :f :release} {:process 6 :type :ok :f :release}\n\
                 {:process 7 :type :invoke :f :acquire} {:process 7 :type :ok :f :acquire}";
     assert_eq!(validity(text), Ok(Validity::Valid));
-    // But only if it is taken.
+    // A release is legal only while the mutex is held.
     assert_eq!(validity(&text.replace(":info", ":fail")), Ok(Validity::Invalid));
     let recording = read(Format::JepsenEdn, text).unwrap();
     let ours = Recording { format: Format::Jsonl, ..recording };
@@ -143,7 +143,7 @@ fn the_first_value_can_be_given() {
         from_null.summary
     );
     assert_eq!(checked(text, Some(json!(0))).valid, Validity::Valid);
-    // No initial value explains two of them.
+    // No initial value explains reads of two different unwritten values.
     let twice = text.replace(":write :value 1", ":read :value 2");
     assert!(
         !checked(&twice.replace("[{", "[{:process 1 :type :invoke :f :write :value 9} {"), None)
@@ -402,7 +402,7 @@ proptest! {
 
 #[test]
 fn transactions_without_invocations_are_read_as_in_the_examples_of_elle() {
-    // Both read before the other's write: a write skew.
+    // Each transaction reads before the other's write: a write skew.
     let text = "{:process 0 :type :ok :f :txn :value [[:r :x nil] [:append :y 1]]}\n\
                 {:process 1 :type :ok :f :txn :value [[:r :y nil] [:append :x 1]]}\n\
                 {:process 0 :type :ok :f :txn :value [[:r :x [1]] [:r :y [1]]]}\n";

@@ -159,7 +159,7 @@ fn a_damaged_binary_of_dbcop_is_an_error() {
     for at in 0..whole.len() {
         let mut damaged = whole.clone();
         damaged[at] ^= 0xff;
-        // Any answer will do, but no panic.
+        // Any result is acceptable, but not a panic.
         let _ = read_from(damaged.as_slice(), Some(Format::Dbcop));
     }
 }

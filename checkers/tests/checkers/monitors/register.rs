@@ -30,7 +30,7 @@ fn check(history: &History) -> Result<(), TestCaseError> {
     assert_agreement(&Register::cas(), history, "register-monitor", monitor_applies(history))
 }
 
-/// A search once took the reads that overlap with a later write for impossible.
+/// Regression test: the search must accept reads that overlap a later write.
 #[test]
 fn a_long_search_has_no_false_positive() {
     for seed in [2, 3, 5] {

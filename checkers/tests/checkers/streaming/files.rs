@@ -165,7 +165,7 @@ fn a_file_that_cannot_be_read_to_its_end_has_no_verdict() {
     }
 }
 
-/// A file that has another content from the second reading on.
+/// A file whose content changes after it is first read.
 struct File {
     text: String,
     again: String,
