@@ -7,42 +7,27 @@
 //!
 //! Nothing here checks a history. Verdicts come from the checkers, and are only combined, shown and stored.
 
+mod model;
 pub mod store;
-mod findings;
-mod suite;
-pub mod verdict;
 
-mod anomalies;
-pub mod assertions;
-pub mod comparison;
-mod crash_points;
-mod describe;
-pub mod disruption;
-mod faults;
-mod headline;
-pub mod logs;
-pub mod measurement;
-mod plan;
-pub mod untested;
+mod html;
+mod text;
 
-pub mod index;
-pub mod junit;
-pub mod markdown;
-pub mod report;
-pub mod terminal;
-
-pub use crash_points::{CrashCoverage, Tries};
-pub use describe::counted;
-pub use findings::{EntryInfo, FindingGroup, RunFinding, Status};
-pub use headline::{cause, headline};
+pub use html::{index, report};
+pub use model::crash_points::{CrashCoverage, Tries};
+pub use model::findings::{EntryInfo, FindingGroup, RunFinding, Status};
+pub use model::suite::{Case, SearchSpace, Shard, Suite};
+pub use model::untested::{CaseFaults, UntestedFault};
+pub use model::verdict::{
+    Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenControl, Totals, UsedExcuse,
+    UsedImage,
+};
+pub use model::{assertions, comparison, logs, measurement, untested, verdict};
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, LinkReport, Network, NodeReport, RunFolder, Schedule, ScheduleEntry,
     ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
 };
-pub use suite::{Case, SearchSpace, Shard, Suite};
-pub use untested::{CaseFaults, UntestedFault};
-pub use verdict::{
-    Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenControl, Totals, UsedExcuse,
-    UsedImage,
-};
+pub use text::describe::counted;
+pub use text::headline::{cause, headline};
+pub use text::{disruption, junit, markdown, terminal};

@@ -1,0 +1,160 @@
+//! A comparison as one page that works offline: the summary, the plots of each fault, and every trial.
+
+mod chart;
+mod plots;
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use rashomon_core::Validity;
+
+use crate::html::report::{POLICY, STYLE};
+use crate::model::comparison::statistics::Difference;
+use crate::model::comparison::summary::{Cell, LEGEND, STEADY, Summary, verdict};
+use crate::model::comparison::{Comparison, Trial, grouped};
+use crate::model::measurement::Metric;
+use crate::text::describe;
+
+/// Maximum number of trials listed.
+const MAX_TRIALS: usize = 500;
+
+pub(crate) fn render(comparison: &Comparison) -> String {
+    let systems = grouped(&comparison.trials, |condition| condition.system.as_str());
+    let mut title = systems.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+    title.extend(comparison.varied.as_ref().map(|varied| format!(" by {varied}")));
+    let complete: Vec<&Trial> = comparison.trials.iter().filter(|trial| trial.complete).collect();
+    let faults = grouped(complete.iter().copied(), |condition| &condition.fault);
+    let has_steady_state = complete.iter().any(|trial| trial.reading(Metric::Throughput).is_some());
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta http-equiv="Content-Security-Policy" content=(POLICY);
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { "Comparison of " (title) }
+                style { (PreEscaped(STYLE)) (PreEscaped(include_str!("page.css"))) }
+            }
+            body {
+                header.top {
+                    div.title { span.brand { "Rashomon" } " " span.run { "comparison" } }
+                    nav {
+                        a href="#summary" { "summary" }
+                        @for (number, (fault, _)) in faults.iter().enumerate() { a href={ "#fault-" (number) } { (fault) } }
+                        @if has_steady_state { a href="#steady" { (STEADY) } }
+                        a href="#trials" { "trials" }
+                    }
+                }
+                main {
+                    section #summary .verdict.(comparison.valid()) {
+                        div.banner {
+                            h1 { (comparison.valid().to_string().to_uppercase()) }
+                            div { p.summary { (title) } p.subject { (comparison.setup) } }
+                        }
+                        @for warning in comparison.warnings() { p.note { (warning) } }
+                        @for summary in comparison.summaries() { (table(&summary)) }
+                        p.details { (LEGEND) }
+                        p.command { code { (comparison.command) } }
+                    }
+                    @for (number, (fault, trials)) in faults.iter().enumerate() {
+                        section id={ "fault-" (number) } {
+                            h2 { (fault) }
+                            (distributions(comparison, trials, &Metric::FAULT))
+                            div.over-time { (plots::over_time(comparison, trials)) }
+                        }
+                    }
+                    @if has_steady_state {
+                        section #steady { h2 { (STEADY) } (distributions(comparison, &faults[0].1, &Metric::STEADY)) }
+                    }
+                    (trials(comparison))
+                }
+                footer { "Made by Rashomon. This page works offline and without other files." }
+                div.tip hidden {}
+                script { (PreEscaped(include_str!("page.js"))) }
+            }
+        }
+    };
+    page.into_string()
+}
+
+fn table(summary: &Summary<'_>) -> Markup {
+    html! {
+        div.wide {
+            table.full.medians {
+                thead { tr {
+                    th { (summary.title) }
+                    @for (name, trials) in &summary.columns {
+                        th { (name) br; small { (describe::clean(&trials[0].system_version, 30)) } }
+                    }
+                } }
+                tbody {
+                    tr {
+                        td { "trials" }
+                        @for (valid, text) in summary.columns.iter().map(|(_, trials)| verdict(trials)) {
+                            td { span.mark.(valid) { (text) } }
+                        }
+                    }
+                    @for (name, rows) in &summary.sections {
+                        tr { th colspan=(summary.columns.len() + 1) { (name) } }
+                        @for (metric, cells) in rows {
+                            tr { td { (metric.label()) } @for each in cells { (cell(*metric, each)) } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn cell(metric: Metric, cell: &Cell) -> Markup {
+    let class = match (cell.difference, metric == Metric::Throughput) {
+        (Difference::Lower, false) | (Difference::Higher, true) => Some("better"),
+        (Difference::Lower, true) | (Difference::Higher, false) => Some("worse"),
+        (Difference::WithinNoise | Difference::Undecided, _) => None,
+    };
+    let tip = (cell.difference == Difference::WithinNoise).then_some("within the noise of the first column");
+    html! { td data-tip=[tip] { span class=[class] { (cell.median) } " " small { (cell.interval) } } }
+}
+
+fn distributions(comparison: &Comparison, trials: &[&Trial], metrics: &[Metric]) -> Markup {
+    html! {
+        div.distributions {
+            div.plots { @for metric in metrics { (plots::distribution(comparison, trials, *metric)) } }
+            ul.legend {
+                @for (system, _) in grouped(trials.iter().copied(), |condition| &condition.system) {
+                    li class=(plots::colour(comparison, system)) { (system) }
+                }
+                li.plain { "Large dot and bar: median and interval. Small dot: a trial. Hollow: a lower bound." }
+            }
+        }
+    }
+}
+
+fn trials(comparison: &Comparison) -> Markup {
+    let metrics = [Metric::Outage, Metric::Recovery, Metric::P99, Metric::Errors];
+    let mut trials: Vec<&Trial> = comparison.trials.iter().collect();
+    trials.sort_by_key(|trial| std::cmp::Reverse(trial.valid));
+    html! {
+        section #trials {
+            h2 { "trials" }
+            p.lead { "All numbers are in " a href="comparison.csv" { "comparison.csv" } " and " a href="comparison.json" { "comparison.json" } "." }
+            details open[comparison.valid() != Validity::Valid] {
+                summary { (trials.len().min(MAX_TRIALS)) " of " (trials.len()) ", with their reports" }
+                div.wide { table.full {
+                    thead { tr {
+                        th { "system" } th { "fault" } th.number { "seed" } th { "verdict" }
+                        @for metric in metrics { th.number { (metric.label()) } }
+                    } }
+                    tbody { @for trial in trials.iter().take(MAX_TRIALS) { tr {
+                        td { (comparison.subject(&trial.condition)) } td { (trial.condition.fault) } td.number { (trial.seed) }
+                        td {
+                            @if let Some(report) = &trial.report { a href={ "./" (report) } { (trial.valid) } } @else { (trial.valid) }
+                            @if !trial.complete { ", incomplete" }
+                        }
+                        @for metric in metrics {
+                            td.number { @if let Some(reading) = trial.measurement.readings.get(&metric) { (metric.show(*reading)) } }
+                        }
+                    } } }
+                } }
+            }
+        }
+    }
+}

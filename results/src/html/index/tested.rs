@@ -1,0 +1,98 @@
+//! What was tested: for each system, a table of faults against workloads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use maud::{Markup, html};
+use rashomon_core::FaultKind;
+
+use crate::model::untested;
+use crate::text::describe::{clean, counted};
+use crate::{Case, CrashCoverage, SearchSpace, Status};
+
+pub(super) fn section(cases: &[Case], spaces: &[SearchSpace]) -> Markup {
+    let mut systems: BTreeMap<&str, Vec<Case>> = BTreeMap::new();
+    for case in cases.iter().filter(|case| case.info.workload.is_some()) {
+        systems.entry(case.info.system.as_deref().unwrap_or_default()).or_default().push(case.clone());
+    }
+    html! {
+        section #tested {
+            h2 { "What was tested" }
+            p.soft { "Each cell counts the runs that reached a verdict, and in which the fault took effect." }
+            @for (system, cases) in &systems { (table(system, cases, spaces)) }
+        }
+    }
+}
+
+fn table(system: &str, cases: &[Case], spaces: &[SearchSpace]) -> Markup {
+    let untested = untested::of_cases(cases);
+    let mut workloads: BTreeSet<&String> = cases.iter().flat_map(|case| &case.info.workload).collect();
+    let mut faults: BTreeSet<FaultKind> = untested.iter().map(|fault| fault.kind).collect();
+    faults.extend(cases.iter().flat_map(|case| &case.faults.effective));
+    for space in spaces.iter().filter(|space| space.system == system) {
+        workloads.extend(&space.workloads);
+        faults.extend(&space.faults);
+    }
+    let column = |name| cases.iter().filter(|case| case.info.workload.as_ref() == Some(name)).collect();
+    let columns: Vec<Vec<&Case>> = workloads.iter().copied().map(column).collect();
+    let row = |fault: &FaultKind| columns.iter().map(|cases| cell(*fault, cases)).collect();
+    let rows: Vec<Vec<_>> = faults.iter().map(row).collect();
+    let tested = rows.iter().flatten().filter(|cell| cell.is_ok()).count();
+    html! {
+        h3 {
+            (clean(system, 60)) ": "
+            @if faults.is_empty() { "no faults" }
+            @else { (tested) " of " (faults.len() * workloads.len()) " combinations" }
+        }
+        div.scroll { table.matrix {
+            tr { td {} @for name in &workloads { th scope="col" { (clean(name, 60)) } } }
+            tr { th scope="row" { "all runs" } @for cases in &columns { td { (cases.len()) } } }
+            @for (fault, cells) in faults.iter().zip(&rows) {
+                tr {
+                    th scope="row" { (fault) }
+                    @for cell in cells {
+                        @match cell {
+                            Ok(runs) => td.covered { (counted(*runs, "run", "runs")) },
+                            Err(reason) => td.gap { (reason) },
+                        }
+                    }
+                }
+            }
+        } }
+        @for (label, text) in untested::listed(&untested) { p.soft { b { (label) } (text) } }
+        (crash_points(&cases.iter().map(|case| &case.crash_points).collect()))
+    }
+}
+
+fn crash_points(coverage: &CrashCoverage) -> Markup {
+    html! {
+        @if let Some(summary) = coverage.summary() {
+            details {
+                summary { (summary) }
+                div.scroll { table.matrix {
+                    tr { td {} th scope="col" { "kill" } th scope="col" { "power-off" } }
+                    @for (point, tries) in coverage.iter() {
+                        tr {
+                            th scope="row" { (clean(&point.to_string().replace('`', ""), 300)) }
+                            @for count in [tries.kills, tries.power_offs] {
+                                @if count == 0 { td.gap { "not tried" } } @else { td.covered { (count) } }
+                            }
+                        }
+                    }
+                } }
+            }
+        }
+    }
+}
+
+/// The number of cases that tested a fault, or the reason why none did.
+fn cell(fault: FaultKind, cases: &[&Case]) -> Result<u64, &'static str> {
+    let effective = || cases.iter().filter(|case| case.faults.effective.contains(&fault));
+    let untested = cases.iter().flat_map(|case| &case.faults.untested).find(|other| other.kind == fault);
+    match (effective().filter(|case| case.status != Status::Unknown).count(), untested) {
+        (0, _) if effective().next().is_some() => Err("no verdict"),
+        (0, Some(fault)) if fault.possible => Err("no effect"),
+        (0, Some(_)) => Err("not possible"),
+        (0, None) => Err("not tried"),
+        (runs, _) => Ok(runs as u64),
+    }
+}

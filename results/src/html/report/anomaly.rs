@@ -1,0 +1,261 @@
+//! The anomalies: the operations that show each of them, drawn and listed, and why their results are
+//! impossible.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+use rashomon_core::{Anomaly, Op, Validity, Value};
+
+use super::data::ANOMALIES;
+use super::order::LongestOrder;
+use super::transactions::{self, Cycle};
+use super::{Parts, logs, swimlanes};
+use crate::model::anomalies::Group;
+use crate::model::faults::FaultSpan;
+use crate::text::describe::{self, Pair};
+
+/// Maximum number of operations drawn and listed per anomaly.
+const OPS: usize = 24;
+
+/// Maximum size of the evidence shown, in bytes.
+const EVIDENCE: usize = 12_000;
+
+/// Maximum number of isolation levels, or of further anomalies, in a list.
+const LINES: usize = 20;
+
+pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
+    let all = parts.groups();
+    html! {
+        section #anomaly {
+            h2 { @if all.len() > 1 { "Anomalies" } @else { "Anomaly" } }
+            @if all.is_empty() {
+                p.empty {
+                    @match parts.verdict.map(|verdict| verdict.valid) {
+                        Some(Validity::Valid) => "None: the checkers found the history consistent.",
+                        Some(Validity::Unknown | Validity::Invalid) => "None was found. The verdict above says what remains unknown.",
+                        None => "The run was never checked.",
+                    }
+                }
+            }
+            @for (number, group) in all.iter().take(ANOMALIES).enumerate() {
+                (one(group, parts, spans, number))
+                @if all.len() > 1 {
+                    p.tools { button type="button" data-core=(number) hidden { "Show " (describe::clean(&group.first.name, 40)) " in the timeline" } }
+                }
+            }
+            @if all.len() > ANOMALIES {
+                p.details { (describe::count((all.len() - ANOMALIES) as u64)) " more kinds of anomalies are in verdict.json." }
+            }
+        }
+    }
+}
+
+/// The first anomaly of a group, and a list of the others. `number` is the index of the group on the page.
+fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize) -> Markup {
+    let (checker, anomaly) = (group.checker, group.first);
+    let id = format!("why-{}", number + 1);
+    let cycle = Cycle::of(anomaly);
+    let core = core(parts, anomaly, cycle.as_ref());
+    let impossible = describe::impossible(anomaly, &core);
+    let shown = shown(&core, &impossible);
+    let marked = transactions::marked(anomaly, parts.history, &impossible);
+    html! {
+        article {
+            h3 {
+                span.culprit { (describe::clean(&anomaly.name, 80)) }
+                @if let Some(key) = &anomaly.key { " on " (parts.noun()) " " code { (describe::clean(key, 80)) } }
+                " " span.by { "found by " (describe::clean(checker, 60)) }
+            }
+            @if group.count > 1 {
+                details {
+                    summary { "This is the first of " (describe::count(group.count)) " anomalies of this kind." }
+                    (others(group, &parts.noun()))
+                }
+            }
+            @match &cycle {
+                Some(cycle) => {
+                    p.because {
+                        b { "Because " } (cycle.members.len()) " transactions form a cycle: each of them would have to come before itself."
+                    }
+                    (ruled_out(anomaly))
+                    (transactions::ring(cycle, parts.history, &id))
+                    (cycle.legend())
+                    (cycle.list(&id))
+                },
+                None => {
+                    @if let Some(promise) = anomaly.details.get("promise").and_then(Value::as_str) {
+                        p { b { "This promise is broken: " } (describe::clean(promise, 600)) "." }
+                    }
+                    p.because { b { "Because " } (describe::clean(&anomaly.because, 2000)) }
+                    (ruled_out(anomaly))
+                }
+            }
+            (logs::link(parts, anomaly, number))
+            @if let Some(marked) = &marked { (marked) }
+            @if !shown.is_empty() {
+                @if cycle.is_some() || marked.is_some() { h4 { "When it happened" } }
+                (swimlanes::draw(&shown, &impossible, anomaly, spans, parts))
+                @let order = LongestOrder::of(anomaly, &impossible);
+                (legend(order.as_ref(), &impossible))
+                @if let Some(order) = &order { (order.list(parts.history)) }
+                (precedence(&shown))
+                @if shown.len() < core.len() {
+                    p.details { (describe::count((core.len() - shown.len()) as u64)) " more operations belong to it; see verdict.json." }
+                }
+                (table(&shown, &impossible, cycle.as_ref(), parts.has_times()))
+            } @else if !anomaly.events.is_empty() {
+                p.empty { "Its events are not in the history that was read." }
+            }
+            (evidence(anomaly))
+        }
+    }
+}
+
+fn others(group: &Group<'_>, noun: &str) -> Markup {
+    let listed = &group.others[..group.others.len().min(LINES)];
+    let more = group.count - 1 - listed.len() as u64;
+    html! {
+        ul {
+            @for anomaly in listed {
+                li {
+                    @if let Some(key) = &anomaly.key { (noun) " " code { (describe::clean(key, 80)) } ": " }
+                    (describe::clean(&anomaly.because, 2000))
+                }
+            }
+            @if more > 0 { li { "and " (describe::count(more)) " more" } }
+        }
+    }
+}
+
+/// The operations of an anomaly, with the transactions whose reads explain a cycle.
+fn core<'a>(parts: &Parts<'a>, anomaly: &Anomaly, cycle: Option<&Cycle>) -> Vec<Pair<'a>> {
+    let mut core = describe::core(parts.history, anomaly);
+    for reader in cycle.into_iter().flat_map(Cycle::readers) {
+        if let Some(op) =
+            parts.history.op(reader.invoke).filter(|_| !core.iter().any(|(op, _)| op.index == reader.invoke))
+        {
+            core.push((op, parts.history.partner_of(op)));
+        }
+    }
+    core.sort_by_key(|(invoke, _)| invoke.index);
+    core
+}
+
+fn evidence(anomaly: &Anomaly) -> Markup {
+    // An invariant has one line of evidence, which only adds the time to its explanation.
+    let time = match &anomaly.evidence[..] {
+        [line] => line.strip_suffix(&anomaly.because).and_then(|time| time.strip_suffix(": ")),
+        _ => None,
+    };
+    html! {
+        @if let Some(time) = time {
+            p.hint {
+                "Reported at " (describe::clean(time, 40)) ". An invariant checks what nodes report about themselves, "
+                "so it can fail before any client gets a wrong answer."
+            }
+        } @else if !anomaly.evidence.is_empty() {
+            h4 { "Evidence" }
+            pre { (describe::lines(&anomaly.evidence.join("\n"), EVIDENCE)) }
+        }
+    }
+}
+
+/// The weakest isolation levels that an anomaly rules out.
+fn ruled_out(anomaly: &Anomaly) -> Markup {
+    let levels = anomaly.details.get("rules_out").and_then(Value::as_array);
+    let levels: Vec<String> = levels
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .take(LINES)
+        .map(|level| describe::clean(level, 60))
+        .collect();
+    html! {
+        @if !levels.is_empty() {
+            p.hint { "This rules out " b { (levels.join(", ")) } " and every stronger level." }
+        }
+    }
+}
+
+/// The operations that are drawn: all if they are few, otherwise the last ones and those with impossible
+/// results.
+fn shown<'a>(core: &[Pair<'a>], impossible: &[u64]) -> Vec<Pair<'a>> {
+    let spare = core.len().saturating_sub(OPS);
+    let is_kept =
+        |(number, (invoke, _)): &(usize, &Pair<'a>)| *number >= spare || impossible.contains(&invoke.index);
+    core.iter().enumerate().filter(is_kept).map(|(_, pair)| *pair).take(OPS + OPS / 3).collect()
+}
+
+/// Describes the arrows of the drawing as text.
+fn precedence(pairs: &[Pair<'_>]) -> Markup {
+    const MANY: usize = 8;
+    let before = swimlanes::precedence(pairs);
+    html! {
+        @if !before.is_empty() {
+            ul.order {
+                @for (a, b) in before.iter().take(MANY) {
+                    @let ((first, end), (then, _)) = (&pairs[*a], &pairs[*b]);
+                    li {
+                        code { (describe::action(first)) } " (op " (first.index) ") ended "
+                        (swimlanes::gap(*end, then)) " before "
+                        code { (describe::action(then)) } " (op " (then.index) ") started."
+                    }
+                }
+                @if before.len() > MANY { li { "and " (before.len() - MANY) " more" } }
+            }
+        }
+    }
+}
+
+fn legend(order: Option<&LongestOrder>, impossible: &[u64]) -> Markup {
+    html! {
+        p.hint {
+            "Left to right in the order of events, not to scale. An arrow: one operation ended before the other started, "
+            "so it must take effect first. "
+            @if let Some(order) = order {
+                "The numbers are the longest possible order; "
+                @if let Some(state) = order.state() { "it leads to the state " b { (state) } ", " }
+                "and the operation in red cannot follow."
+            } @else if !impossible.is_empty() {
+                "In red: a result that is impossible, given the others."
+            }
+        }
+    }
+}
+
+fn table(pairs: &[Pair<'_>], impossible: &[u64], cycle: Option<&Cycle>, has_times: bool) -> Markup {
+    html! {
+        div.wide {
+            table.full {
+                thead {
+                    tr {
+                        @if cycle.is_some() { th { "name" } }
+                        th.number { "index" } th.number { "from" } th.number { "to" } th.number { "took" }
+                        th.number { "process" } th { "node" } th { "operation" } th { "result" }
+                    }
+                }
+                tbody {
+                    @for (invoke, completion) in pairs {
+                        @let is_impossible = impossible.contains(&invoke.index);
+                        tr class=[is_impossible.then_some("impossible")] {
+                            @if let Some(cycle) = cycle { td { b { (cycle.name_of(invoke.index).unwrap_or_default()) } } }
+                            td.number { (invoke.index) }
+                            td.number { (describe::when(invoke, has_times)) }
+                            td.number { @match completion { Some(op) => (describe::when(op, has_times)), None => "open" } }
+                            td.number { @if has_times { (took(invoke, *completion)) } }
+                            td.number { (invoke.process) }
+                            td { (describe::clean(describe::node((invoke, *completion)).unwrap_or_default(), 40)) }
+                            td { code { (describe::action(invoke)) } }
+                            td { code { (describe::result(invoke, *completion)) } @if is_impossible { " " b { "impossible" } } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn took(invoke: &Op, completion: Option<&Op>) -> String {
+    let took = |op: &Op| -> Duration { op.time.since(invoke.time) };
+    completion.map_or_else(|| "open".to_owned(), |op| describe::span(took(op)))
+}

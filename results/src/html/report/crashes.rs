@@ -1,0 +1,155 @@
+//! The last file operations before each crash, and what the crash did to them.
+
+use maud::{Markup, html};
+use rashomon_core::{Anomaly, Time, Validity};
+
+use super::{Parts, logs};
+use crate::store::Crash;
+use crate::text::describe;
+
+/// Number of crashes shown on each side of the selected crash.
+const NEIGHBOURS: usize = 6;
+/// Maximum number of operations shown per crash.
+const MAX_OPERATIONS: usize = 200;
+/// Number of synced operations shown before the first operation that was not synced.
+const CONTEXT: usize = 10;
+const LEGEND: &str = "A synced operation was durable. The others were kept, torn (kept in part) or lost. \
+                      An interrupted operation never took effect.";
+
+/// The position of the crash that most likely caused an anomaly. That is the first crash that lost data
+/// between the anomaly's last two operations, or else the last crash before the anomaly.
+fn suspect(parts: &Parts<'_>, anomaly: &Anomaly) -> Option<usize> {
+    let until = logs::moment(anomaly, parts.history).unwrap_or(Time::MAX);
+    let before = &parts.crashes[..parts.crashes.partition_point(|crash| crash.time <= until)];
+    let since = describe::core(parts.history, anomaly)
+        .iter()
+        .nth_back(1)
+        .map_or(Time::MAX, |(invoke, _)| invoke.time);
+    let is_at_node =
+        |crash: &Crash| anomaly.details.get("node").is_some_and(|node| *node == crash.node.to_string());
+    before
+        .iter()
+        .position(|crash| crash.time >= since && crash.lost_bytes > 0)
+        .or_else(|| before.iter().rposition(is_at_node))
+        .or(before.len().checked_sub(1))
+}
+
+fn title(crash: &Crash) -> String {
+    let event = if crash.power_failed { "lost power" } else { "was killed" };
+    let counts = ["lost", "torn", "kept", "interrupted"].map(|fate| {
+        match crash.operations.iter().filter(|operation| operation.fate == fate).count() {
+            0 => String::new(),
+            count => format!(", {count} {fate}"),
+        }
+    });
+    format!(
+        "{} {event} at {}{}",
+        crash.node,
+        describe::instant(crash.time),
+        counts.concat().replacen(',', ":", 1)
+    )
+}
+
+/// The fate, call, path and arguments of the operations that are shown.
+fn rows(crash: &Crash) -> Vec<[String; 4]> {
+    let synced = crash.operations.iter().take_while(|operation| operation.fate == "synced").count();
+    let first = synced.saturating_sub(CONTEXT).max(crash.operations.len().saturating_sub(MAX_OPERATIONS));
+    let shown = crash.operations[first..].iter();
+    shown
+        .map(|one| [&one.fate, &one.call, &one.path, &one.detail].map(|text| describe::clean(text, 200)))
+        .collect()
+}
+
+/// The crash that most likely caused an anomaly, as text. Empty if there is none.
+pub(super) fn text(parts: &Parts<'_>, anomaly: &Anomaly) -> String {
+    let crash = suspect(parts, anomaly).map(|position| &parts.crashes[position]);
+    let Some(crash) = crash.filter(|crash| !crash.operations.is_empty()) else { return String::new() };
+    let lines: Vec<String> = rows(crash)
+        .iter()
+        .map(|[fate, rest @ ..]| format!("{fate:12}{}", rest.join(" ").trim_end()))
+        .collect();
+    format!("{}\n{LEGEND}\n\n{}", title(crash), lines.join("\n"))
+}
+
+pub(super) fn section(parts: &Parts<'_>) -> Markup {
+    let Some(last) = parts.crashes.len().checked_sub(1) else { return html! {} };
+    let suspect = logs::drawn(parts).first().and_then(|anomaly| suspect(parts, anomaly));
+    let middle = suspect.unwrap_or(last);
+    let shown = middle.saturating_sub(NEIGHBOURS)..(middle + NEIGHBOURS).min(last) + 1;
+    // A valid run deletes its copies after the report is written.
+    let has_files = parts.verdict.is_none_or(|verdict| verdict.valid != Validity::Valid);
+    html! {
+        section #crashes {
+            h2 { "Crashes" }
+            p.hint {
+                "The last file operations before each crash, oldest first. " (LEGEND)
+                @if suspect.is_some() { " The crash that is closest to the first anomaly is open." }
+                @if shown.len() <= last {
+                    " These are " (shown.len()) " of the " (last + 1) " crashes in " code { "nodes/*/crashes" } "."
+                }
+            }
+            @for position in shown {
+                @let crash = &parts.crashes[position];
+                details open[suspect == Some(position)] {
+                    summary { (title(crash)) }
+                    (table(crash))
+                    @if has_files { p.hint {
+                        @if let Some(files) = &crash.files {
+                            "The files after this crash: " a href={ (files.display()) "/" } { (files.display()) }
+                        } @else { "There is no copy of the files after this crash." }
+                    } }
+                }
+            }
+        }
+    }
+}
+
+fn table(crash: &Crash) -> Markup {
+    let rows = rows(crash);
+    let omitted = crash.omitted.saturating_add((crash.operations.len() - rows.len()) as u64);
+    html! {
+        @if omitted > 0 { p.hint { "Not shown: " (describe::counted(omitted, "earlier operation", "earlier operations")) "." } }
+        @if rows.is_empty() { p.hint { "No file operations were recorded." } } @else {
+            div.wide { table {
+                thead { tr { th { "result" } th { "call" } th { "file" } th { "arguments" } } }
+                tbody { @for [fate, call, path, detail] in &rows {
+                    tr.warn[fate == "lost" || fate == "torn"].healthy[fate == "synced"] {
+                        td { (fate) } td { (call) } td { code { (path) } } td { (detail) }
+                    }
+                } }
+            } }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::History;
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn an_anomaly_selects_its_crash() {
+        let crashes = [(5, 9), (25, 0), (26, 9), (27, 9), (50, 9)].map(|(time, lost)| {
+            let operation = json!({"call": "write", "path": "<log>", "detail": "", "fate": "torn"});
+            from_value(json!({"node": "n1", "time": time, "power_failed": true, "operations": [operation],
+                "omitted": 0, "lost_bytes": lost}))
+            .unwrap()
+        });
+        let ops = [(10, "invoke", "write"), (20, "ok", "write"), (30, "invoke", "read"), (40, "ok", "read")]
+            .map(|(time, kind, f)| {
+                from_value(json!({"index": 0, "time": time, "type": kind, "process": 0, "f": f})).unwrap()
+            });
+        let history = History::new(ops.into()).unwrap();
+        let parts = Parts { crashes: &crashes, ..Parts::new("", &history) };
+        for (events, time, expected) in
+            [(vec![0, 1, 2, 3], 40, Some(2)), (vec![], 40, Some(3)), (vec![], 1, None)]
+        {
+            let anomaly = json!({"name": "", "because": "", "events": events, "details": {"time": time}});
+            assert_eq!(suspect(&parts, &from_value(anomaly).unwrap()), expected);
+        }
+        let page = section(&parts).into_string();
+        assert!(page.contains(": 1 torn") && page.contains("&lt;log&gt;"), "{page}");
+    }
+}

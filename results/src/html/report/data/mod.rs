@@ -1,0 +1,179 @@
+//! The data for the scripts. Its size is limited, however long the history is.
+//!
+//! Up to [`detail::MAX`] operations are listed one by one: those of the anomaly, those near it, those with an
+//! unknown outcome, and those near the start or end of a fault. The others are only counted. Rates and
+//! quantiles are exact and include all operations; the points of latencies are thinned by a fine grid.
+
+mod operations;
+
+mod curves;
+mod detail;
+mod rows;
+pub(super) mod state;
+
+use rashomon_core::{Anomaly, History, Time};
+use serde::Serialize;
+
+use super::Parts;
+use super::transactions::Cycle;
+use crate::model::faults::FaultSpan;
+use crate::model::plan::PlanView;
+use crate::text::describe::Pair;
+pub(crate) use detail::Shown;
+#[cfg(test)]
+pub(crate) use operations::Operation;
+pub(crate) use operations::{Operations, Outcome, micros};
+
+/// Maximum number of anomalies on the page, across all checkers.
+pub(crate) const ANOMALIES: usize = 6;
+
+/// Maximum number of faults drawn.
+pub(crate) const MAX_FAULTS: usize = 400;
+
+/// Maximum number of keys of a cycle that are marked.
+const MAX_KEYS: usize = 50;
+
+/// All data of the scripts. Times are microseconds since the start of the run.
+#[derive(Debug, Serialize)]
+pub(crate) struct Data {
+    end: u64,
+    faults: Vec<Fault>,
+    /// One for each anomaly that the page shows and that has ops in the history.
+    cores: Vec<Core>,
+    rows: Vec<rows::Row>,
+    detail: detail::Detail,
+    bins: detail::Bins,
+    pub(crate) shown: Shown,
+    state: Vec<state::View>,
+    violations: Vec<state::Violation>,
+    rate: curves::Rate,
+    latency: curves::Latency,
+}
+
+#[derive(Debug, Serialize)]
+struct Fault {
+    kind: String,
+    family: &'static str,
+    what: String,
+    from: u64,
+    to: u64,
+    healed: bool,
+}
+
+/// The operations and the position of an anomaly.
+#[derive(Debug, Serialize)]
+struct Core {
+    /// The number of the anomaly on the page.
+    anomaly: usize,
+    ops: Vec<u64>,
+    impossible: Vec<u64>,
+    key: Option<String>,
+    /// The key of the anomaly, or the keys of a cycle.
+    keys: Vec<String>,
+    from: u64,
+    to: u64,
+}
+
+/// The time at which every chart ends.
+pub(crate) fn end(history: &History, spans: &[FaultSpan]) -> Time {
+    let ops = history.ops().iter().map(|op| op.time);
+    let faults = spans.iter().map(|span| span.to.unwrap_or(span.from));
+    ops.chain(faults).max().unwrap_or_default().max(Time(1_000_000))
+}
+
+/// The end of the time axis of all charts, including state changes after the last operation.
+pub(crate) fn end_of_page(parts: &Parts<'_>, spans: &[FaultSpan]) -> Time {
+    state::times(parts).fold(end(parts.history, spans), Time::max)
+}
+
+impl Data {
+    pub(crate) fn new(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Operations) -> Data {
+        let end = end_of_page(parts, spans);
+        let cores = cores(parts);
+        let mark = |core| {
+            let Core { ops, key, from, to, .. }: &Core = core;
+            detail::Mark { ops, key: key.as_deref(), from: Time(*from * 1000), to: Time(*to * 1000) }
+        };
+        let marks: Vec<detail::Mark<'_>> = cores.iter().map(mark).collect();
+        let edges: Vec<Time> = spans
+            .iter()
+            .filter(|span| span.was_injected())
+            .flat_map(|span| [Some(span.from), span.to])
+            .flatten()
+            .collect();
+        let threads = parts.plan.and_then(|plan| PlanView::new(plan).concurrency());
+        let rows = rows::assign(parts.history, threads, marks.iter().flat_map(|mark| mark.ops));
+        let (detail, bins, shown) = detail::choose(parts.history, operations, &rows, &marks, &edges, end);
+        Data {
+            end: micros(end),
+            faults: faults(spans, end),
+            state: state::views(parts),
+            violations: state::violations(parts),
+            rate: curves::rate(operations, end),
+            latency: curves::latency(operations, end),
+            rows: rows.drawn,
+            cores,
+            detail,
+            bins,
+            shown,
+        }
+    }
+
+    /// The data as JSON for a script element: without `<`, so that no text can end the element.
+    pub(crate) fn json(&self) -> String {
+        let text = serde_json::to_string(self).expect("strings, numbers and lists always become JSON");
+        // JSON has these characters only in strings, where the escapes mean the same. Older browsers reject
+        // the line separators in scripts.
+        text.replace('<', "\\u003c").replace('\u{2028}', "\\u2028").replace('\u{2029}', "\\u2029")
+    }
+}
+
+fn faults(spans: &[FaultSpan], end: Time) -> Vec<Fault> {
+    let injected = spans.iter().filter(|span| span.was_injected()).take(MAX_FAULTS);
+    injected
+        .map(|span| Fault {
+            kind: span.name().to_owned(),
+            family: span.family(),
+            what: crate::text::describe::clean(&span.resolved, 120),
+            from: micros(span.from),
+            to: micros(span.to.unwrap_or(end)),
+            healed: span.to.is_some(),
+        })
+        .collect()
+}
+
+/// The anomalies that the page shows. The timeline opens at the first one.
+fn cores(parts: &Parts<'_>) -> Vec<Core> {
+    let shown = parts.groups().into_iter().map(|group| group.first).take(ANOMALIES);
+    let of = |(number, anomaly)| {
+        let core = crate::text::describe::core(parts.history, anomaly);
+        (!core.is_empty()).then(|| Core::new(number, anomaly, &core))
+    };
+    shown.enumerate().filter_map(of).collect()
+}
+
+impl Core {
+    fn new(number: usize, anomaly: &Anomaly, core: &[Pair<'_>]) -> Core {
+        let clean = |key: &String| crate::text::describe::clean(key, detail::LONGEST_TEXT);
+        let from = core.iter().map(|(invoke, _)| invoke.time).min().unwrap_or_default();
+        let to = core.iter().map(|(invoke, end)| end.unwrap_or(invoke).time).max().unwrap_or(from);
+        let mut keys: Vec<String> = match Cycle::of(anomaly) {
+            Some(cycle) => {
+                cycle.edges.iter().filter_map(|edge| edge.key.as_ref()).take(MAX_KEYS).map(clean).collect()
+            }
+            None => anomaly.key.iter().map(clean).collect(),
+        };
+        keys.sort_unstable();
+        keys.dedup();
+        Core {
+            anomaly: number,
+            impossible: crate::text::describe::impossible(anomaly, core),
+            // A core that is not minimal may be as long as the history.
+            ops: core.iter().rev().take(500).map(|(invoke, _)| invoke.index).collect(),
+            key: anomaly.key.as_ref().map(clean),
+            keys,
+            from: micros(from),
+            to: micros(to),
+        }
+    }
+}

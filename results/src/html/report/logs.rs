@@ -1,0 +1,180 @@
+//! Logs, faults, events and anomalies in one list, in order of time.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use rashomon_core::{Anomaly, History, LaneState, Time, Value};
+
+use super::Parts;
+use super::data::ANOMALIES;
+use crate::ScheduleEvent;
+use crate::model::faults::{self, FaultSpan};
+use crate::model::logs::{Focus, LogLine, Source};
+use crate::text::describe;
+use crate::text::headline::headline;
+
+/// Maximum number of rows for faults, and for events.
+const MAX_ROWS: usize = 1000;
+/// Maximum number of operations listed per anomaly.
+const MAX_OPS: usize = 8;
+
+/// A line and its node, which is empty for faults and anomalies.
+pub(super) type Row = (String, LogLine);
+
+fn row(node: &str, time: Time, source: Source, text: String) -> Row {
+    (node.to_owned(), LogLine { time, source, text })
+}
+
+pub(super) fn is_available(parts: &Parts<'_>) -> bool {
+    parts.logs.iter().any(|log| !log.lines.is_empty())
+}
+
+/// The anomalies that the page draws.
+pub(super) fn drawn<'a>(parts: &Parts<'a>) -> Vec<&'a Anomaly> {
+    parts.groups().iter().take(ANOMALIES).map(|group| group.first).collect()
+}
+
+/// The faults that were injected. Each begins with its intent, because nodes react before the injection is
+/// complete.
+pub(super) fn injected(parts: &Parts<'_>) -> Vec<FaultSpan> {
+    let entries = &parts.schedule.entries;
+    let intents = entries.iter().filter(|entry| entry.event == ScheduleEvent::Intent);
+    let intents: BTreeMap<_, _> = intents.map(|entry| (entry.id, entry.time)).collect();
+    let spans = faults::spans(entries, []).into_iter().filter(FaultSpan::was_injected);
+    spans.map(|span| FaultSpan { from: *intents.get(&span.id).unwrap_or(&span.from), ..span }).collect()
+}
+
+/// When an anomaly showed, if that is known.
+pub(super) fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
+    anomaly.details.get("time").and_then(Value::as_u64).map(Time).or_else(|| {
+        let mut core = describe::core(history, anomaly);
+        let impossible = describe::impossible(anomaly, &core);
+        core.retain(|(invoke, _)| impossible.is_empty() || impossible.contains(&invoke.index));
+        core.iter().map(|(invoke, completion)| completion.unwrap_or(invoke).time).max()
+    })
+}
+
+/// The link from an anomaly to its row.
+pub(super) fn link(parts: &Parts<'_>, anomaly: &Anomaly, number: usize) -> Markup {
+    html! {
+        @if is_available(parts) {
+            p { @match moment(anomaly, parts.history) {
+                Some(time) => a.moment href={ "#moment-" (number + 1) } { "Show the logs at " (describe::instant(time)) },
+                None => a href="#logs" { "Show the logs" },
+            } }
+        }
+    }
+}
+
+/// The operations count as well: a final read shows that a write is lost, but the cause is near the write.
+pub(super) fn focus(history: &History, anomalies: &[&Anomaly], spans: &[FaultSpan]) -> Focus {
+    let times = |rows: Vec<Row>| rows.iter().rev().map(|(_, line)| line.time).collect::<Vec<_>>();
+    let anomalies = times(anomaly_rows(history, anomalies));
+    Focus { faults: times(nearest(fault_rows(spans), &anomalies, "schedule.jsonl")), anomalies }
+}
+
+fn anomaly_rows(history: &History, anomalies: &[&Anomaly]) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (number, anomaly) in anomalies.iter().enumerate() {
+        for (invoke, completion) in describe::core(history, anomaly).into_iter().rev().take(MAX_OPS) {
+            let (action, result) = describe::in_short(invoke, completion);
+            let text = format!(
+                "{action} -> {result} (op {}, sent at {})",
+                invoke.index,
+                describe::instant(invoke.time)
+            );
+            let node = describe::node((invoke, completion)).unwrap_or_default();
+            rows.push(row(node, completion.unwrap_or(invoke).time, Source::Operation, text));
+        }
+        let text = format!("{}: {}", anomaly.name, headline(anomaly));
+        rows.extend(moment(anomaly, history).map(|time| row("", time, Source::Anomaly(number), text)));
+    }
+    rows
+}
+
+fn fault_rows(spans: &[FaultSpan]) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for span in spans {
+        rows.push(row("", span.from, Source::Fault, span.title()));
+        rows.extend(span.to.map(|to| row("", to, Source::Fault, format!("end of {}", span.title()))));
+    }
+    rows
+}
+
+fn event_rows(parts: &Parts<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for lane in parts.state.iter().flat_map(|view| &view.lanes) {
+        let (node, name) = lane.subject.split_once(' ').unwrap_or(("", &lane.subject));
+        for (time, state) in &lane.changes {
+            let Some(LaneState::Events { count, until, fields }) = state else { continue };
+            let text = match count {
+                1 => format!("{name} {fields}"),
+                _ => format!("{name}, {count} times until {}", describe::instant(*until)),
+            };
+            rows.push(row(node, *time, Source::Event, text));
+        }
+    }
+    rows
+}
+
+/// Keeps the rows that are nearest to these moments, and counts the others.
+fn nearest(mut rows: Vec<Row>, moments: &[Time], file: &str) -> Vec<Row> {
+    if rows.len() > MAX_ROWS {
+        rows.sort_by_cached_key(|(_, line)| moments.iter().map(|time| time.0.abs_diff(line.time.0)).min());
+        let omitted = describe::counted(rows.drain(MAX_ROWS..).len() as u64, "entry", "entries");
+        rows.push(row("", Time::ZERO, Source::Gap, format!("{omitted} of {file} omitted")));
+    }
+    rows
+}
+
+/// All rows, in order of time.
+pub(super) fn merged(parts: &Parts<'_>, anomalies: &[&Anomaly], spans: &[FaultSpan]) -> Vec<Row> {
+    let of_anomalies = anomaly_rows(parts.history, anomalies);
+    let moments: Vec<Time> = of_anomalies.iter().map(|(_, line)| line.time).collect();
+    let mut rows = nearest(fault_rows(spans), &moments, "schedule.jsonl");
+    for log in parts.logs {
+        rows.extend(log.lines.iter().map(|line| (log.node.clone(), line.clone())));
+    }
+    rows.extend(nearest(event_rows(parts), &moments, "state.json"));
+    rows.extend(of_anomalies);
+    rows.sort_by_key(|(_, line)| line.time);
+    rows
+}
+
+pub(super) fn section(parts: &Parts<'_>) -> Markup {
+    if !is_available(parts) {
+        return html! {};
+    }
+    let rows = merged(parts, &drawn(parts), &injected(parts));
+    let has = |source| rows.iter().any(|(_, line)| line.source == source);
+    html! {
+        section #logs {
+            h2 { "Logs" }
+            p.hint {
+                "Output, faults and events, in seconds of the run. A line has the time at which the harness received it."
+                @if has(Source::Gap) { " Long logs are reduced to the lines near anomalies and faults; the search covers only those." }
+            }
+            form.tools hidden {
+                input type="search" name="text" placeholder="Search the logs" aria-label="Search the logs";
+                select name="node" aria-label="Node" {
+                    option value="" { "All nodes" }
+                    @for log in parts.logs.iter().filter(|log| rows.iter().any(|(node, _)| *node == log.node)) {
+                        option { (describe::clean(&log.node, 40)) }
+                    }
+                }
+                label hidden[!has(Source::Event)] { input type="checkbox" name="routine"; " Show ack and sync events" }
+                output.hint name="status" {}
+            }
+            div.merged tabindex="0" role="region" aria-label="Log lines" {
+                @for (node, LogLine { time, source, text }) in &rows {
+                    @let id = if let Source::Anomaly(number) = source { Some(format!("moment-{}", number + 1)) } else { None };
+                    p id=[id] data-is=(source.name()) {
+                        time { (format!("{:.3}", time.as_secs_f64())) } " "
+                        b { (describe::clean(node, 40)) } " " i { (source.name()) } " "
+                        span { (describe::shortened(text, 700)) }
+                    }
+                }
+            }
+        }
+    }
+}

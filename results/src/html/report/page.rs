@@ -1,0 +1,431 @@
+//! The page as a whole.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use rashomon_core::{History, Time};
+
+use super::data::{self, Data, Operations};
+use super::parts::Loaded;
+use super::{Parts, anomaly, availability, charts, crashes, levels, logs, network, spacetime, state};
+use crate::model::faults;
+use crate::model::measurement::Metric;
+use crate::model::plan::PlanView;
+use crate::store::{RunFolder, StoreError, document};
+use crate::text::describe;
+use crate::{RunInfo, RunVerdict, SeededBug, SeenControl, Status, Totals};
+
+pub(crate) const STYLE: &str = include_str!("page.css");
+const SCRIPTS: [&str; 8] = [
+    include_str!("base.js"),
+    include_str!("state.js"),
+    include_str!("timeline.js"),
+    include_str!("curves.js"),
+    include_str!("spacetime.js"),
+    include_str!("logs.js"),
+    include_str!("start.js"),
+    include_str!("search.js"),
+];
+
+/// The content security policy. The page loads nothing, even if untrusted text injects markup.
+pub(crate) const POLICY: &str =
+    "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
+
+/// The budget for log lines in bytes, before they are escaped.
+const LOG_BUDGET: usize = 800_000;
+
+/// Maximum number of problems and notes listed.
+const LINES: usize = 30;
+
+/// The page of a run on disk. It lists files that are missing or cannot be read.
+pub fn render(run: &RunFolder) -> Result<String, StoreError> {
+    // A missing folder is an error, a missing file in it is not.
+    let run = RunFolder::open(run.path())?;
+    Ok(render_with_logs(&run, &Loaded::read(&run, true).parts()))
+}
+
+fn render_with_logs(run: &RunFolder, parts: &Parts<'_>) -> String {
+    let focus = logs::focus(parts.history, &logs::drawn(parts), &logs::injected(parts));
+    render_parts(&Parts { logs: &crate::model::logs::read(run.path(), &focus, LOG_BUDGET), ..*parts })
+}
+
+impl RunFolder {
+    /// Makes the report from the files of the run, and writes it.
+    pub fn write_report(&self) -> Result<PathBuf, StoreError> {
+        document::write_whole(&self.report_file(), render(self)?.as_bytes())?;
+        Ok(self.report_file())
+    }
+
+    /// Writes the report from an `excerpt` of a history that is too long to draw.
+    pub fn write_report_on(&self, excerpt: &History) -> Result<PathBuf, StoreError> {
+        let loaded = Loaded::read(self, false);
+        let ops = loaded.verdict.as_ref().map_or(0, |verdict| verdict.totals.ops);
+        let left_out = ops.saturating_sub(excerpt.pairs().count() as u64);
+        let page = render_with_logs(self, &Parts { history: excerpt, left_out, ..loaded.parts() });
+        document::write_whole(&self.report_file(), page.as_bytes())?;
+        Ok(self.report_file())
+    }
+}
+
+/// The page of any history, such as one that another tool recorded.
+pub fn render_parts(parts: &Parts<'_>) -> String {
+    let nodes = parts.network.into_iter().flat_map(|network| network.nodes.iter().map(|report| report.node));
+    let mut spans = faults::spans(&parts.schedule.entries, nodes);
+    // A history from another tool has no schedule, but its nemesis may have recorded faults.
+    if spans.is_empty() {
+        spans = faults::recorded(parts.history);
+    }
+    let operations = Operations::new(parts.history);
+    let data = Data::new(parts, &spans, &operations);
+    let end = data::end_of_page(parts, &spans);
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta http-equiv="Content-Security-Policy" content=(POLICY);
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta name="color-scheme" content="light dark";
+                meta name="generator" content="rashomon";
+                title { (word(parts)) " - " (describe::clean(parts.title, 120)) }
+                style { (PreEscaped(STYLE)) }
+            }
+            body {
+                a.skip href="#verdict" { "To the verdict" }
+                header.top {
+                    div.title { span.brand { "Rashomon" } " " span.run { (describe::clean(parts.title, 120)) } }
+                    (contents(parts))
+                    (search(&parts.noun()))
+                }
+                main {
+                    (verdict(parts, &operations))
+                    (anomaly::section(parts, &spans))
+                    (crashes::section(parts))
+                    (levels::section(parts))
+                    (spacetime::section(parts, &spans))
+                    (charts::timeline(parts, &operations, &data.shown))
+                    (logs::section(parts))
+                    (state::section(parts, end))
+                    // Rates and latencies of an excerpt mean nothing.
+                    @if parts.left_out == 0 && parts.has_times() {
+                        (charts::curves(&operations))
+                        (availability::section(parts, &spans, &operations, end))
+                    }
+                    (availability::coverage(parts))
+                    (controls(parts))
+                    (network::section(parts))
+                    (plan(parts))
+                }
+                footer { "Made by Rashomon. This page works offline and without other files." }
+                script #data type="application/json" { (PreEscaped(data.json())) }
+                script { (PreEscaped(SCRIPTS.join("\n"))) }
+            }
+        }
+    };
+    page.into_string()
+}
+
+fn contents(parts: &Parts<'_>) -> Markup {
+    let levels = levels::is_available(parts).then_some(("levels", "Levels"));
+    let crashes = (!parts.crashes.is_empty()).then_some(("crashes", "Crashes"));
+    let story = spacetime::is_available(parts).then_some(("story", "What happened"));
+    let first = [("verdict", "Verdict"), ("anomaly", "Anomaly")];
+    let measured = [("latency", "Latency"), ("rate", "Rate"), ("availability", "Availability")].into_iter();
+    let measured = measured.filter(|_| parts.left_out == 0 && parts.has_times());
+    let rest = [("faults", "Faults"), ("network", "Network"), ("plan", "Plan")];
+    let state = state::is_available(parts).then_some(("state", "State"));
+    let logs = logs::is_available(parts).then_some(("logs", "Logs"));
+    let rest = [("timeline", "Timeline")].into_iter().chain(logs).chain(state).chain(measured).chain(rest);
+    html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(crashes).chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
+}
+
+/// The search field, which a script shows.
+fn search(noun: &str) -> Markup {
+    html! {
+        form.search role="search" hidden {
+            input type="search" placeholder="Search operations and events" aria-label="Search operations and events"
+                title={ "Words, `" (noun) " 4`, `process 3`, `op 16`, or a value. Press / to search, Enter for the next match." };
+            span.count aria-live="polite" {}
+            button type="button" data-step="-1" title="Previous match (Shift and Enter)" aria-label="Previous match" disabled { "▲" }
+            button type="button" data-step="1" title="Next match (Enter)" aria-label="Next match" disabled { "▼" }
+        }
+    }
+}
+
+fn word(parts: &Parts<'_>) -> String {
+    parts
+        .verdict
+        .map_or_else(|| "NOT CHECKED".to_owned(), |verdict| verdict.status.to_string().to_uppercase())
+}
+
+fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
+    let class = parts.verdict.map_or("unknown".to_owned(), |verdict| verdict.status.to_string());
+    html! {
+        section #verdict class={ "verdict " (class) } aria-label="Verdict" {
+            div.banner {
+                h1 { (word(parts)) }
+                div.claim {
+                    @if let Some(subject) = subject(parts) { p.subject { (subject) } }
+                    @match parts.verdict {
+                        Some(verdict) => p.summary {
+                            @if let Some(class) = verdict.class { (class) ": " }
+                            (describe::clean(&verdict.summary, 600))
+                        },
+                        None => p.summary { "The run has no verdict. The page shows what was recorded." },
+                    }
+                }
+            }
+            @if let Some(verdict) = parts.verdict {
+                (seeded_bugs(&verdict.info))
+                @let problems = verdict.shown_problems();
+                @if !problems.is_empty() {
+                    div.note {
+                        h3 { "Problems of the run" }
+                        (list(&problems))
+                    }
+                }
+            }
+            (missing(parts, operations))
+            @if let Some(verdict) = parts.verdict {
+                (findings(verdict))
+                (notes(verdict))
+                (checkers(verdict))
+                (errors(verdict))
+                (statistics(&verdict.totals, Some(&verdict.ended.to_string())))
+            } @else {
+                (statistics(&Totals::of(parts.history), None))
+            }
+        }
+    }
+}
+
+fn seeded_bugs(info: &RunInfo) -> Markup {
+    html! {
+        @for SeededBug { bug, summary, anomaly } in &info.seeded {
+            div.note {
+                h3 { "The nodes have the seeded bug " code { (describe::clean(bug, 60)) } }
+                p { b { "The mistake: " } (with_code(summary)) "." }
+                p { b { "It can cause: " } (with_code(anomaly)) "." }
+                // Only an absolute path is linked, so that a file of results cannot name another scheme.
+                @if let (Some(system), Some(page)) = (&info.system, &info.page) && page.starts_with('/') {
+                    p { a href={ "file://" (page) } { "How " (describe::clean(system, 60)) " works, and its other seeded bugs" } }
+                }
+            }
+        }
+    }
+}
+
+/// A text whose code is in backquotes.
+fn with_code(text: &str) -> Markup {
+    html! {
+        @for (position, part) in describe::clean(text, 1000).split('`').enumerate() {
+            @if position % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
+}
+
+/// Allowed behaviour stands far from the verdict, so that it is not taken for the reason of a violation.
+fn controls(parts: &Parts<'_>) -> Markup {
+    html! {
+        @if let Some(verdict) = parts.verdict && !verdict.controls.is_empty() {
+            section #allowed {
+                h2 { "Allowed behaviour that looks like a bug" }
+                p.hint { "By itself, the design of the system allows this. It is not a reason for the verdict." }
+                (list(&verdict.controls.iter().map(SeenControl::summary).collect::<Vec<_>>()))
+            }
+        }
+    }
+}
+
+fn findings(verdict: &RunVerdict) -> Markup {
+    html! {
+        @for finding in &verdict.findings {
+            div.note {
+                h3 { (finding.label()) ": " (describe::clean(&finding.signature, 300)) }
+                @if let Some(entry) = &finding.known { p { (entry.reason_line()) } }
+                @if let Some(entry) = &finding.entry {
+                    details { summary { "To accept it, add this to the system file" } pre { (entry) } }
+                }
+            }
+        }
+        @for entry in &verdict.unused_known { div.note { (entry.unused_line()) } }
+    }
+}
+
+fn notes(verdict: &RunVerdict) -> Markup {
+    let show = |metric: Metric| {
+        let reading = verdict.measurement.as_ref()?.readings.get(&metric)?;
+        Some(format!("{} {}", metric.label(), metric.show(*reading)))
+    };
+    let measured: Vec<String> =
+        [Metric::Outage, Metric::Recovery, Metric::P99].into_iter().filter_map(show).collect();
+    html! {
+        @if !measured.is_empty() {
+            div.note { p { b { "Measured for reads and writes separately: " } (measured.join(", ")) } }
+        }
+        @for (label, text) in crate::model::untested::listed(&verdict.untested_faults) {
+            div.note { p { b { (label[..1].to_uppercase()) (label[1..]) } (text) } }
+        }
+        @for note in verdict.notes.iter().take(LINES) {
+            div.note {
+                p { b { "Note: " } (describe::clean(&note.text, 1000)) }
+                @if !note.excerpt.is_empty() { pre { (describe::lines(&note.excerpt.join("\n"), 4000)) } }
+            }
+        }
+    }
+}
+
+fn errors(verdict: &RunVerdict) -> Markup {
+    html! {
+        @if !verdict.errors.is_empty() {
+            div.wide { table.full {
+                thead { tr { th.number { "count" } th { "operations" } th { "nodes" } th { "commonest errors" } } }
+                tbody {
+                    @for [count, ops, nodes, error] in verdict.errors.iter().take(LINES).map(describe::error_cells) {
+                        tr { td.number { (count) } td { (ops) } td { (nodes) } td { code { (error) } } }
+                    }
+                }
+            } }
+        }
+    }
+}
+
+/// Describes the tested configuration in one line.
+fn subject(parts: &Parts<'_>) -> Option<String> {
+    let plan = PlanView::new(parts.plan?);
+    let words = [
+        plan.system(),
+        plan.workload(),
+        plan.nodes().map(|nodes| describe::counted(nodes, "node", "nodes")),
+        plan.bugs().map(|bugs| format!("bug {bugs}")),
+        plan.seed().map(|seed| format!("seed {seed}")),
+    ];
+    let words: Vec<String> = words.into_iter().flatten().collect();
+    (!words.is_empty()).then(|| words.join(" · "))
+}
+
+fn missing(parts: &Parts<'_>, operations: &Operations) -> Markup {
+    let mut notes = parts.missing.to_vec();
+    if parts.history.torn() {
+        notes.push(
+            "history.jsonl ends in the middle of a line: the run was killed, and its last event is lost"
+                .into(),
+        );
+    }
+    if parts.schedule.torn {
+        notes.push("schedule.jsonl ends in the middle of a line: the run was killed".into());
+    }
+    let shown = operations.0.len() as u64;
+    if parts.left_out > 0 {
+        notes.push(format!(
+            "the history was checked while it was read: this page has only the operations near its anomalies, {} of {}",
+            describe::count(shown),
+            describe::counted(shown + parts.left_out, "operation", "operations")
+        ));
+    } else if shown == 0 {
+        notes.push("the history has no client operation".into());
+    }
+    html! {
+        @if !notes.is_empty() {
+            div.note { h3 { "Missing" } (list(&notes)) }
+        }
+    }
+}
+
+fn list(lines: &[String]) -> Markup {
+    html! {
+        ul {
+            @for line in lines.iter().take(LINES) { li { (describe::clean(line, 1000)) } }
+            @if lines.len() > LINES { li { "and " (lines.len() - LINES) " more" } }
+        }
+    }
+}
+
+fn checkers(verdict: &RunVerdict) -> Markup {
+    html! {
+        ul.checkers {
+            @for checker in verdict.checkers.iter().take(LINES) {
+                li {
+                    (mark(verdict.status_of(checker)))
+                    span.name { (describe::clean(&checker.checker, 60)) }
+                    span.summary-line {
+                        (describe::short_summary(checker, &verdict.noun()))
+                        @for cause in checker.unknown.iter().filter(|cause| !checker.summary.contains(*cause)).take(4) {
+                            br; (describe::clean(cause, 300))
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// A verdict in its colour.
+fn mark(status: Status) -> Markup {
+    html! { span class={ "mark " (status) } { (status) } }
+}
+
+fn statistics(totals: &Totals, ended: Option<&str>) -> Markup {
+    let since_start = |time: Time| describe::span(time.since(Time::ZERO));
+    let mut statistics = vec![
+        ("operations", describe::count(totals.ops)),
+        ("ok", describe::count(totals.ok)),
+        ("fail", describe::count(totals.fail)),
+        ("info", describe::count(totals.info)),
+    ];
+    if totals.has_times() {
+        statistics.push(("ok per second", format!("{:.0}", totals.ok_rate())));
+        statistics.push(("duration", describe::span(totals.active())));
+    }
+    statistics.extend(totals.first_ok.map(|time| ("first ok after", since_start(time))));
+    statistics.extend(totals.leader_changes.map(|changes| ("changes of leader", describe::count(changes))));
+    statistics.extend(ended.map(|ended| ("ended", ended.to_owned())));
+    html! {
+        dl.statistics { @for (name, value) in statistics { div { dt { (name) } dd { (value) } } } }
+    }
+}
+
+fn plan(parts: &Parts<'_>) -> Markup {
+    html! {
+        section #plan {
+            h2 { "Plan" }
+            @match parts.plan {
+                None => p.empty { "No plan is on record: another tool recorded this history, or the plan is lost." },
+                Some(plan) => {
+                    @let view = PlanView::new(plan);
+                    dl.plan {
+                        @for (name, value) in view.rows() { dt { (name) } dd { (value) } }
+                        @if let Some(version) = parts.verdict.and_then(|verdict| verdict.info.own_version()) {
+                            dt { "version" } dd { (describe::clean(version, 200)) }
+                        }
+                        @if let Some(roles) = parts.roles() { dt { "roles" } dd { (roles) } }
+                    }
+                    @if let Some(command) = view.command() {
+                        h3 { "Run it again" }
+                        div.command {
+                            code { (command) }
+                            button type="button" data-copy { "Copy" }
+                        }
+                        p.hint {
+                            "In simulation the seed repeats the run exactly. Against real processes it repeats the plan and all random "
+                            "choices, but not the timing: the same failure may need several runs."
+                        }
+                    }
+                    details {
+                        summary { "The whole plan" }
+                        @let text = serde_json::to_string_pretty(plan).unwrap_or_default();
+                        pre { (describe::lines(&text, 20_000)) }
+                    }
+                },
+            }
+            @if !parts.files.is_empty() {
+                p.files { "Files beside this page: " @for file in parts.files { a href=(file) { (file) } " " } }
+            }
+            @if let Some(end) = parts.history.ops().last() {
+                p.hint { "The history has " (describe::count(end.index + 1)) " events over "
+                    (describe::span(Duration::from_micros(data::micros(end.time)))) "." }
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Trials of several systems or configurations under the same load and faults, side by side.
+
+pub(crate) mod statistics;
+pub(crate) mod summary;
+
+use std::path::{Path, PathBuf};
+
+use rashomon_core::Validity;
+use serde::Serialize;
+
+use crate::model::measurement::Measurement;
+use crate::store::document;
+use crate::{Ended, RunVerdict, StoreError};
+
+/// The trials that are compared. Stored as `comparison.json`.
+#[derive(Debug, Serialize)]
+pub struct Comparison {
+    /// The version of the format.
+    pub version: u64,
+    /// The command that repeats the comparison.
+    pub command: String,
+    /// One sentence that describes the setup of all trials.
+    pub setup: String,
+    /// The name of the varied parameter, if this is an experiment.
+    pub varied: Option<String>,
+    /// How many trials were planned.
+    pub planned: u64,
+    /// The trials that ran, in order of execution.
+    pub trials: Vec<Trial>,
+}
+
+/// The configuration that a trial tests. Trials with the same condition differ only in their seed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Condition {
+    /// The system, as the command line names it.
+    pub system: String,
+    /// The value of the varied parameter.
+    pub value: Option<String>,
+    /// The fault and its target.
+    pub fault: String,
+    /// Target rate in requests per second.
+    pub rate: u32,
+}
+
+/// One run.
+#[derive(Debug, Serialize)]
+pub struct Trial {
+    #[serde(flatten)]
+    pub(crate) condition: Condition,
+    pub(crate) system_version: String,
+    pub(crate) seed: u64,
+    pub(crate) valid: Validity,
+    pub(crate) summary: String,
+    /// Whether the trial finished and its fault was injected. Only such trials count for medians.
+    pub(crate) complete: bool,
+    /// Path of the report, relative to the folder of all runs.
+    pub(crate) report: Option<String>,
+    pub(crate) measurement: Measurement,
+}
+
+impl Trial {
+    /// Creates a trial from the verdict of its run.
+    pub fn new(condition: Condition, system_version: String, seed: u64, verdict: RunVerdict) -> Trial {
+        let folder = verdict.info.run.as_ref().and_then(|run| Path::new(run).file_name());
+        let had_fault =
+            verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.injected > 0);
+        Trial {
+            condition,
+            system_version,
+            seed,
+            valid: verdict.valid,
+            summary: verdict.summary,
+            complete: had_fault && !matches!(verdict.ended, Ended::Interrupted | Ended::Failed),
+            report: folder.map(|folder| format!("{}/report.html", folder.display())),
+            measurement: *verdict.measurement.unwrap_or_default(),
+        }
+    }
+}
+
+impl Comparison {
+    /// The worst verdict; unknown at best if trials are missing.
+    pub fn valid(&self) -> Validity {
+        let missing = (self.planned > self.trials.len() as u64).then_some(Validity::Unknown);
+        self.trials.iter().map(|trial| trial.valid).chain(missing).max().unwrap_or(Validity::Unknown)
+    }
+
+    /// Writes `comparison.html`, `.json`, `.csv` and `.md` into this folder, and returns the path of the HTML
+    /// file.
+    pub fn write(&self, out: &Path) -> Result<PathBuf, StoreError> {
+        document::write(&out.join("comparison.json"), self)?;
+        document::write_whole(&out.join("comparison.csv"), self.csv().as_bytes())?;
+        document::write_whole(&out.join("comparison.md"), self.markdown().as_bytes())?;
+        let page = out.join("comparison.html");
+        document::write_whole(&page, crate::html::comparison::render(self).as_bytes())?;
+        Ok(page)
+    }
+}
+
+/// Groups trials by a key, in the order in which the keys first occur.
+pub(crate) fn grouped<'a, K: PartialEq>(
+    trials: impl IntoIterator<Item = &'a Trial>,
+    key: impl Fn(&'a Condition) -> K,
+) -> Vec<(K, Vec<&'a Trial>)> {
+    let mut groups: Vec<(K, Vec<&Trial>)> = Vec::new();
+    for trial in trials {
+        let key = key(&trial.condition);
+        match groups.iter_mut().find(|(other, _)| *other == key) {
+            Some((_, group)) => group.push(trial),
+            None => groups.push((key, vec![trial])),
+        }
+    }
+    groups
+}

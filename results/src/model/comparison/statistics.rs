@@ -1,0 +1,112 @@
+//! Medians with confidence intervals. They come from ranks, so they assume no distribution and work with
+//! lower bounds.
+
+use crate::model::measurement::Reading;
+
+/// The probability that the true median is beyond one end of an interval.
+const TAIL: f64 = 0.05;
+
+/// The median of some readings.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Estimate {
+    pub(crate) median: Reading,
+    /// An interval with a confidence of at least 90%. Fewer than five readings give only their range.
+    pub(crate) low: Reading,
+    pub(crate) high: Reading,
+    is_confident: bool,
+}
+
+/// How an estimate relates to another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Difference {
+    Lower,
+    Higher,
+    WithinNoise,
+    /// There are too few readings, or lower bounds make the comparison inconclusive.
+    Undecided,
+}
+
+impl Estimate {
+    pub(crate) fn of(readings: impl IntoIterator<Item = Reading>) -> Option<Estimate> {
+        let ranked = Reading::ranked(readings);
+        let last = ranked.len().checked_sub(1)?;
+        let (below, above) = (ranked[last / 2], ranked[last.div_ceil(2)]);
+        let outside = outside(ranked.len());
+        Some(Estimate {
+            median: Reading { value: below.value.midpoint(above.value), ..above },
+            low: ranked[outside.unwrap_or(0)],
+            high: ranked[last - outside.unwrap_or(0)],
+            is_confident: outside.is_some(),
+        })
+    }
+
+    /// Compares with `base`. Two estimates differ if their intervals are further apart than the `resolution`
+    /// of the measurement.
+    pub(crate) fn against(self, base: Estimate, resolution: f64) -> Difference {
+        let is_below =
+            |a: Estimate, b: Estimate| !a.high.lower_bound && a.high.value + resolution < b.low.value;
+        if !self.is_confident || !base.is_confident {
+            Difference::Undecided
+        } else if is_below(self, base) {
+            Difference::Lower
+        } else if is_below(base, self) {
+            Difference::Higher
+        } else if self.high.lower_bound || base.high.lower_bound {
+            Difference::Undecided
+        } else {
+            Difference::WithinNoise
+        }
+    }
+}
+
+/// How many readings are beyond each end of the interval. The number of readings below the true median is
+/// binomial.
+fn outside(count: usize) -> Option<usize> {
+    // `term` is a logarithm, since the first terms are too small for a float.
+    let (mut term, mut sum) = (-(count as f64), 0.0);
+    let unlikely = (0..count).take_while(|below| {
+        sum += term.exp2();
+        term += ((count - below) as f64 / (below + 1) as f64).log2();
+        sum <= TAIL
+    });
+    unlikely.last()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A negative number stands for a lower bound.
+    fn of(values: &[i32]) -> Estimate {
+        Estimate::of(
+            values.iter().map(|value| Reading { value: value.abs().into(), lower_bound: *value < 0 }),
+        )
+        .unwrap()
+    }
+
+    #[test]
+    fn intervals_have_the_critical_values_of_the_sign_test() {
+        assert_eq!(
+            [4, 5, 8, 20, 100, 2000].map(outside),
+            [None, Some(0), Some(1), Some(5), Some(41), Some(962)]
+        );
+    }
+
+    #[test]
+    fn a_median_is_a_bound_if_a_bound_could_move_it() {
+        assert_eq!(of(&[1, 2, 4, -9]).median, Reading::exact(3.0));
+        assert!(of(&[-1, 2, 4, 9]).median.lower_bound);
+    }
+
+    #[test]
+    fn only_separate_intervals_are_a_difference() {
+        let difference =
+            |values: &[i32], resolution| of(values).against(of(&[10, 11, 12, 13, 14]), resolution);
+        assert_eq!(difference(&[1, 2, 3, 4, 9], 0.0), Difference::Lower);
+        assert_eq!(difference(&[1, 2, 3, 4, 9], 2.0), Difference::WithinNoise);
+        assert_eq!(difference(&[1, 2, 3, 4, 10], 0.0), Difference::WithinNoise);
+        assert_eq!(difference(&[1, 2, 3, 4], 0.0), Difference::Undecided);
+        assert_eq!(difference(&[-1; 5], 0.0), Difference::Undecided);
+        assert_eq!(difference(&[-20; 5], 0.0), Difference::Higher);
+    }
+}

@@ -1,0 +1,188 @@
+//! The tables of medians, as the terminal, Markdown and the page show them.
+
+use rashomon_core::Validity;
+
+use super::statistics::{Difference, Estimate};
+use super::{Comparison, Condition, Trial, grouped};
+use crate::model::measurement::{Metric, Reading};
+use crate::text::describe;
+
+pub(crate) const STEADY: &str = "steady state";
+pub(crate) const LEGEND: &str = "Medians with 90% confidence intervals, or with the range of fewer than five trials. Against the \
+    first column: ↑ higher, ↓ lower, ≈ within the noise; no mark if lower bounds or fewer than five trials leave it open. ≥ is a \
+    lower bound: the end was not observed.";
+/// Maximum number of trials whose verdicts are listed.
+const MAX_VERDICTS: usize = 10;
+
+/// A table with a column for each system, or for each value if there is one system.
+pub(crate) struct Summary<'a> {
+    pub(crate) title: String,
+    pub(crate) columns: Vec<(String, Vec<&'a Trial>)>,
+    /// The steady state, and each fault.
+    pub(crate) sections: Vec<(&'a str, Vec<Row>)>,
+}
+
+pub(crate) type Row = (Metric, Vec<Cell>);
+
+pub(crate) struct Cell {
+    /// The median, with a marker for its `difference`.
+    pub(crate) median: String,
+    pub(crate) interval: String,
+    pub(crate) difference: Difference,
+}
+
+impl Trial {
+    /// The reading of `metric`; `None` if it is missing or the trial is incomplete.
+    pub(crate) fn reading(&self, metric: Metric) -> Option<Reading> {
+        self.measurement.readings.get(&metric).copied().filter(|_| self.complete)
+    }
+}
+
+impl Comparison {
+    /// The system and the value of a condition: `raft, nodes=3`.
+    pub fn subject(&self, condition: &Condition) -> String {
+        let value = self
+            .varied
+            .as_ref()
+            .zip(condition.value.as_ref())
+            .map(|(name, value)| format!(", {name}={value}"));
+        format!("{}{}", condition.system, value.unwrap_or_default())
+    }
+
+    pub(crate) fn summaries(&self) -> Vec<Summary<'_>> {
+        let varied = self.varied.as_deref().unwrap_or_default();
+        if let [(system, _)] = grouped(&self.trials, |condition| &condition.system)[..]
+            && self.varied.is_some()
+        {
+            let columns = grouped(&self.trials, |condition| condition.value.clone().unwrap_or_default());
+            return vec![Summary::new(format!("{system}, {varied}"), columns)];
+        }
+        let values = grouped(&self.trials, |condition| condition.value.as_ref()).into_iter();
+        values
+            .map(|(value, trials)| {
+                let title = value.map(|value| format!("{varied}={value}")).unwrap_or_default();
+                Summary::new(title, grouped(trials, |condition| condition.system.clone()))
+            })
+            .collect()
+    }
+
+    /// Caveats to show with the numbers.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let complete = self.trials.iter().filter(|trial| trial.complete).count() as u64;
+        if complete < self.planned {
+            warnings.push(format!(
+                "Only {complete} of {} trials are complete and count for the medians.",
+                self.planned
+            ));
+        }
+        if self.trials.windows(2).all(|pair| pair[0].seed == pair[1].seed) {
+            warnings.push(
+                "Each number is from one trial. Use --seeds 5 to see which differences are noise.".to_owned(),
+            );
+        }
+        for ((subject, rate), trials) in
+            grouped(&self.trials, |condition| (self.subject(condition), condition.rate))
+        {
+            if estimate(&trials, Metric::Throughput)
+                .is_some_and(|served| served.median.value < 0.8 * f64::from(rate))
+            {
+                warnings.push(format!(
+                    "{subject} served well below {rate} requests per second without a fault, so its latencies may be those of a \
+                     growing queue. Try a lower --rate or a higher --concurrency."
+                ));
+            }
+        }
+        let mut failed: Vec<&Trial> =
+            self.trials.iter().filter(|trial| trial.valid != Validity::Valid).collect();
+        failed.sort_by_key(|trial| std::cmp::Reverse(trial.valid));
+        warnings.extend(failed.iter().take(MAX_VERDICTS).map(
+            |Trial { condition, seed, valid, summary, .. }| {
+                format!(
+                    "{}, {}, seed {seed} is {valid}: {}",
+                    self.subject(condition),
+                    condition.fault,
+                    describe::clean(summary, 300)
+                )
+            },
+        ));
+        warnings
+    }
+}
+
+impl<'a> Summary<'a> {
+    fn new(title: String, columns: Vec<(String, Vec<&'a Trial>)>) -> Summary<'a> {
+        let rows = |metrics: &[Metric], fault: &str| -> Vec<Row> {
+            let fits = |trial: &&Trial| trial.condition.fault == fault;
+            let columns: Vec<Vec<&Trial>> =
+                columns.iter().map(|(_, trials)| trials.iter().copied().filter(fits).collect()).collect();
+            metrics.iter().filter_map(|metric| row(*metric, &columns)).collect()
+        };
+        let faults = grouped(columns.iter().flat_map(|(_, trials)| trials).copied(), |condition| {
+            condition.fault.as_str()
+        });
+        // In a simulation, trials with the same seed share their steady state. Use the trials of only one
+        // fault, so that the samples are independent.
+        let mut sections = vec![(STEADY, rows(&Metric::STEADY, faults[0].0))];
+        sections.extend(faults.into_iter().map(|(fault, _)| (fault, rows(&Metric::FAULT, fault))));
+        sections.retain(|(_, rows)| !rows.is_empty());
+        Summary { title, columns, sections }
+    }
+}
+
+/// The worst verdict, and how many trials have it: `5/5 valid`.
+pub(crate) fn verdict(trials: &[&Trial]) -> (Validity, String) {
+    let worst = trials.iter().map(|trial| trial.valid).max().unwrap_or(Validity::Unknown);
+    let count = trials.iter().filter(|trial| trial.valid == worst).count();
+    (worst, format!("{count}/{} {worst}", trials.len()))
+}
+
+pub(crate) fn estimate(trials: &[&Trial], metric: Metric) -> Option<Estimate> {
+    Estimate::of(trials.iter().filter_map(|trial| trial.reading(metric)))
+}
+
+fn row(metric: Metric, columns: &[Vec<&Trial>]) -> Option<Row> {
+    let estimates: Vec<_> = columns.iter().map(|trials| estimate(trials, metric)).collect();
+    let cell = |(position, estimate): (usize, &Option<Estimate>)| {
+        let Some(estimate) = *estimate else {
+            return Cell {
+                median: "-".to_owned(),
+                interval: String::new(),
+                difference: Difference::Undecided,
+            };
+        };
+        let resolution = columns[0]
+            .iter()
+            .chain(&columns[position])
+            .map(|trial| resolution(metric, trial))
+            .fold(0.0, f64::max);
+        let base = estimates[0].filter(|_| position > 0);
+        let difference = base.map_or(Difference::Undecided, |base| estimate.against(base, resolution));
+        let mark = match difference {
+            Difference::Lower => " ↓",
+            Difference::Higher => " ↑",
+            Difference::WithinNoise => " ≈",
+            Difference::Undecided => "",
+        };
+        Cell { median: metric.show(estimate.median) + mark, interval: interval(metric, estimate), difference }
+    };
+    estimates.iter().any(Option::is_some).then(|| (metric, estimates.iter().enumerate().map(cell).collect()))
+}
+
+/// The resolution of a metric. Requests sample availability, and are at most twice their mean interval apart.
+fn resolution(metric: Metric, trial: &Trial) -> f64 {
+    match (metric, trial.condition.rate) {
+        (Metric::Outage | Metric::WriteOutage | Metric::Recovery, rate @ 1..) => 2e3 / f64::from(rate),
+        _ => 0.0,
+    }
+}
+
+/// Formats an interval as `310–420 ms`; empty if both ends are equal.
+pub(crate) fn interval(metric: Metric, Estimate { low, high, .. }: Estimate) -> String {
+    if metric.show(low) == metric.show(high) {
+        return String::new();
+    }
+    let (low, high) = (metric.show(Reading::exact(low.value)), metric.show(high));
+    let unit = high.rfind([' ', '/']).map_or("", |start| &high[start..]);
+    format!("{}–{high}", low.strip_suffix(unit).unwrap_or(&low))
+}

@@ -1,0 +1,215 @@
+//! Findings: groups of failures with one signature. A user reads, accepts, shrinks and reports these.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use rashomon_core::{Cause, Class, Validity};
+use serde::{Deserialize, Serialize};
+
+use crate::model::assertions;
+use crate::text::describe;
+use crate::{Case, RunVerdict};
+
+/// A verdict that takes `[[known]]` entries into account. It decides the exit code, and the worst wins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    /// There is no violation.
+    #[default]
+    Valid,
+    /// Every violation matches an entry.
+    Known,
+    /// The test fell short.
+    Unknown,
+    /// A violation matches no entry.
+    Invalid,
+}
+
+impl From<Validity> for Status {
+    fn from(valid: Validity) -> Status {
+        match valid {
+            Validity::Valid => Status::Valid,
+            Validity::Unknown => Status::Unknown,
+            Validity::Invalid => Status::Invalid,
+        }
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// A `[[known]]` entry, as results show it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct EntryInfo {
+    /// The file and the line.
+    pub place: String,
+    /// The conditions in words.
+    pub signature: String,
+    /// Why the finding is accepted.
+    pub reason: String,
+}
+
+impl EntryInfo {
+    /// The line that lists an entry which matched nothing.
+    pub fn unused_line(&self) -> String {
+        describe::clean(&format!("[[known]] at {} matched nothing ({})", self.place, self.signature), 600)
+    }
+
+    /// The reason, and the place of the entry.
+    pub fn reason_line(&self) -> String {
+        describe::clean(&format!("{} ({})", self.reason, self.place), 600)
+    }
+}
+
+/// The failures of one run that have the same signature.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunFinding {
+    /// A description that does not depend on the seed.
+    pub signature: String,
+    /// The first failure in one sentence.
+    pub sentence: String,
+    /// The checkers that reported the failures. Empty for a problem of the test itself.
+    pub checkers: BTreeSet<String>,
+    /// The length of the history up to the first failure. Fewer events mean a simpler run.
+    pub events: u64,
+    /// The entry that accepts the finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known: Option<EntryInfo>,
+    /// An entry that would accept a new finding of a program, as TOML.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry: Option<String>,
+}
+
+impl RunFinding {
+    /// The status of a run that has only this finding.
+    pub fn status(&self) -> Status {
+        match self.known {
+            Some(_) => Status::Known,
+            None if self.checkers.is_empty() => Status::Unknown,
+            None => Status::Invalid,
+        }
+    }
+
+    /// `new`, `known` or `undecided`.
+    pub fn label(&self) -> &'static str {
+        match self.status() {
+            Status::Invalid => "new",
+            Status::Known | Status::Valid => "known",
+            Status::Unknown => "undecided",
+        }
+    }
+
+    /// Lines for a terminal: the reason of a known finding, or the entry for a new one. They must not be
+    /// wrapped, so that they can be copied.
+    pub fn advice(&self) -> Vec<String> {
+        let mut lines: Vec<_> =
+            self.known.iter().map(|entry| format!("  reason  {}", entry.reason_line())).collect();
+        if let Some(entry) = &self.entry {
+            lines.push("  to accept it, add this to the system file:".to_owned());
+            lines.extend(entry.lines().map(|line| format!("    {line}")));
+        }
+        lines
+    }
+
+    /// The findings of a case. Only the verdicts on programs list their own.
+    pub(crate) fn of(verdict: &RunVerdict) -> Vec<RunFinding> {
+        let mut findings = verdict.findings.clone();
+        if findings.is_empty() {
+            findings.extend(RunFinding::of_first_anomaly(verdict));
+        }
+        let problem = verdict.problems.iter().find(|problem| problem.cause != Cause::Vacuous);
+        findings.extend(problem.filter(|_| verdict.status == Status::Unknown).map(|problem| RunFinding {
+            signature: pattern(&problem.text),
+            sentence: problem.text.clone(),
+            events: verdict.totals.ops,
+            ..RunFinding::default()
+        }));
+        findings
+    }
+
+    fn of_first_anomaly(verdict: &RunVerdict) -> Option<RunFinding> {
+        // An invariant is nearer to the cause than an anomaly in the history.
+        let invariants =
+            verdict.checkers.iter().filter(|row| ["invariants", assertions::CHECK].contains(&&*row.checker));
+        let row = invariants.chain(&verdict.checkers).find(|row| !row.anomalies.is_empty())?;
+        let (checker, anomaly) = (&row.checker, &row.anomalies[0]);
+        let signature = match anomaly.events.len() {
+            // Nodes crash for many reasons, so include the reason.
+            _ if row.class == Class::Crash => format!("{checker}: {}", pattern(&anomaly.because)),
+            0 => format!("{checker}: {}", anomaly.name),
+            events => format!("{checker}: {} of {events} events", anomaly.name),
+        };
+        Some(RunFinding {
+            signature,
+            sentence: crate::headline(anomaly),
+            checkers: [checker.clone()].into(),
+            events: anomaly.events.iter().max().copied().unwrap_or(verdict.totals.ops),
+            ..RunFinding::default()
+        })
+    }
+}
+
+/// The first line of a message without nodes, keys and times, which differ from seed to seed.
+fn pattern(text: &str) -> String {
+    let words = text.lines().next().unwrap_or_default().split(' ');
+    let mut words: Vec<&str> =
+        words.map(|word| if word.contains(char::is_numeric) { "*" } else { word }).collect();
+    words.dedup();
+    format!("\"{}\"", words.join(" "))
+}
+
+/// One finding in all cases of a system.
+#[derive(Clone, Debug)]
+pub struct FindingGroup<'a> {
+    /// The finding in the simplest case.
+    pub finding: &'a RunFinding,
+    /// The cases that have the finding, the simplest first.
+    pub cases: Vec<&'a Case>,
+    /// The number of all cases of the system.
+    pub total: usize,
+}
+
+impl<'a> FindingGroup<'a> {
+    /// Groups cases by their findings, the worst and most frequent first.
+    pub(crate) fn all(cases: &'a [Case]) -> Vec<FindingGroup<'a>> {
+        let mut found: Vec<_> =
+            cases.iter().flat_map(|case| case.findings.iter().map(move |finding| (case, finding))).collect();
+        found.sort_by_key(|(_, finding)| finding.events);
+        let mut groups = BTreeMap::new();
+        for (case, finding) in found {
+            let system = &case.info.system;
+            let group = groups.entry((system, &finding.signature, finding.status())).or_insert_with(|| {
+                let total = cases.iter().filter(|other| other.info.system == *system).count();
+                FindingGroup { finding, cases: Vec::new(), total }
+            });
+            group.cases.push(case);
+        }
+        let mut groups: Vec<_> = groups.into_values().collect();
+        groups.sort_by_key(|group| Reverse((group.finding.status(), group.cases.len())));
+        groups
+    }
+
+    /// How often the finding occurred: `2 of 9 runs`.
+    pub fn frequency(&self) -> String {
+        format!("{} of {}", self.cases.len(), describe::counted(self.total as u64, "run", "runs"))
+    }
+}
+
+/// The entries that matched nothing in any of the cases.
+pub(crate) fn unused(cases: &[Case]) -> Vec<EntryInfo> {
+    // The place differs between machines, and after an edit of the file.
+    let mut unused = BTreeMap::new();
+    for case in cases {
+        unused.extend(case.unused_known.iter().map(|entry| ((&entry.signature, &entry.reason), entry)));
+    }
+    for case in cases {
+        for entry in case.findings.iter().flat_map(|finding| &finding.known) {
+            unused.remove(&(&entry.signature, &entry.reason));
+        }
+    }
+    unused.into_values().cloned().collect()
+}

@@ -1,0 +1,14 @@
+//! What a run showed: its verdict, faults and measurements, and the same for several runs together.
+
+pub(crate) mod anomalies;
+pub mod assertions;
+pub mod comparison;
+pub(crate) mod crash_points;
+pub(crate) mod faults;
+pub(crate) mod findings;
+pub mod logs;
+pub mod measurement;
+pub(crate) mod plan;
+pub(crate) mod suite;
+pub mod untested;
+pub mod verdict;

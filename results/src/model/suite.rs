@@ -1,0 +1,554 @@
+//! The results of several cases together: the seeds of a system, the bugs of the zoo, or recorded histories.
+//!
+//! A command that runs several cases leaves a [`Suite`] beside its runs. Suites from several machines are
+//! joined by [`Suite::merge`], which also notices a shard that is missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Write as _};
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::time::SystemTime;
+
+use rashomon_core::{Assertion, FaultKind, Map, ParseError, Validity, Value};
+use serde::{Deserialize, Serialize};
+
+use crate::model::{assertions, findings, untested};
+use crate::store::document::{self, VERSION};
+use crate::text::describe;
+use crate::{
+    CaseFaults, CrashCoverage, EntryInfo, FindingGroup, RunFinding, RunFolder, RunInfo, RunVerdict, Status,
+    StoreError, UntestedFault,
+};
+
+/// One of several parts of the same work, such as `2/4`. Each item belongs to exactly one shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Shard {
+    /// The 1-based index.
+    index: u64,
+    /// Number of shards.
+    of: u64,
+}
+
+impl Shard {
+    /// All of the work.
+    pub const WHOLE: Shard = Shard { index: 1, of: 1 };
+
+    /// Returns `None` for [`Shard::WHOLE`], and otherwise this shard.
+    pub fn part(self) -> Option<Shard> {
+        (self != Shard::WHOLE).then_some(self)
+    }
+
+    /// The positions in `0..items` that belong to this shard.
+    pub fn positions(self, items: u64) -> impl Iterator<Item = u64> + Send {
+        (self.index - 1..items).step_by(usize::try_from(self.of).unwrap_or(usize::MAX))
+    }
+
+    /// Rounds a first seed down, so that shards with different first seeds still have no seed in common.
+    pub fn align(self, seed: u64) -> u64 {
+        seed - seed % self.of
+    }
+
+    /// Number of positions in `0..items` that belong to this shard.
+    pub fn count(self, items: u64) -> u64 {
+        (items + self.of - self.index) / self.of
+    }
+}
+
+impl FromStr for Shard {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Shard, ParseError> {
+        let parts =
+            text.split_once('/').and_then(|(index, of)| Some((index.parse().ok()?, of.parse().ok()?)));
+        match parts {
+            Some((index, of)) if (1..=of).contains(&index) => Ok(Shard { index, of }),
+            Some(_) | None => {
+                Err(ParseError(format!("`{text}` is not a shard such as 2/4, from 1/4 to 4/4")))
+            }
+        }
+    }
+}
+
+impl fmt::Display for Shard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.index, self.of)
+    }
+}
+
+impl TryFrom<String> for Shard {
+    type Error = ParseError;
+
+    fn try_from(text: String) -> Result<Shard, ParseError> {
+        text.parse()
+    }
+}
+
+impl From<Shard> for String {
+    fn from(shard: Shard) -> String {
+        shard.to_string()
+    }
+}
+
+/// The workloads and faults from which a search draws. Those that no case has are its gaps.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchSpace {
+    /// The name of the system.
+    pub system: String,
+    /// The names of the workloads.
+    pub workloads: BTreeSet<String>,
+    /// The kinds of fault.
+    pub faults: BTreeSet<FaultKind>,
+}
+
+/// The result of one case.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Case {
+    /// The name within the suite: `seed 7`.
+    pub name: String,
+    /// The verdict.
+    pub valid: Validity,
+    /// The verdict after `[[known]]` entries.
+    pub status: Status,
+    /// The verdict in one line.
+    pub summary: String,
+    /// Where the run is stored, and how to repeat it.
+    #[serde(flatten)]
+    pub info: RunInfo,
+    /// Whether the case proves nothing and counts neither way: a fault never took effect, or some kind of
+    /// operation never succeeded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub vacuous: bool,
+    /// The failures, grouped by signature.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<RunFinding>,
+    /// The `[[known]]` entries that matched nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_known: Vec<EntryInfo>,
+    /// The result of each assertion of a program.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<Assertion>,
+    /// The crash points that were seen and tried.
+    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
+    pub crash_points: CrashCoverage,
+    /// The tested and untested kinds of fault.
+    #[serde(flatten)]
+    pub faults: CaseFaults,
+    /// Additional results, specific to the command.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub details: Map<String, Value>,
+}
+
+impl Case {
+    /// The case of a run.
+    pub fn new(name: impl Into<String>, verdict: &RunVerdict) -> Case {
+        Case {
+            status: verdict.status,
+            findings: RunFinding::of(verdict),
+            unused_known: verdict.unused_known.clone(),
+            crash_points: verdict.crash_points.clone(),
+            assertions: verdict.assertions.clone(),
+            faults: CaseFaults::new(verdict),
+            ..Case::plain(name.into(), verdict.valid, verdict.summary.clone(), verdict.info.clone())
+        }
+    }
+
+    /// A case that has only a result.
+    pub fn plain(name: String, valid: Validity, summary: String, info: RunInfo) -> Case {
+        Case { name, valid, status: valid.into(), summary, info, ..Case::default() }
+    }
+}
+
+/// The results of all cases of a command, and one verdict on them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Suite {
+    /// The version of the format.
+    pub version: u64,
+    /// The name of the command: `test raft`.
+    pub name: String,
+    /// The worst verdict of the cases, and no better than `unknown` if there are problems.
+    pub valid: Validity,
+    /// The same after `[[known]]` entries.
+    pub status: Status,
+    /// A one-line summary.
+    pub summary: String,
+    /// Metadata common to all cases. `seed` is the first seed, and `command` runs all shards.
+    #[serde(flatten)]
+    pub info: RunInfo,
+    /// Which part of the work this is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<Shard>,
+    /// Expected number of cases.
+    pub expected: u64,
+    /// Why the results are incomplete.
+    pub problems: Vec<String>,
+    /// The problems that do not follow from the cases. A merge keeps these, and derives the others again.
+    pub errors: Vec<String>,
+    /// The kinds of fault that were not possible, or took effect in no case.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub untested_faults: Vec<UntestedFault>,
+    /// The assertions of programs that should have been true in some case, and were in none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub never_held: Vec<Assertion>,
+    /// The crash points that were seen and tried.
+    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
+    pub crash_points: CrashCoverage,
+    /// The `[[known]]` entries that matched nothing in any case.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_known: Vec<EntryInfo>,
+    /// What the searches could have drawn.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spaces: Vec<SearchSpace>,
+    /// The cases.
+    pub cases: Vec<Case>,
+}
+
+/// Returns a problem if most cases are vacuous, overall or for one workload.
+fn too_many_vacuous(cases: &[Case]) -> Option<String> {
+    let (vacuous, all) = (cases.iter().filter(|case| case.vacuous).count(), cases.len());
+    if vacuous * 2 <= all {
+        return untested_workload(cases);
+    }
+    let why = "a fault never took effect, or some kind of operation never succeeded";
+    Some(format!("{vacuous} of {all} cases prove nothing: {why}"))
+}
+
+/// Names a workload whose cases are nearly all vacuous, as when one of its operations never succeeds.
+fn untested_workload(cases: &[Case]) -> Option<String> {
+    /// Fewer cases may all be vacuous by chance.
+    const ENOUGH: usize = 20;
+    let mut workloads: BTreeMap<&str, Vec<&Case>> = BTreeMap::new();
+    for case in cases {
+        workloads.entry(case.info.workload.as_deref()?).or_default().push(case);
+    }
+    workloads.into_iter().find_map(|(workload, mut cases)| {
+        let all = cases.len();
+        cases.retain(|case| case.vacuous);
+        (all >= ENOUGH && cases.len() * 4 > all * 3).then(|| {
+            let (count, Case { name, summary, .. }) = (cases.len(), cases[0]);
+            format!("{count} of {all} cases of the workload {workload} prove nothing; {name}: {summary}")
+        })
+    })
+}
+
+impl Suite {
+    /// Combines the verdicts on cases.
+    pub fn new(
+        name: impl Into<String>,
+        info: RunInfo,
+        expected: u64,
+        cases: Vec<Case>,
+        errors: Vec<String>,
+    ) -> Suite {
+        let mut problems = errors.clone();
+        let count = |wanted: &dyn Fn(&Case) -> bool| cases.iter().filter(|case| wanted(case)).count();
+        let ran = cases.len() as u64;
+        if ran < expected {
+            problems.push(format!("{} of {expected} cases did not run", expected - ran));
+        }
+        let vacuous = count(&|case| case.vacuous);
+        problems.extend(too_many_vacuous(&cases));
+        let worst =
+            cases.iter().filter(|case| !case.vacuous).map(|case| case.valid).max().unwrap_or_default();
+        let valid = if problems.is_empty() { worst } else { worst.max(Validity::Unknown) };
+
+        let counted = cases.iter().filter(|case| !case.vacuous).map(|case| case.status);
+        let status = counted.chain(problems.first().map(|_| Status::Unknown)).max().unwrap_or_default();
+
+        let of = |status| count(&|case| case.status == status && !case.vacuous);
+        let mut summary = format!(
+            "{}: {} valid, {} invalid, {} unknown",
+            describe::counted(ran, "case", "cases"),
+            of(Status::Valid),
+            of(Status::Invalid),
+            of(Status::Unknown)
+        );
+        if of(Status::Known) > 0 {
+            let _ = write!(summary, ", {} known", of(Status::Known));
+        }
+        if vacuous > 0 {
+            let _ = write!(summary, ", {vacuous} proved nothing");
+        }
+        Suite {
+            version: VERSION,
+            name: name.into(),
+            valid,
+            summary,
+            info,
+            status,
+            unused_known: findings::unused(&cases),
+            crash_points: cases.iter().map(|case| &case.crash_points).collect(),
+            spaces: Vec::new(),
+            shard: None,
+            never_held: assertions::never_held(&cases),
+            untested_faults: untested::of_cases(&cases),
+            expected,
+            problems,
+            errors,
+            cases,
+        }
+    }
+
+    /// The cases, the worst first.
+    pub(crate) fn worst_first(&self) -> Vec<&Case> {
+        let mut cases: Vec<&Case> = self.cases.iter().collect();
+        cases.sort_by_key(|case| std::cmp::Reverse(if case.vacuous { Status::Valid } else { case.status }));
+        cases
+    }
+
+    /// Groups the failed cases by finding, the worst and most frequent first. Each group begins with its
+    /// simplest case.
+    pub fn findings(&self) -> Vec<FindingGroup<'_>> {
+        FindingGroup::all(&self.cases)
+    }
+
+    /// Joins the results of shards, or of different commands. A shard that is missing is a problem.
+    pub fn merge(suites: Vec<Suite>) -> Suite {
+        let mut shards: BTreeMap<(Option<String>, u64), BTreeSet<u64>> = BTreeMap::new();
+        for suite in &suites {
+            if let Some(shard) = suite.shard {
+                shards.entry((suite.info.command.clone(), shard.of)).or_default().insert(shard.index);
+            }
+        }
+        let missing = shards.iter().flat_map(|((command, of), there)| {
+            let missing = (1..=*of).filter(|index| !there.contains(index));
+            missing.map(move |index| match command {
+                Some(command) => format!("shard {index}/{of} is missing: {command}"),
+                None => format!("shard {index}/{of} is missing"),
+            })
+        });
+        let mut problems: Vec<String> = missing.collect();
+        let info = RunInfo {
+            system: common(&suites, |suite| suite.info.system.clone()).flatten(),
+            system_version: common(&suites, |suite| suite.info.system_version.clone()).flatten(),
+            images: common(&suites, |suite| suite.info.images.clone()).unwrap_or_default(),
+            workload: common(&suites, |suite| suite.info.workload.clone()).flatten(),
+            bugs: common(&suites, |suite| suite.info.bugs.clone()).unwrap_or_default(),
+            seed: suites.iter().filter_map(|suite| suite.info.seed).min(),
+            command: common(&suites, |suite| suite.info.command.clone()).flatten(),
+            started: suites.iter().filter_map(|suite| suite.info.started.clone()).min(),
+            seconds: suites.iter().map(|suite| suite.info.seconds).sum(),
+            run: None,
+            ..RunInfo::default()
+        };
+        let name =
+            common(&suites, |suite| suite.name.clone()).unwrap_or_else(|| "several commands".to_owned());
+        let expected = suites.iter().map(|suite| suite.expected).sum();
+        let mut spaces: Vec<_> = suites.iter().flat_map(|suite| suite.spaces.clone()).collect();
+        spaces.dedup();
+        let mut commands: BTreeMap<_, Vec<Case>> = BTreeMap::new();
+        for suite in suites {
+            problems.extend(suite.errors);
+            commands.entry((suite.name, suite.info.command)).or_default().extend(suite.cases);
+        }
+        // The cases of other commands must not hide a command that proves nothing.
+        for ((name, _), cases) in commands.iter().filter(|_| commands.len() > 1) {
+            problems.extend(too_many_vacuous(cases).map(|problem| format!("{name}: {problem}")));
+        }
+        let mut cases: Vec<Case> = commands.into_values().flatten().collect();
+        cases.sort_by(|one, other| {
+            let key = |case: &Case| (case.info.system.clone(), case.info.workload.clone(), case.info.seed);
+            key(one).cmp(&key(other)).then_with(|| one.name.cmp(&other.name))
+        });
+        Suite { spaces, ..Suite::new(name, info, expected, cases, problems) }
+    }
+
+    /// Writes the suite beside the runs of a folder, as `suite-<name>-<time>.json`.
+    pub fn write_beside_runs(&self, out: &Path) -> Result<PathBuf, StoreError> {
+        fs::create_dir_all(out).map_err(StoreError::io(out, "making the folder of runs"))?;
+        let name =
+            RunFolder::name(&self.name.replace(|c: char| !c.is_ascii_alphanumeric(), "-"), SystemTime::now());
+        for number in 1.. {
+            let more = if number == 1 { String::new() } else { format!("-{number}") };
+            let file = out.join(format!("suite-{name}{more}.json"));
+            // Reserves the name, as another command may end in the same second.
+            match File::create_new(&file) {
+                Ok(_) => {
+                    return match self.write(&file) {
+                        Ok(()) => Ok(file),
+                        Err(error) => {
+                            // An empty file would make reading the folder fail.
+                            let _ = fs::remove_file(&file);
+                            Err(error)
+                        }
+                    };
+                }
+                Err(error) if error.kind() == ErrorKind::AlreadyExists && number < 1000 => {}
+                Err(error) => return Err(StoreError::io(&file, "writing")(error)),
+            }
+        }
+        unreachable!("the loop ends by returning")
+    }
+
+    /// Writes the suite to `file`.
+    pub fn write(&self, file: &Path) -> Result<(), StoreError> {
+        document::write(file, self)
+    }
+
+    /// Reads all suites of a folder.
+    pub fn read_all(folder: &Path) -> Result<Vec<Suite>, StoreError> {
+        Suite::files(folder)?.iter().filter_map(|file| Suite::read(file).transpose()).collect()
+    }
+
+    /// Reads a file; `None` if it does not exist.
+    pub(crate) fn read(file: &Path) -> Result<Option<Suite>, StoreError> {
+        document::read(file, "suite")
+    }
+
+    /// The files of the suites of a folder: `suite*.json`.
+    pub(crate) fn files(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
+        let mut files = Vec::new();
+        for entry in fs::read_dir(folder).map_err(StoreError::io(folder, "reading"))? {
+            let entry = entry.map_err(StoreError::io(folder, "reading"))?;
+            let path = entry.path();
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if name.starts_with("suite") && path.extension().is_some_and(|extension| extension == "json") {
+                files.push(path);
+            }
+        }
+        files.sort_unstable();
+        Ok(files)
+    }
+}
+
+/// The value of `of`, if it is equal for all suites.
+fn common<T: PartialEq>(suites: &[Suite], of: impl Fn(&Suite) -> T) -> Option<T> {
+    let first = suites.first().map(&of)?;
+    suites.iter().all(|suite| of(suite) == first).then_some(first)
+}
+
+#[cfg(test)]
+mod tests {
+    use Validity::{Invalid, Unknown, Valid};
+    use rashomon_core::Cause;
+
+    use super::*;
+
+    fn case(seed: u64, valid: Validity) -> Case {
+        let info = RunInfo { system: Some("raft".into()), seed: Some(seed), ..RunInfo::default() };
+        Case::plain(format!("seed {seed}"), valid, String::new(), info)
+    }
+
+    fn suite(shard: &str, cases: Vec<Case>) -> Suite {
+        let info = RunInfo { command: Some("rashomon test raft --seeds 4".into()), ..RunInfo::default() };
+        let expected = cases.len() as u64;
+        Suite {
+            shard: Some(shard.parse().unwrap()),
+            ..Suite::new("test raft", info, expected, cases, vec![])
+        }
+    }
+
+    #[test]
+    fn shards_do_each_item_once() {
+        for (items, shards) in [(0, 3), (7, 3), (9, 3), (2, 5)] {
+            let shard = |index| Shard { index, of: shards };
+            let mut all: Vec<u64> = (1..=shards).flat_map(|index| shard(index).positions(items)).collect();
+            all.sort_unstable();
+            assert_eq!(all, (0..items).collect::<Vec<_>>());
+            for index in 1..=shards {
+                assert_eq!(shard(index).count(items), shard(index).positions(items).count() as u64);
+            }
+        }
+        for wrong in ["0/4", "5/4", "1", "1/0", "a/b", "/"] {
+            assert!(wrong.parse::<Shard>().unwrap_err().0.contains("is not a shard such as 2/4"), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn other_workloads_do_not_hide_one_that_proves_nothing() {
+        let problems = |vacuous: u64| {
+            let cases = (0..100).map(|seed| {
+                let mut case = Case { vacuous: seed < vacuous, ..case(seed, Valid) };
+                case.info.workload = Some(if seed < 20 { "set" } else { "register" }.to_owned());
+                case
+            });
+            Suite::new("x", RunInfo::default(), 100, cases.collect(), vec![]).problems
+        };
+        assert!(problems(15).is_empty());
+        assert!(problems(16)[0].starts_with("16 of 20 cases of the workload set prove nothing"));
+    }
+
+    #[test]
+    fn the_worst_case_decides_and_vacuous_cases_count_neither_way() {
+        let valid =
+            |cases: Vec<Case>, expected| Suite::new("x", RunInfo::default(), expected, cases, vec![]).valid;
+        let vacuous = || Case { vacuous: true, ..case(9, Unknown) };
+        assert_eq!(valid(vec![case(1, Valid), vacuous()], 2), Valid);
+        assert_eq!(valid(vec![case(1, Valid), vacuous(), vacuous()], 3), Unknown);
+        assert_eq!(valid(vec![case(1, Valid), case(2, Unknown)], 2), Unknown);
+        assert_eq!(valid(vec![case(1, Invalid), case(2, Unknown)], 9), Invalid);
+        assert_eq!(valid(vec![case(1, Valid)], 2), Unknown, "one did not run");
+        assert_eq!(valid(vec![], 0), Valid, "a shard without work");
+    }
+
+    #[test]
+    fn invalid_cases_are_grouped_by_what_is_wrong_and_the_simplest_comes_first() {
+        let found = |seed, finding: &str, events| Case {
+            findings: vec![RunFinding { signature: finding.to_owned(), events, ..RunFinding::default() }],
+            ..case(seed, Invalid)
+        };
+        let cases = vec![found(1, "b", 9), found(2, "a", 7), found(3, "b", 4), case(4, Valid)];
+        let suite = Suite::new("x", RunInfo::default(), 4, cases, vec![]);
+        let seeds = |cases: &[&Case]| cases.iter().filter_map(|case| case.info.seed).collect::<Vec<_>>();
+        let groups: Vec<_> =
+            suite.findings().iter().map(|group| (&*group.finding.signature, seeds(&group.cases))).collect();
+        assert_eq!(groups, [("b", vec![3, 1]), ("a", vec![2])]);
+        let text = serde_json::to_string(&suite).unwrap();
+        assert_eq!(serde_json::from_str::<Suite>(&text).unwrap(), suite);
+    }
+
+    #[test]
+    fn merging_orders_cases_and_notices_a_missing_shard() {
+        let (one, two) =
+            (suite("1/2", vec![case(0, Valid), case(2, Invalid)]), suite("2/2", vec![case(1, Valid)]));
+        let merged = Suite::merge(vec![two, one.clone()]);
+        assert_eq!((merged.valid, merged.expected, &merged.problems[..]), (Invalid, 3, &[][..]));
+        assert_eq!(merged.cases.iter().filter_map(|case| case.info.seed).collect::<Vec<_>>(), [0, 1, 2]);
+        let alone = Suite::merge(vec![Suite { cases: vec![case(0, Valid)], expected: 1, ..one }]);
+        assert_eq!(alone.valid, Validity::Unknown);
+        assert_eq!(alone.problems, ["shard 2/2 is missing: rashomon test raft --seeds 4"]);
+    }
+
+    #[test]
+    fn merging_keeps_errors_and_judges_the_cases_of_each_command_together() {
+        let error = "0 of 1 cases were saved".to_owned();
+        let failed = Suite::new("x", RunInfo::default(), 1, vec![case(0, Valid)], vec![error.clone()]);
+        assert_eq!(Suite::merge(vec![failed]).problems, [error]);
+        let good = suite("1/2", vec![case(0, Valid), case(2, Valid)]);
+        let vacuous = suite("2/2", vec![Case { vacuous: true, ..case(1, Unknown) }]);
+        assert_eq!(Suite::merge(vec![good.clone(), vacuous.clone()]).valid, Valid);
+        assert_eq!(Suite::merge(vec![good, Suite { name: "other".into(), ..vacuous }]).valid, Unknown);
+    }
+
+    #[test]
+    fn suites_that_end_in_the_same_second_are_both_kept() {
+        let out = tempfile::tempdir().unwrap();
+        let suite = suite("1/2", vec![case(1, Validity::Valid)]);
+        for _ in 0..3 {
+            suite.write_beside_runs(out.path()).unwrap();
+        }
+        assert_eq!(Suite::read_all(out.path()).unwrap(), vec![suite; 3]);
+    }
+
+    #[test]
+    fn runs_that_did_not_recover_in_the_same_way_are_one_finding() {
+        let problems = [
+            "n1 crashed: no",
+            "not recovered after 3 s: n1 n2",
+            "not recovered after 4 s: n5",
+            "vacuous: kill",
+        ];
+        let cases = problems.map(|problem| {
+            let cause = if problem == "vacuous: kill" { Cause::Vacuous } else { Cause::Starved };
+            let (problems, totals) =
+                (vec![rashomon_core::Problem::new(cause, problem)], crate::Totals::default());
+            Case::new("", &RunVerdict::new(Vec::new(), Vec::new(), problems, totals, crate::Ended::TimeLimit))
+        });
+        let suite = Suite::new("sim", RunInfo::default(), 4, cases.to_vec(), Vec::new());
+        let found: Vec<_> =
+            suite.findings().iter().map(|group| (&*group.finding.signature, group.cases.len())).collect();
+        assert_eq!(found, [("\"not recovered after * s: *\"", 2), ("\"* crashed: no\"", 1)]);
+    }
+}

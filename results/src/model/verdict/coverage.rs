@@ -1,0 +1,43 @@
+//! The effects of the faults of a run.
+
+use rashomon_core::{Counts, FaultKind, Impact};
+use serde::{Deserialize, Serialize};
+
+use crate::text::describe;
+
+/// The total effect of one kind of fault during a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coverage {
+    /// The kind.
+    pub kind: FaultKind,
+    /// Number of injections.
+    pub injected: u64,
+    /// Number of injections that took effect.
+    pub took_effect: u64,
+    /// Whether the fault was active while the program did nothing that it could affect. Otherwise a fault
+    /// without effect makes a run vacuous.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub idle: bool,
+    /// The counters of all injections together.
+    #[serde(flatten)]
+    pub counts: Counts,
+}
+
+impl Coverage {
+    /// A kind that was requested and not injected yet.
+    pub fn new(kind: FaultKind) -> Coverage {
+        Coverage { kind, injected: 0, took_effect: 0, idle: false, counts: Counts::default() }
+    }
+
+    /// Adds the impact of one injection.
+    pub fn add(&mut self, impact: &Impact) {
+        self.injected += 1;
+        self.took_effect += u64::from(impact.took_effect);
+        impact.counts.iter().for_each(|(counter, count)| self.counts.add(counter, count));
+    }
+
+    /// Describes the total effect of all injections.
+    pub(crate) fn effect(&self) -> String {
+        if self.injected == 0 { "not injected".to_owned() } else { describe::effect(&self.counts) }
+    }
+}

@@ -1,0 +1,531 @@
+//! The verdict on a run as a whole.
+
+mod coverage;
+mod totals;
+
+use std::time::{Duration, SystemTime};
+
+use rashomon_core::{
+    Assertion, Cause, Class, Excuse, FaultId, FaultKind, NodeId, Problem, Time, Validity, Verdict,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::model::measurement::{Measurement, NodeReturn};
+use crate::text::describe;
+use crate::{CrashCoverage, EntryInfo, ErrorCount, RunFinding, Status, UntestedFault};
+pub use coverage::Coverage;
+pub use totals::Totals;
+
+/// The verdict on a run: the worst of its checkers' verdicts, and no better than `unknown` if the run itself
+/// has problems. Stored as `verdict.json`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RunVerdict {
+    /// The version of the format.
+    pub version: u64,
+    /// The overall verdict.
+    pub valid: Validity,
+    /// The same as `valid`, unless `[[known]]` entries accept all violations.
+    pub status: Status,
+    /// The violations of a program, grouped by signature. New ones come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<RunFinding>,
+    /// The `[[known]]` entries that matched nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_known: Vec<EntryInfo>,
+    /// The class of the violation, if the run is invalid. Each checker has its own class as well.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub class: Option<Class>,
+    /// A one-line summary.
+    pub summary: String,
+    /// What the key of an operation names, such as `job`, unless it is a key of a store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub noun: Option<String>,
+    /// The verdict of each checker.
+    pub checkers: Vec<Verdict>,
+    /// The effect of each requested kind of fault.
+    #[serde(default)]
+    pub coverage: Vec<Coverage>,
+    /// Problems of the test itself, which make the verdict `unknown` at best.
+    #[serde(default)]
+    pub problems: Vec<Problem>,
+    /// The failures that did not count as violations, each with its excuse.
+    #[serde(default)]
+    pub excuses: Vec<UsedExcuse>,
+    /// Notes that do not change the verdict.
+    #[serde(default)]
+    pub notes: Vec<Note>,
+    /// The most frequent errors of operations.
+    #[serde(default)]
+    pub errors: Vec<ErrorCount>,
+    /// Allowed behaviour that looks like a bug and occurred.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub controls: Vec<SeenControl>,
+    /// The result of each assertion of a program.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<Assertion>,
+    /// The crash points that were seen and tried.
+    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
+    pub crash_points: CrashCoverage,
+    /// The kinds of fault that were not possible or had no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub untested_faults: Vec<UntestedFault>,
+    /// The statistics of the run.
+    pub totals: Totals,
+    /// Outage, recovery, latency and cost, if the plan asks for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measurement: Option<Box<Measurement>>,
+    /// When the nodes of each fault served again, in a measured run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub returns: Vec<NodeReturn>,
+    /// The names of the operations that were writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub write_operations: Vec<String>,
+    /// Why the run ended.
+    pub ended: Ended,
+    /// The metadata of the run.
+    #[serde(flatten)]
+    pub info: RunInfo,
+}
+
+/// An excuse that a verdict has applied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsedExcuse {
+    /// The excuse.
+    pub excuse: Excuse,
+    /// The kind of fault that the excuse depends on, if any.
+    pub fault: Option<FaultKind>,
+    /// The number of that fault in the schedule.
+    pub id: Option<FaultId>,
+    /// The nodes of the fault. Empty if the excuse is about the whole machine.
+    pub nodes: Vec<NodeId>,
+    /// When the excuse began to apply.
+    #[serde(rename = "from_ns")]
+    pub from: Time,
+    /// When the last excused failure occurred.
+    #[serde(rename = "until_ns")]
+    pub until: Time,
+    /// A description of the failure.
+    pub observed: String,
+    /// How often the failure occurred.
+    pub count: u64,
+}
+
+/// A fact about a run that does not change its verdict.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    /// The machine-readable category.
+    pub kind: NoteKind,
+    /// The human-readable text.
+    pub text: String,
+    /// Lines of a log.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excerpt: Vec<String>,
+}
+
+impl Note {
+    /// A note without an excerpt.
+    pub fn new(kind: NoteKind, text: String) -> Note {
+        Note { kind, text, excerpt: Vec::new() }
+    }
+}
+
+/// The category of a note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NoteKind {
+    /// The system served clients for only a small part of the run.
+    LittleTested,
+    /// A fault was active while there was nothing to affect.
+    IdleFault,
+    /// Some nodes served no read before the first fault, so they are not required to serve final reads.
+    NodesDoNotServe,
+    /// A node exited in an allowed way and was restarted.
+    Exits,
+    /// An inconclusive run was repeated without the suspected cause of its failure.
+    Experiment,
+    /// A log has the report of a sanitizer, a race detector or a panic.
+    SuspiciousLog,
+    /// The effect of an operational fault on a node, or why it had none.
+    FaultDetail,
+    /// The behaviour that closed-loop faults triggered, and how the leader was found.
+    Reached,
+    /// The behaviour that closed-loop faults failed to trigger.
+    NotReached,
+    /// Assertions of a program should have been true at some time, and were not.
+    NeverHeld,
+    /// Output of an SDK was malformed, or beyond a limit.
+    IgnoredOutput,
+    /// Lines of the script of a shell had errors.
+    SkippedLines,
+    /// Keys of a Compose file had no effect.
+    IgnoredKeys,
+}
+
+/// A container image that nodes of a run were started from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsedImage {
+    /// The role of the nodes.
+    pub role: String,
+    /// The name of the image.
+    pub name: String,
+    /// Its id: `sha256:` and 64 hexadecimal digits.
+    pub id: String,
+}
+
+/// The metadata needed to find and repeat a run. Every document about a run has these fields.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunInfo {
+    /// The system under test; `None` for a recorded history of unknown origin.
+    pub system: Option<String>,
+    /// The version of the system: a release, or a commit.
+    pub system_version: Option<String>,
+    /// The container images of the system.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<UsedImage>,
+    /// The name of the workload.
+    pub workload: Option<String>,
+    /// The seed.
+    pub seed: Option<u64>,
+    /// The seeded bugs that the nodes had.
+    pub bugs: Vec<String>,
+    /// What each of these bugs is. Only the verdict on a run has this.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub seeded: Vec<SeededBug>,
+    /// The file of the page that explains the system, if this machine has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
+    /// The folder of the run, or the file of a recorded history; `None` if nothing was kept.
+    pub run: Option<String>,
+    /// The command that repeats the run.
+    pub command: Option<String>,
+    /// The start time in UTC, in RFC 3339 format.
+    pub started: Option<String>,
+    /// The total duration in seconds of real time.
+    pub seconds: f64,
+}
+
+impl RunInfo {
+    /// The version of a system that does not come with Rashomon.
+    pub(crate) fn own_version(&self) -> Option<&str> {
+        self.system_version.as_deref().filter(|version| *version != env!("CARGO_PKG_VERSION"))
+    }
+
+    /// Sets the start time and duration for a run that took `elapsed` and ends now.
+    pub fn timed(self, elapsed: Duration) -> RunInfo {
+        let started = SystemTime::now() - elapsed;
+        let started = Some(humantime::format_rfc3339_seconds(started).to_string());
+        RunInfo { started, seconds: (elapsed.as_secs_f64() * 1000.0).round() / 1000.0, ..self }
+    }
+}
+
+/// A mistake that a run put into its nodes on purpose.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeededBug {
+    /// Its name.
+    pub bug: String,
+    /// The mistake.
+    pub summary: String,
+    /// What the mistake can cause.
+    pub anomaly: String,
+}
+
+/// Allowed behaviour that looks like a bug, and occurred in a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeenControl {
+    /// The name of the control.
+    pub control: String,
+    /// A description of the first occurrence.
+    pub because: String,
+    /// Number of occurrences.
+    pub times: u64,
+}
+
+impl SeenControl {
+    /// The behaviour in one line: `blocking, seen 3 times: n2 waits for n1`.
+    pub(crate) fn summary(&self) -> String {
+        let times = match self.times {
+            1 => "once".to_owned(),
+            times => format!("{} times", describe::count(times)),
+        };
+        let (control, because) = (describe::clean(&self.control, 60), describe::clean(&self.because, 300));
+        format!("{control}, seen {times}: {because}")
+    }
+}
+
+/// Why a run ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ended {
+    /// The time limit was reached.
+    TimeLimit,
+    /// The closed loop was done with its faults before the time limit.
+    FaultsDone,
+    /// A violation was found.
+    Violation,
+    /// The workload was complete.
+    Complete,
+    /// The commands of a shell ended.
+    Shell,
+    /// Every node had crashed, or was ended by the harness.
+    Crashed,
+    /// The run was interrupted, and is `unknown` at best.
+    Interrupted,
+    /// The harness itself failed, and the run is `unknown` at best.
+    Failed,
+    /// There was no run: a recorded history was checked.
+    Recorded,
+}
+
+impl std::fmt::Display for Ended {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(match self {
+            Ended::TimeLimit => "time limit reached",
+            Ended::FaultsDone => "ended after its last fault",
+            Ended::Violation => "ended by the first violation",
+            Ended::Complete => "workload complete",
+            Ended::Shell => "end of the shell's commands",
+            Ended::Crashed => "every node was down",
+            Ended::Interrupted => "interrupted",
+            Ended::Failed => "the harness failed",
+            Ended::Recorded => "recorded history",
+        })
+    }
+}
+
+impl RunVerdict {
+    /// Combines the verdicts of the checkers with the problems of the run itself.
+    ///
+    /// `coverage` lists every kind of fault that was *requested*, also those never injected. More problems
+    /// follow from the statistics: no operation succeeded, a requested fault never took effect, the run was
+    /// interrupted, or there is no checker. Any problem makes the verdict `unknown` at best.
+    pub fn new(
+        checkers: Vec<Verdict>,
+        coverage: Vec<Coverage>,
+        mut problems: Vec<Problem>,
+        totals: Totals,
+        ended: Ended,
+    ) -> RunVerdict {
+        problems.extend(shortcomings(&checkers, &coverage, &totals, ended));
+        let checked = checkers.iter().map(|verdict| verdict.valid).max().unwrap_or_default();
+        let valid = if problems.is_empty() { checked } else { checked.max(Validity::Unknown) };
+        let summary = summary(valid, &checkers, &problems, describe::KEY);
+        let invalid = checkers.iter().filter(|verdict| verdict.valid == Validity::Invalid);
+        RunVerdict {
+            version: 1,
+            valid,
+            status: valid.into(),
+            findings: Vec::new(),
+            unused_known: Vec::new(),
+            class: invalid.map(|verdict| verdict.class).min(),
+            excuses: Vec::new(),
+            notes: Vec::new(),
+            errors: Vec::new(),
+            summary,
+            noun: None,
+            checkers,
+            coverage,
+            problems,
+            controls: Vec::new(),
+            assertions: Vec::new(),
+            crash_points: CrashCoverage::default(),
+            untested_faults: Vec::new(),
+            measurement: None,
+            returns: Vec::new(),
+            write_operations: Vec::new(),
+            totals,
+            ended,
+            info: RunInfo::default(),
+        }
+    }
+
+    /// The same verdict in the words of its workload. `find` gets the verdicts of the checkers.
+    pub fn with_noun<'n>(mut self, find: impl FnOnce(&[Verdict]) -> Option<&'n str>) -> RunVerdict {
+        self.noun = find(&self.checkers).map(str::to_owned);
+        self.summary = summary(self.valid, &self.checkers, &self.problems, &self.noun());
+        self
+    }
+
+    /// The word for a key.
+    pub(crate) fn noun(&self) -> String {
+        describe::clean(self.noun.as_deref().unwrap_or(describe::KEY), 40)
+    }
+
+    /// The status of one checker.
+    pub fn status_of(&self, row: &Verdict) -> Status {
+        let own = self.findings.iter().filter(|finding| finding.checkers.contains(&row.checker));
+        own.map(RunFinding::status)
+            .max()
+            .filter(|_| row.valid == Validity::Invalid)
+            .unwrap_or(row.valid.into())
+    }
+
+    /// The problems to display. Low coverage is omitted if the run found a violation.
+    pub(crate) fn shown_problems(&self) -> Vec<String> {
+        let is_shown =
+            |problem: &&Problem| self.valid != Validity::Invalid || problem.cause != Cause::Vacuous;
+        self.problems.iter().filter(is_shown).map(|problem| problem.text.clone()).collect()
+    }
+}
+
+fn shortcomings(checkers: &[Verdict], coverage: &[Coverage], totals: &Totals, ended: Ended) -> Vec<Problem> {
+    let vacuous = |why: &str| Problem::new(Cause::Vacuous, format!("vacuous: {why}"));
+    let mut problems = Vec::new();
+    if totals.ops == 0 {
+        problems.push(vacuous("the history is empty"));
+    } else if totals.ok == 0 {
+        problems.push(vacuous(&format!("none of {} ops succeeded", totals.ops)));
+    }
+    // Disks are slowed before a power failure. That has no effect on a system that syncs nothing.
+    let power_failed =
+        coverage.iter().any(|fault| fault.kind == FaultKind::PowerOff && fault.took_effect > 0);
+    let is_expected = |fault: &Coverage| fault.idle || fault.kind == FaultKind::SlowDisk && power_failed;
+    // A run that a violation ended early had no time for every fault.
+    let is_missing = |fault: &&Coverage| {
+        fault.took_effect == 0 && !is_expected(fault) && (ended != Ended::Violation || fault.injected > 0)
+    };
+    for fault in coverage.iter().filter(is_missing) {
+        problems.push(match fault.injected {
+            0 => vacuous(&format!("{} was requested and never injected", fault.kind)),
+            1 => vacuous(&format!("{} was injected once and never took effect", fault.kind)),
+            n => vacuous(&format!("{} was injected {n} times and never took effect", fault.kind)),
+        });
+    }
+    match ended {
+        Ended::Interrupted => problems.push(Problem::new(Cause::Interrupted, "interrupted before its end")),
+        Ended::Failed => problems.push(Problem::new(Cause::Harness, "the harness failed before the end")),
+        Ended::Violation if !checkers.iter().any(|verdict| verdict.valid == Validity::Invalid) => {
+            problems.push(Problem::new(Cause::Harness, "a violation that ended the run was not confirmed"));
+        }
+        Ended::TimeLimit
+        | Ended::FaultsDone
+        | Ended::Violation
+        | Ended::Complete
+        | Ended::Shell
+        | Ended::Crashed
+        | Ended::Recorded => {}
+    }
+    if checkers.is_empty() {
+        problems.push(vacuous("no checker ran"));
+    }
+    problems
+}
+
+fn summary(valid: Validity, checkers: &[Verdict], problems: &[Problem], noun: &str) -> String {
+    let of = |wanted: Validity| {
+        checkers.iter().filter(move |verdict| verdict.valid == wanted).map(|verdict| verdict.summary.as_str())
+    };
+    let parts: Vec<&str> = match valid {
+        Validity::Valid => {
+            let names: Vec<&str> = checkers.iter().map(|verdict| verdict.checker.as_str()).collect();
+            return format!("nothing wrong was found by {}", names.join(", "));
+        }
+        Validity::Invalid => {
+            let invalid = checkers.iter().filter(|verdict| verdict.valid == Validity::Invalid);
+            return invalid
+                .map(|verdict| crate::text::headline::of_checker(verdict, noun))
+                .collect::<Vec<_>>()
+                .join("; ");
+        }
+        Validity::Unknown => {
+            problems.iter().map(|problem| problem.text.as_str()).chain(of(Validity::Unknown)).collect()
+        }
+    };
+    parts.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{Anomaly, Impact, Time};
+
+    use super::*;
+
+    fn ok_totals() -> Totals {
+        Totals { ops: 10, ok: 9, fail: 1, duration: Time(1_000_000_000), ..Totals::default() }
+    }
+
+    fn invalid() -> Verdict {
+        let anomaly = Anomaly {
+            name: "nonlinearizable".into(),
+            key: None,
+            events: vec![],
+            evidence: vec![],
+            because: "a stale read".into(),
+            details: rashomon_core::Map::new(),
+        };
+        Verdict::invalid("linearizable", "key x is not linearizable", vec![anomaly])
+    }
+
+    fn effective(kind: FaultKind) -> Coverage {
+        let mut coverage = Coverage::new(kind);
+        coverage.add(&Impact { took_effect: true, ..Impact::default() });
+        coverage
+    }
+
+    #[test]
+    fn all_good_is_valid() {
+        let verdict = RunVerdict::new(
+            vec![Verdict::valid("linearizable", "10 ops on 2 keys are linearizable")],
+            vec![effective(FaultKind::Kill)],
+            vec![],
+            ok_totals(),
+            Ended::TimeLimit,
+        );
+        assert_eq!(verdict.valid, Validity::Valid);
+        assert_eq!(verdict.summary, "nothing wrong was found by linearizable");
+    }
+
+    #[test]
+    fn each_shortcoming_makes_it_unknown_and_is_named() {
+        let valid = || vec![Verdict::valid("stats", "fine")];
+        let problems = |checkers, coverage, totals, ended| {
+            let verdict = RunVerdict::new(checkers, coverage, vec![], totals, ended);
+            assert_eq!(verdict.valid, Validity::Unknown);
+            verdict.shown_problems().join("; ")
+        };
+        let end = Ended::TimeLimit;
+        assert_eq!(problems(valid(), vec![], Totals::default(), end), "vacuous: the history is empty");
+        let nothing = Totals { ok: 0, ..ok_totals() };
+        assert_eq!(problems(valid(), vec![], nothing, end), "vacuous: none of 10 ops succeeded");
+        let never = vec![effective(FaultKind::Kill), Coverage::new(FaultKind::Pause)];
+        assert_eq!(
+            problems(valid(), never, ok_totals(), end),
+            "vacuous: pause was requested and never injected"
+        );
+        let mut ineffective = Coverage::new(FaultKind::Kill);
+        ineffective.add(&Impact::default());
+        ineffective.add(&Impact::default());
+        assert_eq!(
+            problems(valid(), vec![ineffective], ok_totals(), end),
+            "vacuous: kill was injected 2 times and never took effect"
+        );
+        assert_eq!(problems(valid(), vec![], ok_totals(), Ended::Interrupted), "interrupted before its end");
+        assert_eq!(problems(vec![], vec![], ok_totals(), end), "vacuous: no checker ran");
+    }
+
+    #[test]
+    fn unknown_never_masks_invalid() {
+        let verdict = RunVerdict::new(
+            vec![Verdict::unknown("set", "out of time"), invalid()],
+            vec![],
+            vec![Problem::new(Cause::Starved, "starved")],
+            ok_totals(),
+            Ended::Interrupted,
+        );
+        assert_eq!(verdict.valid, Validity::Invalid);
+        assert_eq!(verdict.summary, "nonlinearizable, found by linearizable");
+        assert_eq!(verdict.problems.len(), 2);
+    }
+
+    #[test]
+    fn the_summary_of_unknown_says_why() {
+        let verdict = RunVerdict::new(
+            vec![Verdict::unknown("set", "out of time")],
+            vec![],
+            vec![Problem::new(Cause::Starved, "starved")],
+            ok_totals(),
+            Ended::TimeLimit,
+        );
+        assert_eq!(verdict.summary, "starved; out of time");
+    }
+}

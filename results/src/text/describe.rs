@@ -1,0 +1,352 @@
+//! Formats operations, values, faults and numbers for the terminal and the report.
+//!
+//! Untrusted text is sanitized for the terminal here: control characters are escaped, and long text is
+//! truncated with a note of its length. The report escapes markup itself.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use rashomon_core::{Anomaly, Counts, History, Kind, Op, Time, Verdict};
+use serde_json::Value;
+
+/// Maximum length of a formatted value, in characters.
+const LONGEST: usize = 60;
+
+/// How many items of a long list are shown at each end.
+const ITEMS: usize = 5;
+
+/// Escapes control characters and line breaks, and truncates the text after `longest` characters.
+pub(crate) fn clean(text: &str, longest: usize) -> String {
+    let mut out = String::new();
+    for (position, c) in text.chars().enumerate() {
+        if position == longest {
+            let _ = write!(out, "... ({} characters)", text.chars().count());
+            break;
+        }
+        match c {
+            '\n' | '\t' => out.push(' '),
+            // Bidirectional control characters could reorder the text of a verdict.
+            c if c.is_control()
+                || ('\u{202a}'..='\u{202e}').contains(&c)
+                || ('\u{2066}'..='\u{2069}').contains(&c) =>
+            {
+                let _ = write!(out, "\\u{{{:x}}}", u32::from(c));
+            }
+            c => out.push(c),
+        }
+    }
+    out
+}
+
+/// Fits text on one line of at most `longest` characters, with an ellipsis if it is truncated.
+pub(crate) fn shortened(text: &str, longest: usize) -> String {
+    // Only the part that may be shown needs cleaning.
+    let start: String = text.chars().take(longest + 1).collect();
+    let text = clean(&start, usize::MAX);
+    if text.chars().count() <= longest {
+        return text;
+    }
+    text.chars().take(longest.saturating_sub(1)).chain(['…']).collect()
+}
+
+/// Cleans multi-line text line by line, and truncates it after `longest` characters.
+pub(crate) fn lines(text: &str, longest: usize) -> String {
+    let mut out = String::new();
+    for line in text.lines() {
+        if out.len() + line.len() > longest {
+            out.push_str("...\n");
+            break;
+        }
+        out.push_str(&clean(line, longest));
+        out.push('\n');
+    }
+    out
+}
+
+/// Formats a value compactly: `nil`, `5`, `"x"`, `[1 2]`.
+pub(crate) fn value(value: &Value) -> String {
+    let mut out = String::new();
+    write_value(&mut out, value, 0);
+    clean(&out, LONGEST)
+}
+
+fn write_value(out: &mut String, value: &Value, depth: usize) {
+    match value {
+        Value::Null => out.push_str("nil"),
+        Value::Array(items) if depth < 4 => {
+            out.push('[');
+            for (position, item) in items.iter().enumerate() {
+                if items.len() > 2 * ITEMS + 2 && (ITEMS..items.len() - ITEMS).contains(&position) {
+                    if position == ITEMS {
+                        let _ = write!(out, " ..{} more..", items.len() - 2 * ITEMS);
+                    }
+                    continue;
+                }
+                if position > 0 {
+                    out.push(' ');
+                }
+                write_value(out, item, depth + 1);
+            }
+            out.push(']');
+        }
+        Value::Array(_) => out.push_str("[..]"),
+        Value::Object(_) if depth >= 4 => out.push_str("{..}"),
+        Value::Object(fields) => {
+            out.push('{');
+            for (position, (name, field)) in fields.iter().take(2 * ITEMS).enumerate() {
+                let _ = write!(out, "{}{name} ", if position > 0 { ", " } else { "" });
+                write_value(out, field, depth + 1);
+            }
+            out.push('}');
+        }
+        Value::String(text) => {
+            // A plain word needs no quotes.
+            let word = !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "-_.:".contains(c));
+            if word {
+                out.push_str(text);
+            } else {
+                let _ = write!(out, "{value}");
+            }
+        }
+        Value::Bool(_) | Value::Number(_) => {
+            let _ = write!(out, "{value}");
+        }
+    }
+}
+
+/// An operation without its result: `write 5`, `cas [1 2]`, `read`.
+pub(crate) fn action(invoke: &Op) -> String {
+    let f = clean(&invoke.f, LONGEST);
+    if invoke.value.is_null() { f } else { format!("{f} {}", value(&invoke.value)) }
+}
+
+/// The result of an operation: `ok`, a value, `fail`, `info`.
+pub(crate) fn result(invoke: &Op, completion: Option<&Op>) -> String {
+    let because = |word: &str, op: &Op| match &op.error {
+        Some(error) => format!("{word} ({})", clean(error, LONGEST)),
+        None => word.to_owned(),
+    };
+    match completion {
+        None => "info (no reply)".to_owned(),
+        Some(op) => match op.kind {
+            Kind::Fail => because("fail", op),
+            Kind::Info => because("info", op),
+            Kind::Ok | Kind::Invoke if invoke.value.is_null() => value(&op.value),
+            Kind::Ok | Kind::Invoke if op.value.is_null() || op.value == invoke.value => "ok".to_owned(),
+            Kind::Ok | Kind::Invoke => value(&op.value),
+        },
+    }
+}
+
+/// The action and the result of an operation. A successful transaction shows only its completion, which
+/// repeats the invocation.
+pub(crate) fn in_short(invoke: &Op, completion: Option<&Op>) -> (String, String) {
+    let transaction = |op: &Op| {
+        let list = op.value.as_array().filter(|list| !list.is_empty());
+        list.is_some_and(|list| list.iter().all(|one| one.get(0).is_some_and(Value::is_string)))
+    };
+    match completion.filter(|op| op.kind == Kind::Ok && transaction(invoke) && transaction(op)) {
+        Some(done) => (value(&done.value), "ok".to_owned()),
+        None => (action(invoke), result(invoke, completion)),
+    }
+}
+
+/// An operation: its invocation and its completion.
+pub(crate) type Pair<'a> = (&'a Op, Option<&'a Op>);
+
+/// The node that replied, or the node that received the request.
+pub(crate) fn node((invoke, completion): Pair<'_>) -> Option<&str> {
+    completion.and_then(|op| op.node.as_deref()).or(invoke.node.as_deref())
+}
+
+/// The operations of an anomaly, in order of their invocations.
+pub(crate) fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>> {
+    let mut pairs: BTreeMap<u64, Pair<'_>> = BTreeMap::new();
+    for event in &anomaly.events {
+        let Some(op) = history.op(*event) else { continue };
+        let (invoke, completion) = match (op.kind, history.partner_of(op)) {
+            (Kind::Invoke, partner) => (op, partner),
+            (_, Some(invoke)) => (invoke, Some(op)),
+            // A nemesis operation is a single event.
+            (_, None) => (op, Some(op)),
+        };
+        pairs.insert(invoke.index, (invoke, completion));
+    }
+    pairs.into_values().collect()
+}
+
+/// The invocations of the operations in `core` whose results are impossible, given the other operations.
+///
+/// A checker may name one or several as `illegal` in the details of its anomaly. Otherwise it is the last
+/// operation of the core that ended `ok`: a core is minimal, so without this operation the others would be
+/// consistent. In a cycle no operation is worse than the others, and none is named.
+pub(crate) fn impossible(anomaly: &Anomaly, core: &[Pair<'_>]) -> Vec<u64> {
+    let named: Vec<u64> = match anomaly.details.get("illegal") {
+        Some(Value::Array(items)) => items.iter().filter_map(Value::as_u64).collect(),
+        Some(other) => other.as_u64().into_iter().collect(),
+        None => Vec::new(),
+    };
+    let in_core = |index: &u64| {
+        core.iter()
+            .find(|(invoke, end)| invoke.index == *index || end.is_some_and(|end| end.index == *index))
+            .map(|(invoke, _)| invoke.index)
+    };
+    let found: Vec<u64> = named.iter().filter_map(in_core).collect();
+    if !found.is_empty() || anomaly.details.contains_key("edges") {
+        return found;
+    }
+    let ended = |(_, end): &&Pair<'_>| end.is_some_and(|end| end.kind == Kind::Ok);
+    let last = core.iter().filter(ended).max_by_key(|(_, end)| end.map(|end| end.index));
+    last.map(|(invoke, _)| invoke.index).into_iter().collect()
+}
+
+/// The summary of a checker in one line, without the explanation that follows with the anomaly.
+pub(crate) fn short_summary(verdict: &Verdict, noun: &str) -> String {
+    match verdict.anomalies.first() {
+        Some(anomaly) if verdict.summary.contains(&anomaly.because) => finding(verdict, noun),
+        _ => clean(&verdict.summary, 600),
+    }
+}
+
+/// The word for a key, unless the workload has its own.
+pub(crate) const KEY: &str = "key";
+
+/// What an anomaly or operation concerns, after its name: ` on job 19`.
+pub(crate) fn on_key(noun: &str, key: Option<&String>) -> String {
+    key.map(|key| format!(" on {noun} {}", clean(key, 40))).unwrap_or_default()
+}
+
+/// The anomalies that a checker found: `stale-read on key 3`, `stale-read on key 3 and 2 more`.
+pub(crate) fn finding(verdict: &Verdict, noun: &str) -> String {
+    let Some(first) = verdict.anomalies.first() else { return clean(&verdict.summary, 600) };
+    let key = on_key(noun, first.key.as_ref());
+    let more = match crate::model::anomalies::total(verdict) {
+        1 => String::new(),
+        n => format!(" and {} more", count(n - 1)),
+    };
+    format!("{}{key}{more}", clean(&first.name, 80))
+}
+
+/// A count with separated thousands: `12,345`.
+pub(crate) fn count(number: u64) -> String {
+    let digits = number.to_string();
+    let mut out = String::new();
+    for (position, digit) in digits.chars().enumerate() {
+        if position > 0 && (digits.len() - position).is_multiple_of(3) {
+            out.push(',');
+        }
+        out.push(digit);
+    }
+    out
+}
+
+/// Formats a count with its noun: `3 messages`, `1 message`.
+pub fn counted(number: u64, one: &str, many: &str) -> String {
+    format!("{} {}", count(number), if number == 1 { one } else { many })
+}
+
+/// A duration with about three digits: `412 µs`, `3.2 ms`, `1.25 s`.
+pub(crate) fn span(duration: Duration) -> String {
+    let micros = duration.as_secs_f64() * 1e6;
+    match micros {
+        m if m < 1000.0 => format!("{m:.0} µs"),
+        m if m < 10_000.0 => format!("{:.1} ms", m / 1e3),
+        m if m < 1_000_000.0 => format!("{:.0} ms", m / 1e3),
+        m if m < 100_000_000.0 => format!("{:.2} s", m / 1e6),
+        m => format!("{:.0} s", m / 1e6),
+    }
+}
+
+/// A time since the start of the run: `9.203 s`.
+pub(crate) fn instant(time: Time) -> String {
+    format!("{:.3} s", time.as_secs_f64())
+}
+
+/// When an event happened: its time, or `#7` in a history without times.
+pub(crate) fn when(op: &Op, has_times: bool) -> String {
+    if has_times { instant(op.time) } else { format!("#{}", op.index) }
+}
+
+/// The effect of a fault in words; `no effect` if every counter is zero.
+pub(crate) fn effect(counts: &Counts) -> String {
+    let parts: Vec<String> =
+        counts.iter().map(|(counter, count)| counted(count, counter.unit().0, counter.unit().1)).collect();
+    if parts.is_empty() { "no effect".to_owned() } else { parts.join(", ") }
+}
+
+/// The count, operations, nodes and text of an error, for a table.
+pub(crate) fn error_cells(error: &rashomon_core::ErrorCount) -> [String; 4] {
+    let [ops, nodes] =
+        [&error.ops, &error.nodes].map(|names| shortened(&Vec::from_iter(names.clone()).join(" "), 22));
+    [count(error.count), ops, nodes, shortened(&error.error, 200)]
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{Counter, FaultKind, Impact, Process};
+    use serde_json::json;
+
+    use super::*;
+
+    fn op(kind: Kind, f: &str, value: Value) -> Op {
+        Op {
+            index: 0,
+            time: Time::ZERO,
+            kind,
+            process: Process::Client(0),
+            f: f.into(),
+            value,
+            key: None,
+            error: None,
+            node: None,
+        }
+    }
+
+    #[test]
+    fn values_are_short_and_unambiguous() {
+        assert_eq!(value(&json!(null)), "nil");
+        assert_eq!(value(&json!([1, [2, "x"], "two words"])), "[1 [2 x] \"two words\"]");
+        assert_eq!(value(&json!({"a": 1, "b": null})), "{a 1, b nil}");
+        let many: Vec<u32> = (0..500).collect();
+        assert_eq!(value(&json!(many)), "[0 1 2 3 4 ..490 more.. 495 496 497 498 499]");
+        let deep = json!([[[[[[1]]]]]]);
+        assert_eq!(value(&deep), "[[[[[..]]]]]");
+        assert_eq!(value(&json!("x".repeat(100))).chars().count(), LONGEST + "... (100 characters)".len());
+    }
+
+    #[test]
+    fn control_characters_never_reach_a_terminal() {
+        assert_eq!(clean("a\x1b[31mb\u{202e}c\nd", 100), "a\\u{1b}[31mb\\u{202e}c d");
+        assert_eq!(value(&json!("\x1b[2J")), "\"\\u001b[2J\"");
+    }
+
+    #[test]
+    fn actions_and_results_are_short() {
+        let write = op(Kind::Invoke, "write", json!(5));
+        assert_eq!(action(&write), "write 5");
+        assert_eq!(result(&write, Some(&op(Kind::Ok, "write", json!(5)))), "ok");
+        assert_eq!(result(&write, None), "info (no reply)");
+        let refused = Op { error: Some("refused".into()), ..op(Kind::Fail, "write", json!(5)) };
+        assert_eq!(result(&write, Some(&refused)), "fail (refused)");
+        let read = op(Kind::Invoke, "read", json!(null));
+        assert_eq!(
+            (action(&read), result(&read, Some(&op(Kind::Ok, "read", json!(null))))),
+            ("read".into(), "nil".into())
+        );
+    }
+
+    #[test]
+    fn numbers_times_and_effects() {
+        assert_eq!(["0", "999", "1,000", "1,234,567"], [0, 999, 1000, 1_234_567].map(count));
+        let times = [412, 3_210, 32_100, 1_250_000, 125_000_000].map(|us| span(Duration::from_micros(us)));
+        assert_eq!(times, ["412 µs", "3.2 ms", "32 ms", "1.25 s", "125 s"]);
+        assert_eq!(effect(&Counts::default()), "no effect");
+        let impact = Impact::new(FaultKind::SlowNode, [(Counter::Messages, 1), (Counter::Processes, 2)]);
+        assert_eq!(
+            effect(&impact.counts),
+            "1 message affected, 2 unavailable processes had pending requests"
+        );
+        assert_eq!(effect(&Impact::new(FaultKind::Clock, [(Counter::Clocks, 3)]).counts), "3 wrong clocks");
+    }
+}

@@ -1,0 +1,118 @@
+//! One sentence that names the cause of a violation.
+
+use rashomon_core::{Anomaly, Class, Verdict};
+
+use crate::model::anomalies;
+use crate::model::logs::without_colours;
+use crate::text::describe;
+
+/// Words with which runtimes and loggers report the error that ends a program, in lower case.
+const FATAL: [&str; 6] = ["panic", "fatal", "sanitizer: ", "exception in thread", "assertion", "what():"];
+/// Words of other errors. A program may survive those, so they count only in its last lines.
+const ERRORS: [&str; 15] = [
+    "error",
+    "exception",
+    "failed",
+    "cannot",
+    "can't",
+    "could not",
+    "unable",
+    "corrupt",
+    "invalid",
+    "bad ",
+    "mismatch",
+    "unexpected",
+    "no such",
+    "no space",
+    "denied",
+];
+const LAST_LINES: usize = 3;
+
+/// The reason of an anomaly, with the error from the log if a node has failed: `n1 exited with status 1:
+/// KeyError: 'term'`.
+pub fn headline(anomaly: &Anomaly) -> String {
+    let cause = match anomaly.name.as_str() {
+        "crash" => last_error(&anomaly.evidence),
+        "fatal-log" => anomaly.evidence.first().map(|line| format!(": {}", line.trim())),
+        _ => None,
+    };
+    describe::shortened(&anomaly.because, 300)
+        + &describe::shortened(&without_colours(&cause.unwrap_or_default()), 200)
+}
+
+/// The line in which a node says why it has failed, if there is one.
+pub fn cause(anomaly: &Anomaly) -> Option<String> {
+    match anomaly.name.as_str() {
+        "crash" => last_error(&anomaly.evidence)?.strip_prefix(": ").map(without_colours),
+        "fatal-log" => anomaly.evidence.first().cloned(),
+        _ => None,
+    }
+}
+
+/// Summarizes an invalid verdict. The standard name of a safety anomaly already says what went wrong.
+pub(crate) fn of_checker(verdict: &Verdict, noun: &str) -> String {
+    match (verdict.anomalies.first().filter(|_| verdict.class != Class::Safety), anomalies::total(verdict)) {
+        (None, _) => format!("{}, found by {}", describe::finding(verdict, noun), verdict.checker),
+        (Some(first), 1) => headline(first),
+        (Some(first), total) => format!("{} (and {} more)", headline(first), describe::count(total - 1)),
+    }
+}
+
+/// Finds the error at the end of a log, which evidence indents by two spaces. The result continues a
+/// sentence.
+fn last_error(evidence: &[String]) -> Option<String> {
+    // Backtraces are indented, or have a function call on each line.
+    let is_message = |line: &&str| {
+        let is_frame =
+            line.starts_with(char::is_whitespace) && !line.contains("what():") || line.starts_with("panic(");
+        !is_frame && !line.starts_with("[rashomon] ")
+    };
+    let lines: Vec<&str> =
+        evidence.iter().filter_map(|line| line.strip_prefix("  ")).filter(is_message).collect();
+    if let Some([_, message]) =
+        lines.windows(2).rfind(|pair| pair[0].contains(" panicked at ") && pair[0].ends_with(':'))
+    {
+        return Some(format!(": {message}"));
+    }
+    let find = |words: &[&str], last: usize| {
+        lines.iter().rev().take(last).find(|line| words.iter().any(|word| line.to_lowercase().contains(word)))
+    };
+    // A Java server logs the exception, and then a general error about its exit.
+    let exception = lines.iter().rev().take(LAST_LINES).find(|line| line.contains("Exception: "));
+    let error = exception
+        .or_else(|| find(&FATAL, LAST_LINES))
+        .or_else(|| find(&ERRORS, LAST_LINES))
+        .or_else(|| find(&FATAL, lines.len()));
+    match error {
+        Some(error) => Some(format!(": {}", error.trim())),
+        None => lines.last().map(|line| format!("; its last output was: {line}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_errors_of_common_runtimes_are_found() {
+        for (log, cause) in [
+            ("Traceback (most recent call last):\n  raise KeyError(x)\nKeyError: 7", ": KeyError: 7"),
+            ("thread 'main' panicked at a.rs:1:2:\nbad log\nnote: run with", ": bad log"),
+            (
+                "panic: bad log\ngoroutine 1:\npanic({0x1})\nmain.a()\n\ta.go:1\nmain.b()\nmain.c()",
+                ": panic: bad log",
+            ),
+            ("Exception in thread \"main\" Bad\n\tat A.b", ": Exception in thread \"main\" Bad"),
+            (
+                "Caused by: IOException: bad epoch\n\tat A.b\nINFO done\nERROR Exiting JVM",
+                ": Caused by: IOException: bad epoch",
+            ),
+            ("PANIC: no checkpoint\nLOG: startup failed\n[rashomon] error", ": PANIC: no checkpoint"),
+            ("error: retrying\na\nb\nserving", "; its last output was: serving"),
+            ("[rashomon] n1 starts: kv --fatal", ""),
+        ] {
+            let evidence: Vec<String> = log.lines().map(|line| format!("  {line}")).collect();
+            assert_eq!(last_error(&evidence).unwrap_or_default(), cause);
+        }
+    }
+}

@@ -1,0 +1,282 @@
+//! Results as `JUnit` XML, which continuous integration shows.
+//!
+//! The file of a run has a test case per checker, one for fault coverage and one for the run itself. The file
+//! of a [`Suite`] has a test case per case. Invalid maps to a failure, unknown to an error, and vacuous and
+//! known to skipped. Every test case names the command that repeats it.
+
+use std::fmt::Write as _;
+
+use maud::{Markup, PreEscaped, html};
+use rashomon_core::{Validity, Verdict};
+
+use crate::model::untested;
+use crate::store::document;
+use crate::{Case, RunFinding, RunFolder, RunInfo, RunVerdict, Status, StoreError, Suite, UntestedFault};
+
+impl RunFolder {
+    /// Writes the verdict, for continuous integration.
+    pub fn write_junit(&self, verdict: &RunVerdict) -> Result<(), StoreError> {
+        document::write_whole(&self.junit_file(), render(&self.id(), verdict).as_bytes())
+    }
+}
+
+/// Names and values.
+type Properties = Vec<(&'static str, String)>;
+
+struct TestSuite<'a> {
+    name: &'a str,
+    seconds: f64,
+    properties: Properties,
+    cases: Vec<TestCase>,
+}
+
+struct TestCase {
+    name: String,
+    class: String,
+    seconds: Option<f64>,
+    properties: Properties,
+    outcome: Outcome,
+    output: Option<String>,
+}
+
+enum Outcome {
+    Success,
+    /// Skipped, with the reason.
+    Skipped(String),
+    Failure(Problem),
+    Error(Problem),
+}
+
+struct Problem {
+    kind: String,
+    message: String,
+    text: String,
+}
+
+/// The XML for the run called `id`.
+pub fn render(id: &str, verdict: &RunVerdict) -> String {
+    let outcome = |row: &Verdict| {
+        let own = verdict.findings.iter().filter(|finding| finding.checkers.contains(&row.checker));
+        if verdict.status_of(row) == Status::Known { known(own) } else { checked(row, &verdict.noun()) }
+    };
+    let mut cases: Vec<TestCase> =
+        verdict.checkers.iter().map(|row| case(&row.checker, outcome(row))).collect();
+    cases.push(case("fault coverage", coverage(verdict)));
+    cases.extend(untested_faults(&verdict.untested_faults));
+    let notes = verdict.notes.iter().flat_map(|note| [&note.text].into_iter().chain(&note.excerpt)).cloned();
+    let lines: Vec<String> = notes
+        .chain(verdict.errors.iter().map(|error| crate::text::describe::error_cells(error).join("  ")))
+        .collect();
+    let output = (!lines.is_empty()).then(|| lines.join("\n"));
+    cases.push(TestCase { output, ..case("run", problems(&verdict.shown_problems())) });
+    let mut all = vec![
+        ("valid", verdict.valid.to_string()),
+        ("summary", verdict.summary.clone()),
+        ("ended", verdict.ended.to_string()),
+    ];
+    all.extend(status(verdict.status, verdict.valid));
+    all.extend(verdict.class.map(|class| ("class", class.to_string())));
+    all.extend(properties(&verdict.info));
+    let seconds = verdict.totals.duration.0 as f64 / 1e9;
+    file(&TestSuite { name: id, seconds, properties: all, cases })
+}
+
+/// The XML for several cases.
+pub fn render_suite(suite: &Suite) -> String {
+    let mut all = vec![("valid", suite.valid.to_string()), ("summary", suite.summary.clone())];
+    all.extend(status(suite.status, suite.valid));
+    all.extend(properties(&suite.info));
+    let mut cases: Vec<TestCase> = suite.cases.iter().map(of_suite).collect();
+    cases.extend(untested_faults(&suite.untested_faults));
+    if !suite.problems.is_empty() {
+        cases.push(case("all cases ran", problems(&suite.problems)));
+    }
+    file(&TestSuite { name: &suite.name, seconds: suite.info.seconds, properties: all, cases })
+}
+
+/// The property `status`, if `[[known]]` entries have changed the result.
+fn status(status: Status, valid: Validity) -> Option<(&'static str, String)> {
+    (status != valid.into()).then(|| ("status", status.to_string()))
+}
+
+fn known<'a>(findings: impl Iterator<Item = &'a RunFinding>) -> Outcome {
+    let entries = findings.flat_map(|finding| &finding.known);
+    let lines: Vec<_> =
+        entries.map(|entry| format!("known: {}: {}", entry.signature, entry.reason)).collect();
+    Outcome::Skipped(lines.join("; "))
+}
+
+/// A skipped case that names the faults that were not tested, if there are any.
+fn untested_faults(faults: &[UntestedFault]) -> Option<TestCase> {
+    let lines: Vec<_> =
+        untested::listed(faults).iter().map(|(label, text)| format!("{label}{text}")).collect();
+    (!lines.is_empty()).then(|| case("untested faults", Outcome::Skipped(lines.join("; "))))
+}
+
+fn file(suite: &TestSuite<'_>) -> String {
+    let count =
+        |matches: fn(&Outcome) -> bool| suite.cases.iter().filter(|case| matches(&case.outcome)).count();
+    let tests = suite.cases.len();
+    let skipped = count(|outcome| matches!(outcome, Outcome::Skipped(_)));
+    let errors = count(|outcome| matches!(outcome, Outcome::Error(_)));
+    let failures = count(|outcome| matches!(outcome, Outcome::Failure(_)));
+    let line = PreEscaped("\n");
+    let xml = html! {
+        (PreEscaped("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"))
+        testsuites name="rashomon" tests=(tests) skipped=(skipped) errors=(errors) failures=(failures) {
+            (line)
+            testsuite name=(clean(suite.name)) tests=(tests) skipped=(skipped) errors=(errors) failures=(failures)
+                time=(time(suite.seconds)) {
+                (line) (described(&suite.properties))
+                @for case in &suite.cases {
+                    testcase name=(clean(&case.name)) classname=(clean(&case.class)) time=[case.seconds.map(time)] {
+                        (described(&case.properties)) (ended(&case.outcome))
+                        @if let Some(output) = &case.output { system-out { (clean(output)) } }
+                    }
+                    (line)
+                }
+            }
+            (line)
+        }
+        (line)
+    };
+    xml.into_string()
+}
+
+fn described(properties: &Properties) -> Markup {
+    html! {
+        @if !properties.is_empty() {
+            properties {
+                @for (name, value) in properties { property name=(name) value=(clean(value)) {} }
+            }
+            (PreEscaped("\n"))
+        }
+    }
+}
+
+fn ended(outcome: &Outcome) -> Markup {
+    match outcome {
+        Outcome::Success => html! {},
+        Outcome::Skipped(reason) => html! { skipped message=(clean(reason)) {} },
+        Outcome::Failure(Problem { kind, message, text }) => {
+            html! { failure type=(clean(kind)) message=(clean(message)) { (clean(text)) } }
+        }
+        Outcome::Error(Problem { kind, message, text }) => {
+            html! { error type=(clean(kind)) message=(clean(message)) { (clean(text)) } }
+        }
+    }
+}
+
+fn time(seconds: f64) -> String {
+    format!("{seconds:.3}")
+}
+
+/// The text without colours and other control characters, which XML does not allow.
+fn clean(text: &str) -> String {
+    let mut clean = String::with_capacity(text.len());
+    let mut letters = text.chars().peekable();
+    while let Some(letter) = letters.next() {
+        if letter == '\u{1b}' && letters.next_if_eq(&'[').is_some() {
+            letters.find(char::is_ascii_alphabetic);
+        } else if !letter.is_control() || letter == '\n' || letter == '\t' {
+            clean.push(letter);
+        }
+    }
+    clean
+}
+
+/// The metadata of a run, with the field names of the JSON documents.
+fn properties(info: &RunInfo) -> Properties {
+    let fields = [
+        ("system", info.system.clone()),
+        ("system_version", info.system_version.clone()),
+        ("workload", info.workload.clone()),
+        ("seed", info.seed.map(|seed| seed.to_string())),
+        ("bugs", Some(info.bugs.join(" ")).filter(|bugs| !bugs.is_empty())),
+        ("run", info.run.clone()),
+        ("command", info.command.clone()),
+        ("started", info.started.clone()),
+    ];
+    fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+}
+
+fn of_suite(result: &Case) -> TestCase {
+    let command = result.info.command.as_ref().map(|command| format!("repeat it with: {command}\n"));
+    let text = format!("{}\n{}", result.summary, command.as_deref().unwrap_or_default());
+    let outcome = match result.status {
+        Status::Valid => Outcome::Success,
+        Status::Known => known(result.findings.iter()),
+        Status::Unknown if result.vacuous => Outcome::Skipped(result.summary.clone()),
+        Status::Unknown => Outcome::Error(problem("unknown", &result.summary, &text)),
+        Status::Invalid => Outcome::Failure(problem("invalid", &result.summary, &text)),
+    };
+    let class: Vec<&str> =
+        [&result.info.system, &result.info.workload].into_iter().flatten().map(String::as_str).collect();
+    TestCase {
+        class: if class.is_empty() { "rashomon".to_owned() } else { class.join(".") },
+        seconds: Some(result.info.seconds),
+        properties: properties(&result.info),
+        output: command,
+        ..case(&result.name, outcome)
+    }
+}
+
+fn case(name: &str, outcome: Outcome) -> TestCase {
+    let (name, class) = (name.to_owned(), "rashomon".to_owned());
+    TestCase { name, class, seconds: None, properties: Vec::new(), outcome, output: None }
+}
+
+fn problem(kind: &str, message: &str, text: &str) -> Problem {
+    Problem { kind: kind.to_owned(), message: message.to_owned(), text: text.to_owned() }
+}
+
+fn checked(verdict: &Verdict, noun: &str) -> Outcome {
+    match verdict.valid {
+        Validity::Valid => Outcome::Success,
+        Validity::Unknown => {
+            Outcome::Error(problem("unknown", &verdict.summary, &verdict.unknown.join("\n")))
+        }
+        Validity::Invalid => {
+            let mut text = String::new();
+            for anomaly in &verdict.anomalies {
+                let key = anomaly.key.as_ref().map(|key| format!(" on {noun} {key}")).unwrap_or_default();
+                let _ = writeln!(text, "{}{key}: {}", anomaly.name, anomaly.because);
+                if !anomaly.events.is_empty() {
+                    let events: Vec<String> = anomaly.events.iter().map(u64::to_string).collect();
+                    let _ = writeln!(text, "events of the history: {}", events.join(", "));
+                }
+                anomaly.evidence.iter().for_each(|line| {
+                    let _ = writeln!(text, "{line}");
+                });
+            }
+            text.extend(crate::model::anomalies::rest(verdict, usize::MAX));
+            let typ = verdict.anomalies.first().map_or("invalid", |anomaly| anomaly.name.as_str());
+            Outcome::Failure(problem(typ, &verdict.summary, &text))
+        }
+    }
+}
+
+fn coverage(verdict: &RunVerdict) -> Outcome {
+    if verdict.coverage.is_empty() {
+        return Outcome::Skipped("no fault was requested".to_owned());
+    }
+    let missing: Vec<String> = verdict
+        .coverage
+        .iter()
+        .filter(|fault| fault.took_effect == 0 && !fault.idle && verdict.valid == Validity::Unknown)
+        .map(|fault| format!("{}: injected {}, took effect 0", fault.kind, fault.injected))
+        .collect();
+    if missing.is_empty() {
+        Outcome::Success
+    } else {
+        Outcome::Error(problem("vacuous", "a requested fault never took effect", &missing.join("\n")))
+    }
+}
+
+fn problems(problems: &[String]) -> Outcome {
+    if problems.is_empty() {
+        Outcome::Success
+    } else {
+        Outcome::Error(problem("unknown", &problems[0], &problems.join("\n")))
+    }
+}

@@ -1,0 +1,10 @@
+//! Results as text: the phrases that all output shares, and the formats for terminals and CI systems.
+
+pub(crate) mod describe;
+pub mod disruption;
+pub(crate) mod headline;
+
+mod comparison;
+pub mod junit;
+pub mod markdown;
+pub mod terminal;
