@@ -16,18 +16,20 @@
 //! `spark` and `flink`.
 
 #[macro_use]
-mod terminal;
+mod output;
 
-mod args;
+mod command_line;
 mod commands;
+mod driver;
 mod exit;
 pub mod functions;
-mod progress;
+mod input;
 
 use std::process::ExitCode;
 
-use args::{Arguments, Command, MaelstromCommand};
 use clap::error::ErrorKind;
+use command_line::{Arguments, Command};
+use commands::maelstrom::flags::MaelstromCommand;
 use exit::{CommandError, Exit, fail};
 
 pub use rashomon_run::registry::{Extensions, ExternalChecker};
@@ -56,7 +58,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
         }
     };
     // Failing to print the verdict is a harness failure.
-    let exit = if terminal::is_complete() { exit } else { Exit::Harness };
+    let exit = if output::terminal::is_complete() { exit } else { Exit::Harness };
     exit.into()
 }
 
@@ -86,7 +88,7 @@ fn dispatch(command: Command) -> Result<Exit, CommandError> {
         Command::Shell(arguments) => commands::shell::run(&arguments)?,
         Command::Explore(arguments) => commands::explore::run(&arguments)?,
         Command::Compare(arguments) => commands::compare::run(&arguments)?,
-        Command::Shrink(arguments) => commands::shrink_live::run(&arguments)?,
+        Command::Shrink(arguments) => commands::shrink::run(&arguments)?,
         Command::Sim(arguments) => commands::sim::run(&arguments)?,
         Command::Zoo(arguments) => commands::zoo::run(&arguments)?,
         Command::Maelstrom(arguments) => match arguments.command {
@@ -100,9 +102,9 @@ fn dispatch(command: Command) -> Result<Exit, CommandError> {
         Command::Doctor(arguments) => commands::doctor::run(&arguments),
         Command::Report(arguments) => commands::report::run(&arguments),
         Command::Completions(arguments) => commands::completions::run(&arguments),
-        Command::Exec(arguments) => commands::cluster::exec(&arguments),
-        Command::Heal(arguments) => commands::cluster::heal(&arguments),
-        Command::Schema => commands::new::schema(),
+        Command::Exec(arguments) => commands::exec::run(&arguments),
+        Command::Heal(arguments) => commands::heal::run(&arguments),
+        Command::Schema => commands::schema::run(),
         Command::Node(arguments) => commands::node::run(&arguments),
     })
 }

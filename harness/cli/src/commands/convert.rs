@@ -1,18 +1,51 @@
 //! `rashomon convert`: writes a recorded history in another format.
 
 use std::io;
+use std::path::PathBuf;
 
-use rashomon_checkers::formats::convert;
+use clap::Args;
+use rashomon_checkers::formats::{Format, convert};
 
-use super::history::{self, Content, InputFailure, Source};
-use super::output_file::OutputFile;
-use crate::args::ConvertArguments;
 use crate::exit::{Exit, fail};
-use crate::progress;
+use crate::input::history::{self, Content, InputFailure, Source};
+use crate::output::file::OutputFile;
+use crate::output::progress;
+
+/// Write a recorded history in another format.
+///
+/// The operations keep their meaning. What the other format cannot express is named on standard error.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon convert runs/latest --to jepsen-edn --out history.edn
+  rashomon convert store/latest/history.edn --to jsonl --out history.jsonl
+  rashomon convert history.json --to jepsen-edn | less")]
+pub(crate) struct ConvertArguments {
+    /// The history; `-` is standard input. The folder of a run means its history.
+    pub(crate) file: PathBuf,
+    /// The format to write: jsonl, jepsen-edn, or plume for transactions over registers.
+    #[arg(long, value_name = "FORMAT", value_parser = written_format)]
+    pub(crate) to: Format,
+    /// The file to write [default: standard output].
+    #[arg(long, short = 'o', value_name = "FILE")]
+    pub(crate) out: Option<PathBuf>,
+    /// The format of the file [default: detected from its content].
+    #[arg(long, short = 'f', value_name = "FORMAT")]
+    pub(crate) format: Option<Format>,
+}
+
+/// A format that can be written.
+fn written_format(name: &str) -> Result<Format, String> {
+    let written = || Format::ALL.into_iter().filter(|format| format.can_write());
+    written().find(|format| format.name() == name).ok_or_else(|| {
+        let names: Vec<_> = written().map(Format::name).collect();
+        format!("`{name}` is not a format that can be written; these are {}", names.join(", "))
+    })
+}
 
 pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
     let path = Source::File(arguments.file.clone());
-    let source = match super::stores::find(&arguments.file) {
+    let source = match crate::input::stores::find(&arguments.file) {
         Ok(sources) => match sources.as_slice() {
             [source] => source.clone(),
             _ => return fail(Exit::Usage, &format!("{path}: this folder contains several files; name one")),

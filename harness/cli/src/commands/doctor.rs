@@ -6,15 +6,26 @@ use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 use std::time::Instant;
 
+use clap::Args;
 use rashomon_live::program::image::cache;
 use rashomon_live::{Ids, program};
 use rashomon_results::terminal::{Align, Table};
 use rashomon_run::{Access, try_tun};
 use serde_json::json;
 
-use crate::args::DoctorArguments;
 use crate::exit::{Exit, fail};
-use crate::terminal;
+use crate::output::terminal;
+
+/// Show which features this machine supports, and how to enable the others.
+#[derive(Debug, Args)]
+pub(crate) struct DoctorArguments {
+    /// First delete the exported images that no running test uses. The images of Docker and Podman stay.
+    #[arg(long)]
+    pub(crate) clear_images: bool,
+    /// Print an array of JSON objects.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
 
 /// The result of one check.
 struct Finding {

@@ -1,21 +1,60 @@
 //! `rashomon explore`: a sweep of real processes, for as long as a budget lasts.
 
 use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
 
+use clap::Args;
 use indicatif::ProgressBar;
 use rashomon_core::FaultKind;
-use rashomon_results::{Case, RunVerdict, SearchSpace, Status, Suite, counted};
+use rashomon_results::{Case, RunVerdict, SearchSpace, Shard, Status, Suite, counted};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::search::sweep::{Experience, describe, not_run};
 use rashomon_run::{FabricKind, FinishedRun, Plan, RunError};
 
-use super::driver::{Driver, stop_if};
-use super::plan::{self, PlanRequest};
-use super::results::{conclude_suite, print, print_paragraph, swept_case};
-use crate::args::ExploreArguments;
+use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};
-use crate::progress;
+use crate::input::flags::PlanArguments;
+use crate::input::plan::{self, PlanRequest};
+use crate::output::flags::OutputArguments;
+use crate::output::progress;
+use crate::output::results::{conclude_suite, print, print_paragraph, swept_case};
+
+/// Search for bugs in real processes: each seed draws its workload, load and faults.
+///
+/// Faults target the leader, and last until the system has reacted. Flags, and the `[defaults]` of a system
+/// file, fix what they name. `rashomon shrink RUN` then makes a small plan of a failed run.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon explore kv.toml --budget 10m
+  rashomon explore kv.toml --budget 1h --keep-going --jobs 2
+  rashomon explore kv.toml --shard 1/4 --junit junit.xml
+  rashomon explore raft --black-box --bug local-read")]
+pub(crate) struct ExploreArguments {
+    #[command(flatten)]
+    pub(crate) plan: PlanArguments,
+    /// For how long to search. The last run is shortened to fit, or left out if it would be too short.
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
+    pub(crate) budget: Duration,
+    /// Run at most this many seeds in all shards together, from --seed on, or else from a new seed.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) seeds: Option<u64>,
+    /// Go on with other seeds after a violation.
+    #[arg(long)]
+    pub(crate) keep_going: bool,
+    /// Ignore the `[[known]]` entries of the system file.
+    #[arg(long)]
+    pub(crate) no_known: bool,
+    /// Runs at a time. Each has processes of its own, and they compete for the cores.
+    #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: u16,
+    /// Run one of N equal parts of the seeds, such as 2/4.
+    #[arg(long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true)]
+    pub(crate) shard: Shard,
+    #[command(flatten)]
+    pub(crate) output: OutputArguments,
+}
 
 struct Exploration<'a> {
     arguments: &'a ExploreArguments,

@@ -1,15 +1,71 @@
 //! `rashomon generate`: generates histories.
 
 use std::io::{self, Write};
+use std::path::PathBuf;
 
-use rashomon_checkers::formats::EventWriter;
-use rashomon_checkers::generate::{HistoryConfig, Violation};
+use clap::Args;
+use rashomon_checkers::formats::{EventFormat, EventWriter};
+use rashomon_checkers::generate::{HistoryConfig, HistoryKind, Violation};
 use rashomon_core::Seed;
 
-use super::output_file::OutputFile;
-use crate::args::GenerateArguments;
 use crate::exit::{Exit, fail};
-use crate::progress;
+use crate::output::file::OutputFile;
+use crate::output::progress;
+
+/// Generate a history of clients that are always busy, with a violation on request.
+///
+/// Values are unique, and half of the operations are reads. The history is written while it is generated, so
+/// its length costs no memory.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Kinds and the violations of each: rashomon list generators
+
+Examples:
+  rashomon generate register --ops 1000 --violation stale-read --info 1% | rashomon check -
+  rashomon generate list-append --ops 1000000 --concurrency 20 --format jepsen-edn --out history.edn")]
+pub(crate) struct GenerateArguments {
+    /// The object that clients use: register, cas-register, queue, stack, priority-queue, set, counter, bank,
+    /// list-append or rw-register.
+    pub(crate) kind: HistoryKind,
+    /// The number of operations, or of transactions.
+    #[arg(long, value_name = "N", default_value_t = 1000)]
+    pub(crate) ops: u64,
+    /// Clients at a time.
+    #[arg(long, short = 'c', value_name = "C", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    pub(crate) concurrency: u64,
+    /// The share of operations that never return, such as `1%` or `0.01`, in steps of 0.1%. Removals always
+    /// return where no fast algorithm could check an open one, as in a stack.
+    #[arg(long, value_name = "RATE", default_value = "0", value_parser = per_mille)]
+    pub(crate) info: u64,
+    /// The number that all random choices are derived from.
+    #[arg(long, short = 's', default_value_t = 1)]
+    pub(crate) seed: u64,
+    /// The violation that one operation, at 95% of the length, shows; see `rashomon list generators`.
+    #[arg(long, value_name = "VIOLATION")]
+    pub(crate) violation: Option<Violation>,
+    /// How many operations show the violation, spread over the length. Only stale reads can be more than one.
+    #[arg(long, value_name = "N", default_value_t = 1, requires = "violation", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) violations: u64,
+    /// The file to write [default: standard output].
+    #[arg(long, short = 'o', value_name = "FILE")]
+    pub(crate) out: Option<PathBuf>,
+    /// The format to write: jsonl or jepsen-edn.
+    #[arg(long, short = 'f', default_value_t = EventFormat::Jsonl)]
+    pub(crate) format: EventFormat,
+}
+
+/// A share in tenths of a percent.
+fn per_mille(text: &str) -> Result<u64, String> {
+    let (number, whole) = match text.strip_suffix('%') {
+        Some(percent) => (percent, 10.0),
+        None => (text, 1000.0),
+    };
+    let share = number.trim().parse::<f64>().map(|number| number * whole).ok();
+    match share.filter(|share| (0.0..=1000.0).contains(share) && (share - share.round()).abs() < 1e-9) {
+        Some(share) => Ok(share.round() as u64),
+        None => Err(format!("`{text}` is not a share such as 1% or 0.005, in steps of 0.1%")),
+    }
+}
 
 /// The number of events between two updates of the progress bar.
 const STRIDE: u64 = 1 << 16;

@@ -5,11 +5,35 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use clap::Args;
 use rashomon_results::{Case, RunFolder, RunInfo, StoreError, Suite, index, junit, markdown};
 
-use super::results::{print_suite, write_files};
-use crate::args::MergeArguments;
 use crate::exit::{Exit, fail};
+use crate::output::flags::FileArguments;
+use crate::output::results::{print_suite, write_files};
+
+/// Join the results of shards into one folder with one verdict.
+///
+/// The folder gets the runs, `suite.json`, `junit.xml`, `summary.md` and `index.html`. The verdict is the
+/// worst of all; it is unknown at best when a shard is missing.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon merge shard-1/runs shard-2/runs
+  rashomon merge artifacts/* --out merged --summary \"$GITHUB_STEP_SUMMARY\"")]
+pub(crate) struct MergeArguments {
+    /// Folders of runs, as each shard leaves one, or folders of single runs.
+    #[arg(required = true, value_name = "RUN")]
+    pub(crate) runs: Vec<PathBuf>,
+    /// The folder to make.
+    #[arg(long, value_name = "DIR", default_value = "merged")]
+    pub(crate) out: PathBuf,
+    /// Print the results as JSON.
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) files: FileArguments,
+}
 
 pub(crate) fn run(arguments: &MergeArguments) -> Exit {
     let suites: Result<Vec<Suite>, StoreError> = arguments
@@ -95,7 +119,7 @@ fn suite_of(run: &RunFolder) -> Result<Suite, StoreError> {
         return Ok(Suite::new("several commands", RunInfo::default(), 0, Vec::new(), vec![problem]));
     };
     verdict.info.run = Some(run.path().display().to_string());
-    let name = verdict.info.seed.map_or_else(|| run.id(), super::results::seed_name);
+    let name = verdict.info.seed.map_or_else(|| run.id(), crate::output::results::seed_name);
     let system = verdict.info.system.clone().unwrap_or_default();
     let case = Case::new(name, &verdict);
     Ok(Suite::new(format!("run {system}"), verdict.info, 1, vec![case], Vec::new()))

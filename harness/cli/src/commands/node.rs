@@ -1,9 +1,21 @@
 //! `rashomon node`: the main function of a node process.
 
+use std::path::PathBuf;
+
+use clap::Args;
 use rashomon_run::registry;
 
-use crate::args::NodeArguments;
 use crate::exit::{Exit, fail};
+
+/// Run a node of a system. The harness starts these processes.
+#[derive(Debug, Args)]
+pub(crate) struct NodeArguments {
+    /// The system.
+    pub(crate) system: String,
+    /// The configuration of the node.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+}
 
 pub(crate) fn run(arguments: &NodeArguments) -> Exit {
     match registry::run_node(&arguments.system, &arguments.config) {

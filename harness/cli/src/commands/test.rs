@@ -1,7 +1,9 @@
 //! `rashomon test`: runs a plan against real processes.
 
 use std::ops::ControlFlow;
+use std::path::PathBuf;
 
+use clap::Args;
 use indicatif::ProgressBar;
 use rashomon_core::Validity;
 use rashomon_results::{Case, Suite, counted};
@@ -9,12 +11,61 @@ use rashomon_run::plan::{Environment, PlanError};
 use rashomon_run::progress::{NoObserver, Observer};
 use rashomon_run::{FabricKind, Plan, Schedule};
 
-use super::driver::Driver;
-use super::plan::{self, PlanRequest};
-use super::results::{conclude, conclude_suite, print, print_paragraph, seed_name};
-use crate::args::TestArguments;
+use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
-use crate::progress;
+use crate::input::flags::{PlanArguments, ShardArguments};
+use crate::input::plan::{self, PlanRequest};
+use crate::output::flags::OutputArguments;
+use crate::output::progress;
+use crate::output::results::{conclude, conclude_suite, print, print_paragraph, seed_name};
+
+/// Run a system as real processes under faults, and check what its clients saw.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon test raft
+  rashomon test raft --bug local-read
+  rashomon test raft --nemesis partition,kill --time-limit 30s --seed 7
+  rashomon test raft --fabric tun
+  rashomon test raft --seeds 20 --jobs 2
+  rashomon test raft --seeds 20 --shard 1/4 --junit junit.xml
+  rashomon test --plan runs/latest/plan.json
+  rashomon test --replay runs/latest --times 5
+  rashomon test --plan runs/latest/shrunk.json --times 10")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub(crate) struct TestArguments {
+    #[command(flatten)]
+    pub(crate) plan: PlanArguments,
+    /// Write every packet to `packets.pcapng` in the run's folder, with its fate as a comment, for Wireshark.
+    /// Needs `--fabric tun`.
+    #[arg(long)]
+    pub(crate) pcap: bool,
+    /// Keep the data of the nodes, also after a valid run.
+    #[arg(long)]
+    pub(crate) keep_data: bool,
+    /// Repeat this run: its plan, with the faults that were really injected. Flags override it.
+    #[arg(long, value_name = "RUN", conflicts_with = "plan")]
+    pub(crate) replay: Option<PathBuf>,
+    /// Run this many different seeds, from --seed on, or else from 0.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) seeds: Option<u64>,
+    /// Run the one seed this many times.
+    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with_all = ["seeds", "shard"], value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) times: u64,
+    /// Continue each run until its time limit, also after a violation.
+    #[arg(long)]
+    pub(crate) full_length: bool,
+    /// Ignore the `[[known]]` entries of the system file.
+    #[arg(long)]
+    pub(crate) no_known: bool,
+    /// Runs at a time. Each has processes of its own, and they compete for the cores.
+    #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: u16,
+    #[command(flatten)]
+    pub(crate) shard: ShardArguments,
+    #[command(flatten)]
+    pub(crate) output: OutputArguments,
+}
 
 /// The runs that the arguments request.
 struct Work {

@@ -1,5 +1,6 @@
 //! `rashomon check`: checks recorded histories.
 
+pub(crate) mod flags;
 mod output;
 
 use std::path::{Path, PathBuf};
@@ -18,13 +19,13 @@ use rashomon_live::program::Task;
 use rashomon_results::{Ended, RunFolder, RunInfo, RunVerdict, Totals, report};
 use rashomon_run::{Threads, custom};
 
-use super::history::{self, Content, InputFailure, Source};
-use super::plan::{program, quoted};
-use super::results::write_files;
-use super::stores;
-use crate::args::{CheckArguments, EventOrder, Nil};
+use self::flags::{CheckArguments, EventOrder, Nil};
 use crate::exit::{Exit, fail};
-use crate::progress;
+use crate::input::history::{self, Content, InputFailure, Source};
+use crate::input::plan::{program, quoted};
+use crate::input::stores;
+use crate::output::progress;
+use crate::output::results::write_files;
 use output::Output;
 
 /// A history with its verdict.

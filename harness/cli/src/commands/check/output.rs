@@ -8,12 +8,12 @@ use rashomon_results::terminal::{Shown, render};
 use rashomon_results::{Case, RunInfo, Suite};
 use serde_json::{Value, json};
 
+use super::flags::CheckArguments;
 use super::{Checked, Exhausted};
-use crate::args::CheckArguments;
-use crate::commands::history::{InputFailure, Source};
-use crate::commands::results::print_paragraph;
 use crate::exit::Exit;
-use crate::terminal;
+use crate::input::history::{InputFailure, Source};
+use crate::output::results::print_paragraph;
+use crate::output::terminal;
 
 /// Maximum width of the name column.
 const NAME: usize = 48;

@@ -7,10 +7,11 @@ use rashomon_run::plan::Environment;
 use rashomon_run::{DiskKind, FabricKind, Plan, PlanError};
 
 use super::faults::{DEFAULT_KINDS, Treatment, time, treatments};
+use super::flags::CompareArguments;
 use super::vary::{Variant, named_once};
 use super::wrong;
-use crate::args::{CompareArguments, PlanArguments};
-use crate::commands::plan::{self, PlanRequest};
+use crate::input::flags::PlanArguments;
+use crate::input::plan::{self, PlanRequest};
 
 /// The trials of one seed. There is at least one.
 pub(super) struct Design {

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::vary::{Variant, named_once};
 use super::wrong;
-use crate::commands::plan::{PlanRequest, quoted};
+use crate::input::plan::{PlanRequest, quoted};
 
 pub(super) const DEFAULT_KINDS: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Partition, FaultKind::Pause];
 const STEADY_TIME: Duration = Duration::from_secs(2);

@@ -1,5 +1,6 @@
 //! `rashomon compare`: measures trials of several systems or configurations, one at a time.
 
+pub(crate) mod flags;
 mod design;
 mod faults;
 mod vary;
@@ -7,18 +8,17 @@ mod vary;
 use std::ops::ControlFlow;
 
 use rashomon_core::{Seed, Validity};
-use rashomon_results::RunVerdict;
-use rashomon_results::Status;
 use rashomon_results::comparison::{Comparison, Trial};
 use rashomon_results::measurement::Metric;
+use rashomon_results::{RunVerdict, Status};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Plan, PlanError, RunError};
 
-use super::driver::Driver;
-use super::plan;
-use crate::args::CompareArguments;
+use self::flags::CompareArguments;
+use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
-use crate::{progress, terminal};
+use crate::input::plan;
+use crate::output::{progress, terminal};
 use design::{Design, Planned, environment};
 
 pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {

@@ -7,8 +7,9 @@ use std::str::FromStr;
 use rashomon_core::{Map, Value};
 use rashomon_run::PlanError;
 
+use super::flags::CompareArguments;
 use super::wrong;
-use crate::args::{CompareArguments, PlanArguments};
+use crate::input::flags::PlanArguments;
 
 /// The arguments for one value of each list.
 pub(super) struct Variant {

@@ -4,13 +4,23 @@ mod compose;
 
 use std::fs::File;
 use std::io::{ErrorKind, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Args;
 use rashomon_system_file::Project;
 
-use super::plan::{program, quoted};
-use crate::args::NewArguments;
 use crate::exit::{Exit, fail};
+use crate::input::plan::{program, quoted};
+
+/// Write a file that describes your program or Compose project, to test it as it is.
+#[derive(Debug, Args)]
+pub(crate) struct NewArguments {
+    /// The file, such as `kv.toml`.
+    pub(crate) file: PathBuf,
+    /// Describe a program, even if the folder has a Compose file.
+    #[arg(long)]
+    pub(crate) no_compose: bool,
+}
 
 const TEMPLATE: &str = include_str!("program.toml");
 
@@ -57,11 +67,6 @@ pub(crate) fn run(arguments: &NewArguments) -> Exit {
 }
 
 /// `rashomon schema`.
-pub(crate) fn schema() -> Exit {
-    out!("{}", rashomon_system_file::SCHEMA);
-    Exit::Valid
-}
-
 /// The name of the system in a file of this name.
 fn name(path: &Path) -> &str {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);

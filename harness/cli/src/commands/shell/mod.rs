@@ -5,16 +5,35 @@ mod script;
 
 use std::io::{self, IsTerminal};
 
+use clap::Args;
 use rashomon_results::counted;
 use rashomon_run::interpreter::shell::{Console, no_faults};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::{Event, Observer, Phase};
 
-use super::driver::Driver;
-use super::plan::{self, PlanRequest};
-use super::results::conclude;
-use crate::args::ShellArguments;
+use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
+use crate::input::flags::PlanArguments;
+use crate::input::plan::{self, PlanRequest};
+use crate::output::flags::OutputArguments;
+use crate::output::results::conclude;
+
+/// Send requests and inject faults by hand, and get a verdict on what you saw.
+///
+/// This starts an empty cluster, and reads commands from the terminal or from standard input. `help` lists
+/// the requests and faults of the system. See docs/guide/shell.md.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon shell raft
+  rashomon shell raft --bug local-read < script.txt
+  rashomon shell kv.toml --workload set")]
+pub(crate) struct ShellArguments {
+    #[command(flatten)]
+    pub(crate) plan: PlanArguments,
+    #[command(flatten)]
+    pub(crate) output: OutputArguments,
+}
 
 pub(crate) fn run(arguments: &ShellArguments) -> Result<Exit, CommandError> {
     let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;

@@ -12,7 +12,7 @@ use rustyline::error::ReadlineError;
 use rustyline::history::MemHistory;
 use rustyline::{CompletionType, Config, Context, Editor, ExternalPrinter};
 
-use crate::terminal;
+use crate::output::terminal;
 
 pub(super) struct Prompt {
     /// Asks the thread for a line, with these completions.

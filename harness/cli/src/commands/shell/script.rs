@@ -5,7 +5,7 @@ use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 
 use rashomon_run::interpreter::shell::{Console, Input};
 
-use crate::terminal;
+use crate::output::terminal;
 
 /// Maximum line length in bytes. A longer line ends the script.
 const MAX_LINE: u64 = 1 << 20;

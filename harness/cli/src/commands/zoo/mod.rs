@@ -5,18 +5,61 @@ mod table;
 
 use std::time::Instant;
 
+use clap::Args;
 use rashomon_core::Map;
-use rashomon_results::{Case, RunInfo, Suite, index};
+use rashomon_results::{Case, RunInfo, Shard, Suite, index};
 use rashomon_run::plan::Environment;
 use rashomon_run::registry;
 use rashomon_run::search::zoo::{Effort, Examination, SearchResult, Subject, Variant, ZooOutcome};
 
-use super::driver::{Driver, stop_if};
-use super::plan::program;
-use super::results::{print_paragraph, write_files};
-use crate::args::ZooArguments;
+use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};
-use crate::terminal;
+use crate::input::plan::program;
+use crate::output::flags::OutputArguments;
+use crate::output::results::{print_paragraph, write_files};
+use crate::output::terminal;
+
+/// Search for every seeded bug, and for violations where none should be reported.
+///
+/// Exits 1 when a bug is missed, or when a violation is reported of a correct system or of allowed behaviour.
+/// Exits 2 when the search was interrupted or could not be completed.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon zoo
+  rashomon zoo raft --times 5 --seeds 2000
+  rashomon zoo raft --live-seeds 5 --jobs 2
+  rashomon zoo --shard 1/4 --junit junit.xml")]
+pub(crate) struct ZooArguments {
+    /// One system [default: all].
+    pub(crate) system: Option<String>,
+    /// The maximum number of seeds of a search in virtual time.
+    #[arg(long, value_name = "N", default_value_t = 400, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) seeds: u64,
+    /// The seeds of each correct system, and of allowed behaviour [default: as many as --seeds].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) correct_seeds: Option<u64>,
+    /// Repeat the search for each bug this many times, each from another first seed.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) times: u64,
+    /// The maximum number of seeds of a search against real processes; 0 disables these searches.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    pub(crate) live_seeds: u64,
+    /// Seeds, or runs against real processes, at a time [default: one seed per core, and one run].
+    #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: Option<u16>,
+    /// Do one of N equal parts of the bugs, such as 2/4.
+    #[arg(long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true)]
+    pub(crate) shard: Shard,
+    /// Search as `explore` does in a foreign program: without probes, invariants and the plans of bugs.
+    #[arg(long, conflicts_with = "markdown")]
+    pub(crate) black_box: bool,
+    /// Print a page in Markdown.
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) markdown: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArguments,
+}
 
 /// The results of a subject so far.
 struct Progress {

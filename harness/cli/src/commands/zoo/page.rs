@@ -3,7 +3,7 @@
 use rashomon_run::search::zoo::{Effort, Examination, Variant, ZooOutcome};
 
 use super::table;
-use crate::commands::plan;
+use crate::input::plan;
 
 pub(super) fn page(examinations: &[Examination], effort: &Effort) -> String {
     let count = |wanted: fn(&Examination) -> bool| examinations.iter().filter(|one| wanted(one)).count();

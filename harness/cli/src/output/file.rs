@@ -4,16 +4,16 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use super::history::InputFailure;
+use crate::input::history::InputFailure;
 
 /// A file named by `--out`, or standard output without it.
-pub(super) struct OutputFile {
+pub(crate) struct OutputFile {
     name: String,
     sink: BufWriter<Box<dyn Write>>,
 }
 
 impl OutputFile {
-    pub(super) fn create(path: Option<&Path>) -> Result<OutputFile, InputFailure> {
+    pub(crate) fn create(path: Option<&Path>) -> Result<OutputFile, InputFailure> {
         let name = path.map_or_else(|| "standard output".to_owned(), |path| path.display().to_string());
         let sink: Box<dyn Write> = match path {
             Some(path) => Box::new(File::create(path).map_err(|error| InputFailure::output(&name, &error))?),
@@ -23,7 +23,7 @@ impl OutputFile {
     }
 
     /// Handles a failed write. A pipe closed by its reader is not an error.
-    pub(super) fn failed(self, error: &io::Error) -> Result<(), InputFailure> {
+    pub(crate) fn failed(self, error: &io::Error) -> Result<(), InputFailure> {
         // The rest of the buffer cannot be written either.
         let _ = self.sink.into_parts();
         if error.kind() == io::ErrorKind::BrokenPipe {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::PlanArguments;
+use crate::input::flags::PlanArguments;
 
 /// Compare outages, latencies and costs of systems under the same load and faults.
 ///

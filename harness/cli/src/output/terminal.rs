@@ -6,18 +6,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// [`print!`] that never panics.
 macro_rules! out {
-    ($($text:tt)*) => { $crate::terminal::write(format_args!($($text)*)) };
+    ($($text:tt)*) => { $crate::output::terminal::write(format_args!($($text)*)) };
 }
 
 /// [`println!`] that never panics.
 macro_rules! outln {
-    () => { $crate::terminal::write(format_args!("\n")) };
-    ($($text:tt)*) => { $crate::terminal::write(format_args!("{}\n", format_args!($($text)*))) };
+    () => { $crate::output::terminal::write(format_args!("\n")) };
+    ($($text:tt)*) => { $crate::output::terminal::write(format_args!("{}\n", format_args!($($text)*))) };
 }
 
 /// [`eprintln!`] that never panics.
 macro_rules! errln {
-    ($($text:tt)*) => { $crate::terminal::write_error(format_args!("{}\n", format_args!($($text)*))) };
+    ($($text:tt)*) => { $crate::output::terminal::write_error(format_args!("{}\n", format_args!($($text)*))) };
 }
 
 /// The line width if neither the terminal nor `COLUMNS` provides one.

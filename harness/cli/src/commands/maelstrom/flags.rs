@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 use rashomon_checkers::isolation::Level;
 
-use super::OutputArguments;
+use crate::output::flags::OutputArguments;
 
 /// Test a program that speaks Maelstrom's protocol; see docs/guide/maelstrom.md.
 #[derive(Debug, Args)]

@@ -15,7 +15,7 @@ use rashomon_run::shrink::live::{Original, Runner, Trial, sentence};
 use rashomon_run::{FinishedRun, Plan, RunError};
 
 use super::{Size, command};
-use crate::commands::driver::Driver;
+use crate::driver::Driver;
 
 /// Number of consecutive failed starts that end the search. A single failure may be due to a busy machine.
 const MAX_FAILED_STARTS: usize = 3;
@@ -43,7 +43,7 @@ pub(super) struct LiveRunner<'a> {
 
 impl<'a> LiveRunner<'a> {
     pub(super) fn new(original: &'a Original, driver: &'a Driver, file: &'a Path) -> Self {
-        let bar = crate::progress::spinner("{spinner} {elapsed}  {wide_msg}");
+        let bar = crate::output::progress::spinner("{spinner} {elapsed}  {wide_msg}");
         LiveRunner {
             original,
             driver,

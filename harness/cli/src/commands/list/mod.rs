@@ -1,5 +1,8 @@
 //! `rashomon list`: lists systems, workloads, faults and other named items.
 
+mod systems;
+
+use clap::{Args, ValueEnum};
 use rashomon_checkers::formats::Format;
 use rashomon_checkers::generate::HistoryKind;
 use rashomon_checkers::registry::{self, CheckerEntry};
@@ -9,9 +12,48 @@ use rashomon_run::registry::systems as all_systems;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::args::{ListArguments, Listed};
 use crate::exit::{Exit, fail};
-use crate::terminal;
+use crate::output::terminal;
+
+/// List systems, bugs, faults, checkers and whatever else has a name.
+#[derive(Debug, Args)]
+pub(crate) struct ListArguments {
+    /// What to list.
+    pub(crate) what: Listed,
+    /// With `systems`: show the details of this one.
+    pub(crate) name: Option<String>,
+    /// Print an array of JSON objects.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Listed {
+    /// The systems that can be tested.
+    Systems,
+    /// What clients can request.
+    Workloads,
+    /// The faults that can be injected.
+    Faults,
+    /// The seeded bugs of each system.
+    Bugs,
+    /// The allowed behaviour of each system that looks like a bug and must not be reported.
+    Controls,
+    /// What each system promises of its nodes, checked with their probes.
+    Invariants,
+    /// What each system must do after the faults of a run, for --scenario.
+    Scenarios,
+    /// The roles that the nodes of each system play.
+    Roles,
+    /// What the nodes of each system report about themselves: the names for scripted faults.
+    Probes,
+    /// The checkers: the names for `check --model`.
+    Checkers,
+    /// The formats of histories, for `check`, `convert` and `generate`.
+    Formats,
+    /// The kinds of histories that can be generated, and the violations that each can have.
+    Generators,
+}
 
 /// A listing, as a table and as JSON.
 struct Listing {
@@ -21,7 +63,7 @@ struct Listing {
 
 pub(crate) fn run(arguments: &ListArguments) -> Exit {
     let listing = match arguments.what {
-        Listed::Systems => return super::systems::list(arguments),
+        Listed::Systems => return systems::list(arguments),
         _ if arguments.name.is_some() => return fail(Exit::Usage, &"only `list systems` takes a name"),
         Listed::Workloads => workloads(),
         Listed::Faults => faults(),

@@ -12,7 +12,7 @@ use rashomon_run::shrink::live::{history, sentence};
 use rashomon_run::{Plan, registry};
 
 use super::{Summary, repeat_command};
-use crate::commands::plan::quoted;
+use crate::input::plan::quoted;
 
 /// Stands for the folder of the run, whose path means nothing to the reader.
 const RUN: &str = "/tmp/run";

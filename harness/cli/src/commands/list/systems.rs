@@ -8,9 +8,9 @@ use rashomon_run::System;
 use rashomon_run::registry::{self, Program};
 use serde_json::{Value, json};
 
-use crate::args::ListArguments;
+use super::ListArguments;
 use crate::exit::{Exit, fail};
-use crate::terminal;
+use crate::output::terminal;
 
 pub(super) fn list(arguments: &ListArguments) -> Exit {
     let mut systems: Vec<System> =

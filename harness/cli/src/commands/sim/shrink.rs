@@ -9,11 +9,11 @@ use rashomon_run::progress::NoObserver;
 use rashomon_run::shrink::sim::{Effort, Progress, shrink, trace};
 use rashomon_run::{FinishedRun, Plan, RunError};
 
-use super::driver::Driver;
-use super::plan::{program, quoted};
-use crate::args::SimArguments;
-use crate::progress;
-use crate::terminal::is_terminal;
+use super::SimArguments;
+use crate::driver::Driver;
+use crate::input::plan::{program, quoted};
+use crate::output::progress;
+use crate::output::terminal::is_terminal;
 
 /// A failing run as it is kept.
 pub(super) struct Kept {

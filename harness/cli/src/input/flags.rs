@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::{Arg, Args, Command};
+use rashomon_results::Shard;
 use rashomon_run::plan::PlanFile;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -39,6 +40,14 @@ pub(crate) struct PlanArguments {
     /// exactly, and `test` injects its faults at the recorded times.
     #[arg(long, value_name = "FILE")]
     pub(crate) plan: Option<String>,
+}
+
+/// Which of the seeds to run.
+#[derive(Debug, Args)]
+pub(crate) struct ShardArguments {
+    /// Run one of N equal parts of the seeds, such as 2/4.
+    #[arg(long, value_name = "I/N", requires = "seeds", default_value_t = Shard::WHOLE, hide_default_value = true)]
+    pub(crate) shard: Shard,
 }
 
 impl PlanArguments {

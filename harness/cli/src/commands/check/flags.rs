@@ -1,16 +1,15 @@
-//! The commands that read and write histories.
+//! The flags of `rashomon check`.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use rashomon_checkers::formats::{EventFormat, Format};
-use rashomon_checkers::generate::{HistoryKind, Violation};
+use rashomon_checkers::formats::Format;
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry;
 use rashomon_run::registry::unknown;
 
-use super::FileArguments;
+use crate::output::flags::FileArguments;
 
 /// What a read of null means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -124,92 +123,5 @@ fn checker(name: &str) -> Result<String, String> {
     match registry::find(name) {
         Some(entry) => Ok(entry.name.to_owned()),
         None => Err(unknown("checker", name, registry::checkers().map(|entry| entry.name))),
-    }
-}
-
-/// A format that can be written.
-fn written_format(name: &str) -> Result<Format, String> {
-    let written = || Format::ALL.into_iter().filter(|format| format.can_write());
-    written().find(|format| format.name() == name).ok_or_else(|| {
-        let names: Vec<_> = written().map(Format::name).collect();
-        format!("`{name}` is not a format that can be written; these are {}", names.join(", "))
-    })
-}
-
-/// Write a recorded history in another format.
-///
-/// The operations keep their meaning. What the other format cannot express is named on standard error.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  rashomon convert runs/latest --to jepsen-edn --out history.edn
-  rashomon convert store/latest/history.edn --to jsonl --out history.jsonl
-  rashomon convert history.json --to jepsen-edn | less")]
-pub(crate) struct ConvertArguments {
-    /// The history; `-` is standard input. The folder of a run means its history.
-    pub(crate) file: PathBuf,
-    /// The format to write: jsonl, jepsen-edn, or plume for transactions over registers.
-    #[arg(long, value_name = "FORMAT", value_parser = written_format)]
-    pub(crate) to: Format,
-    /// The file to write [default: standard output].
-    #[arg(long, short = 'o', value_name = "FILE")]
-    pub(crate) out: Option<PathBuf>,
-    /// The format of the file [default: detected from its content].
-    #[arg(long, short = 'f', value_name = "FORMAT")]
-    pub(crate) format: Option<Format>,
-}
-
-/// Generate a history of clients that are always busy, with a violation on request.
-///
-/// Values are unique, and half of the operations are reads. The history is written while it is generated, so
-/// its length costs no memory.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Kinds and the violations of each: rashomon list generators
-
-Examples:
-  rashomon generate register --ops 1000 --violation stale-read --info 1% | rashomon check -
-  rashomon generate list-append --ops 1000000 --concurrency 20 --format jepsen-edn --out history.edn")]
-pub(crate) struct GenerateArguments {
-    /// The object that clients use: register, cas-register, queue, stack, priority-queue, set, counter, bank,
-    /// list-append or rw-register.
-    pub(crate) kind: HistoryKind,
-    /// The number of operations, or of transactions.
-    #[arg(long, value_name = "N", default_value_t = 1000)]
-    pub(crate) ops: u64,
-    /// Clients at a time.
-    #[arg(long, short = 'c', value_name = "C", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100_000))]
-    pub(crate) concurrency: u64,
-    /// The share of operations that never return, such as `1%` or `0.01`, in steps of 0.1%. Removals always
-    /// return where no fast algorithm could check an open one, as in a stack.
-    #[arg(long, value_name = "RATE", default_value = "0", value_parser = per_mille)]
-    pub(crate) info: u64,
-    /// The number that all random choices are derived from.
-    #[arg(long, short = 's', default_value_t = 1)]
-    pub(crate) seed: u64,
-    /// The violation that one operation, at 95% of the length, shows; see `rashomon list generators`.
-    #[arg(long, value_name = "VIOLATION")]
-    pub(crate) violation: Option<Violation>,
-    /// How many operations show the violation, spread over the length. Only stale reads can be more than one.
-    #[arg(long, value_name = "N", default_value_t = 1, requires = "violation", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) violations: u64,
-    /// The file to write [default: standard output].
-    #[arg(long, short = 'o', value_name = "FILE")]
-    pub(crate) out: Option<PathBuf>,
-    /// The format to write: jsonl or jepsen-edn.
-    #[arg(long, short = 'f', default_value_t = EventFormat::Jsonl)]
-    pub(crate) format: EventFormat,
-}
-
-/// A share in tenths of a percent.
-fn per_mille(text: &str) -> Result<u64, String> {
-    let (number, whole) = match text.strip_suffix('%') {
-        Some(percent) => (percent, 10.0),
-        None => (text, 1000.0),
-    };
-    let share = number.trim().parse::<f64>().map(|number| number * whole).ok();
-    match share.filter(|share| (0.0..=1000.0).contains(share) && (share - share.round()).abs() < 1e-9) {
-        Some(share) => Ok(share.round() as u64),
-        None => Err(format!("`{text}` is not a share such as 1% or 0.005, in steps of 0.1%")),
     }
 }

@@ -12,14 +12,14 @@ use rashomon_run::progress::Observer;
 use rashomon_run::verdict::check::Limits;
 use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, Settings, side_by_side};
 
-use crate::args::OutputArguments;
 use crate::exit::CommandError;
+use crate::output::flags::OutputArguments;
 
-pub(super) struct Driver {
+pub(crate) struct Driver {
     /// The settings that all runs share.
-    pub(super) shared: Settings,
+    pub(crate) shared: Settings,
     /// The first Ctrl-C sets this flag, so that runs shut down cleanly. The second one ends the program.
-    pub(super) interrupted: Arc<AtomicBool>,
+    pub(crate) interrupted: Arc<AtomicBool>,
     environment: Environment,
     system_version: Option<String>,
     jobs: usize,
@@ -31,7 +31,7 @@ impl Driver {
     /// Prepares this process for runs like `plans`, one at a time.
     ///
     /// Call it once, before any thread starts: the `tun` fabric and disks may need a user namespace.
-    pub(super) fn start<'a>(
+    pub(crate) fn start<'a>(
         environment: Environment,
         plans: impl IntoIterator<Item = &'a Plan>,
         out: &Path,
@@ -79,7 +79,7 @@ impl Driver {
     }
 
     /// Like [`Driver::start`], for a command that has the usual output flags and tests one system.
-    pub(super) fn for_plan(
+    pub(crate) fn for_plan(
         environment: Environment,
         plan: &Plan,
         output: &OutputArguments,
@@ -89,30 +89,30 @@ impl Driver {
     }
 
     /// Allows this many runs at a time, unless all runs use the same cluster.
-    pub(super) fn with_jobs(self, jobs: usize) -> Driver {
+    pub(crate) fn with_jobs(self, jobs: usize) -> Driver {
         Driver { jobs: if self.is_exclusive { 1 } else { jobs }, ..self }
     }
 
-    pub(super) fn jobs(&self) -> usize {
+    pub(crate) fn jobs(&self) -> usize {
         self.jobs
     }
 
-    pub(super) fn elapsed(&self) -> Duration {
+    pub(crate) fn elapsed(&self) -> Duration {
         self.begun.elapsed()
     }
 
-    pub(super) fn is_interrupted(&self) -> bool {
+    pub(crate) fn is_interrupted(&self) -> bool {
         self.interrupted.load(Ordering::Relaxed)
     }
 
     /// The version for results: that of `--system-version`, of the program under test, or of Rashomon.
-    pub(super) fn version(&self, plan: &Plan) -> String {
+    pub(crate) fn version(&self, plan: &Plan) -> String {
         let version = self.system_version.clone().or_else(|| plan.system.version());
         version.unwrap_or_else(|| self.shared.system_version.clone())
     }
 
     /// The settings of the run that `command` repeats.
-    pub(super) fn settings(&self, plan: &Plan, command: &str) -> Settings {
+    pub(crate) fn settings(&self, plan: &Plan, command: &str) -> Settings {
         Settings {
             command: self.repeating(plan, command),
             system_version: self.version(plan),
@@ -129,7 +129,7 @@ impl Driver {
     }
 
     /// Runs one plan, and writes its folder.
-    pub(super) fn run(
+    pub(crate) fn run(
         &self,
         plan: &Plan,
         command: &str,
@@ -145,7 +145,7 @@ impl Driver {
     /// Calls `work` for the items in parallel, and `collect` for one result at a time.
     ///
     /// No item starts after Ctrl-C, or after `collect` breaks. Items in progress are still collected.
-    pub(super) fn for_each<T, R>(
+    pub(crate) fn for_each<T, R>(
         &self,
         items: impl Iterator<Item = T> + Send,
         work: impl Fn(T) -> R + Sync,
@@ -159,7 +159,7 @@ impl Driver {
     }
 
     /// Describes all runs so far. `command` repeats them.
-    pub(super) fn suite_info(&self, first: &Plan, command: &str) -> RunInfo {
+    pub(crate) fn suite_info(&self, first: &Plan, command: &str) -> RunInfo {
         RunInfo {
             run: Some(self.shared.out.display().to_string()),
             command: Some(self.repeating(first, command)),
@@ -170,6 +170,6 @@ impl Driver {
 }
 
 /// The result of a `collect` function that starts no further run if `condition` holds.
-pub(super) fn stop_if(condition: bool) -> ControlFlow<()> {
+pub(crate) fn stop_if(condition: bool) -> ControlFlow<()> {
     if condition { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
 }

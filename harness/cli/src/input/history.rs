@@ -22,7 +22,7 @@ use crate::exit::Exit;
 
 /// Where a history comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(crate) enum Source {
     StandardInput,
     File(PathBuf),
     /// A folder with the logs of one history of Cobra.
@@ -40,34 +40,34 @@ impl fmt::Display for Source {
 
 /// Why a history has no verdict, or why output was not written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct InputFailure {
+pub(crate) struct InputFailure {
     /// How the program ends.
-    pub(super) exit: Exit,
+    pub(crate) exit: Exit,
     /// The line of the history that is at fault.
-    pub(super) line: Option<usize>,
-    pub(super) reason: String,
+    pub(crate) line: Option<usize>,
+    pub(crate) reason: String,
 }
 
 impl InputFailure {
     /// The arguments or the history are wrong.
-    pub(super) fn input(reason: impl fmt::Display) -> InputFailure {
+    pub(crate) fn input(reason: impl fmt::Display) -> InputFailure {
         InputFailure { exit: Exit::Usage, line: None, reason: reason.to_string() }
     }
 
     /// A file could not be written.
-    pub(super) fn output(path: impl fmt::Display, error: &io::Error) -> InputFailure {
+    pub(crate) fn output(path: impl fmt::Display, error: &io::Error) -> InputFailure {
         InputFailure { exit: Exit::Harness, line: None, reason: format!("cannot write {path}: {error}") }
     }
 
     /// File, line and reason.
-    pub(super) fn message(&self, source: &Source) -> String {
+    pub(crate) fn message(&self, source: &Source) -> String {
         match self.line {
             Some(line) => format!("{source}:{line}: {}", self.reason),
             None => format!("{source}: {}", self.reason),
         }
     }
 
-    pub(super) fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         json!({"line": self.line, "reason": self.reason})
     }
 }
@@ -106,7 +106,7 @@ const LARGE_FOR_REPORT: u64 = 64 << 20;
 const PREVIEW: usize = 1 << 17;
 
 /// The content of a history, which can be read more than once.
-pub(super) enum Content {
+pub(crate) enum Content {
     /// A small standard input, or a small file that was compressed.
     Memory(Vec<u8>),
     File {
@@ -121,7 +121,7 @@ pub(super) enum Content {
 
 impl Content {
     /// Opens a history. Reads all of a standard input, a pipe or a compressed file; `bar` shows the progress.
-    pub(super) fn open(source: &Source, bar: &ProgressBar) -> Result<Content, InputFailure> {
+    pub(crate) fn open(source: &Source, bar: &ProgressBar) -> Result<Content, InputFailure> {
         match source {
             Source::StandardInput => Content::spool(bar.wrap_read(io::stdin().lock())),
             Source::File(path) => {
@@ -168,7 +168,7 @@ fn nameless_file(folder: &Path) -> io::Result<File> {
 }
 
 /// Reads a history; `bar` shows the progress.
-pub(super) fn read(
+pub(crate) fn read(
     content: &Content,
     format: Option<Format>,
     bar: &ProgressBar,
@@ -271,7 +271,7 @@ fn preview(
 
 /// Checks a large file while it is read, and returns how long the reading took; `None` if it must be read as
 /// a whole.
-pub(super) fn check_large(
+pub(crate) fn check_large(
     source: &Source,
     content: &Content,
     format: Option<Format>,

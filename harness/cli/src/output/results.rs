@@ -10,15 +10,15 @@ use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdo
 use rashomon_run::search::sweep::{describe, is_vacuous};
 use rashomon_run::{FinishedRun, Plan, RunError};
 
-use crate::args::{FileArguments, OutputArguments};
+use super::flags::{FileArguments, OutputArguments};
+use super::terminal;
 use crate::exit::{Exit, fail};
-use crate::terminal;
 
 /// How many failed cases of a suite are listed on the terminal.
 const FAILURES: usize = 10;
 
 /// Prints the verdict on a run for people.
-pub(super) fn print(outcome: &FinishedRun) {
+pub(crate) fn print(outcome: &FinishedRun) {
     let report = outcome.folder.report_file();
     let shrunk = outcome.folder.shrunk().ok().flatten();
     let shown = Shown {
@@ -35,7 +35,7 @@ pub(super) fn print(outcome: &FinishedRun) {
 }
 
 /// Prints the result of a command with one run, and writes the files that were asked for.
-pub(super) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, output: &OutputArguments) -> Exit {
+pub(crate) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, output: &OutputArguments) -> Exit {
     let outcome = match outcome {
         Ok(outcome) => outcome,
         Err(error) => return fail((&error).into(), &error),
@@ -56,19 +56,19 @@ pub(super) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, outpu
 }
 
 /// The case name of a seed in a suite.
-pub(super) fn seed_name(seed: u64) -> String {
+pub(crate) fn seed_name(seed: u64) -> String {
     format!("seed {seed}")
 }
 
 /// The case of a seed in a sweep, with a description of its drawn plan.
-pub(super) fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
+pub(crate) fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
     let mut case = Case { vacuous: is_vacuous(verdict), ..Case::new(seed_name(plan.seed.0), verdict) };
     case.details.insert("profile".to_owned(), describe(plan).into());
     case
 }
 
 /// Writes the results of a command with several cases beside its runs, and prints them.
-pub(super) fn conclude_suite(suite: &Suite, output: &OutputArguments) -> Exit {
+pub(crate) fn conclude_suite(suite: &Suite, output: &OutputArguments) -> Exit {
     let kept = suite.write_beside_runs(&output.out).and_then(|_| index::write(&output.out));
     let kept = kept.map_or_else(|error| fail(Exit::Harness, &error), |_| Exit::Valid);
     if output.json {
@@ -80,7 +80,7 @@ pub(super) fn conclude_suite(suite: &Suite, output: &OutputArguments) -> Exit {
 }
 
 /// Prints `text` wrapped to the terminal width, with `mark` before the first line.
-pub(super) fn print_paragraph(mark: &str, text: &str) {
+pub(crate) fn print_paragraph(mark: &str, text: &str) {
     let margin = 2 + mark.chars().count();
     let lines = wrap(text, terminal::width().min(100).saturating_sub(margin));
     for (number, line) in lines.iter().enumerate() {
@@ -90,7 +90,7 @@ pub(super) fn print_paragraph(mark: &str, text: &str) {
 }
 
 /// Prints a suite for people: the verdict, and the cases that are not valid.
-pub(super) fn print_suite(suite: &Suite) {
+pub(crate) fn print_suite(suite: &Suite) {
     let seconds = suite.info.seconds;
     outln!("{}  {}", suite.status.to_string().to_uppercase(), suite.name);
     print_paragraph("", &format!("{}, in {seconds:.1} s", suite.summary));
@@ -136,7 +136,7 @@ fn print_case(case: &Case, text: &str) {
 }
 
 /// Writes the files for a CI system.
-pub(super) fn write_files(suite: &Suite, files: &FileArguments) -> Exit {
+pub(crate) fn write_files(suite: &Suite, files: &FileArguments) -> Exit {
     let junit = files.junit.as_deref().map(|path| (path, fs::write(path, junit::render_suite(suite))));
     let summary = files.summary.as_deref().map(|path| (path, append(path, &markdown::render(suite))));
     let mut exit = Exit::Valid;

@@ -1,5 +1,7 @@
 //! `rashomon maelstrom test`: runs a program that speaks Maelstrom's protocol.
 
+pub(crate) mod flags;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +14,12 @@ use rashomon_run::registry::{self, unknown};
 use rashomon_run::{MaelstromTest, Nemesis, Plan, System, SystemKind};
 use rashomon_workloads::{Contention, Register, Transactions, Workload};
 
-use super::driver::Driver;
-use super::plan::{fresh_seed, program, quoted};
-use super::results::conclude;
-use crate::args::{Distribution, MaelstromTestArguments, Shape};
+use self::flags::{Distribution, MaelstromTestArguments, Shape};
+use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
-use crate::progress;
+use crate::input::plan::{fresh_seed, program, quoted};
+use crate::output::progress;
+use crate::output::results::conclude;
 
 /// How long a program may take to answer `init`.
 const READY_TIMEOUT: Duration = Duration::from_secs(10);

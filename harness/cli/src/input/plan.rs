@@ -7,11 +7,11 @@ use std::time::Duration;
 use rashomon_run::plan::{self, Environment, PlanError, PlanFile};
 use rashomon_run::{Plan, Schedule, System, registry, schedule};
 
-use crate::args::PlanArguments;
+use super::flags::PlanArguments;
 
 /// The flags and the plan file, before validation.
 #[derive(Clone)]
-pub(super) struct PlanRequest {
+pub(crate) struct PlanRequest {
     flags: PlanFile,
     file: Option<(PlanFile, String, String)>,
     faults: plan::Faults,
@@ -23,7 +23,7 @@ pub(super) struct PlanRequest {
 
 impl PlanRequest {
     /// Reads flags and plan file, for a run in this environment.
-    pub(super) fn read(
+    pub(crate) fn read(
         arguments: &PlanArguments,
         replay: Option<&Path>,
         environment: Environment,
@@ -71,19 +71,19 @@ impl PlanRequest {
     }
 
     /// The same request with this nemesis, whatever flags and file say.
-    pub(super) fn under(self, nemesis: plan::Nemesis) -> PlanRequest {
+    pub(crate) fn under(self, nemesis: plan::Nemesis) -> PlanRequest {
         let faults = plan::Faults { kinds: None, interval: None, ..self.faults };
         PlanRequest { flags: PlanFile { nemesis: Some(nemesis), ..self.flags }, faults, ..self }
     }
 
     /// Whether the flags or the file say when faults happen.
-    pub(super) fn times_faults(&self) -> bool {
+    pub(crate) fn times_faults(&self) -> bool {
         let has_nemesis = self.file.as_ref().is_some_and(|(file, ..)| file.nemesis.is_some());
         self.faults.interval.is_some() || has_nemesis && self.faults.kinds.is_none()
     }
 
     /// The plan of a seed. `base` supplies the fields that the flags and the file leave unset.
-    pub(super) fn plan(&self, base: Option<PlanFile>, seed: u64) -> Result<Plan, PlanError> {
+    pub(crate) fn plan(&self, base: Option<PlanFile>, seed: u64) -> Result<Plan, PlanError> {
         let file =
             self.file.as_ref().map(|(file, origin, text)| (file.clone(), origin.as_str(), text.as_str()));
         let flags = PlanFile { seed: Some(seed), ..self.flags.clone() };
@@ -92,7 +92,7 @@ impl PlanRequest {
 
     /// The plan of a seed in a sweep: its profile fills in the fields that the flags and the file leave
     /// unset.
-    pub(super) fn drawn(&self, seed: u64) -> Result<Plan, PlanError> {
+    pub(crate) fn drawn(&self, seed: u64) -> Result<Plan, PlanError> {
         let program = self.program.iter().filter_map(|system| system.kind.program());
         let settings: Vec<_> =
             program.flat_map(|program| program.draw_settings(rashomon_core::Seed(seed))).collect();
@@ -107,7 +107,7 @@ impl PlanRequest {
     }
 
     /// Like [`PlanRequest::drawn`], but draws no settings, and so does not read the system file again.
-    pub(super) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
+    pub(crate) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
         let drawn = rashomon_run::search::sweep::draw_for(
             &self.plan(None, seed)?,
             self.faults.environment,
@@ -117,18 +117,18 @@ impl PlanRequest {
     }
 
     /// Like [`PlanRequest::drawn`], but draws no workload.
-    pub(super) fn drawn_with_default_workload(&self, seed: u64) -> Result<Plan, PlanError> {
+    pub(crate) fn drawn_with_default_workload(&self, seed: u64) -> Result<Plan, PlanError> {
         let flags = PlanFile { workload: Some(self.plan(None, seed)?.workload), ..self.flags.clone() };
         PlanRequest { flags, ..self.clone() }.drawn(seed)
     }
 
     /// The seed that the flags or the file give.
-    pub(super) fn seed(&self) -> Option<u64> {
+    pub(crate) fn seed(&self) -> Option<u64> {
         self.flags.seed.or_else(|| self.file.as_ref().and_then(|(file, ..)| file.seed)).or(self.default_seed)
     }
 
     /// The time limit that the flags or the file give.
-    pub(super) fn time_limit(&self) -> Option<Duration> {
+    pub(crate) fn time_limit(&self) -> Option<Duration> {
         self.flags.time_limit.or_else(|| self.file.as_ref().and_then(|(file, ..)| file.time_limit))
     }
 }
@@ -144,7 +144,7 @@ fn named_program(flags: &PlanFile, file: Option<&PlanFile>) -> Result<Option<Arc
 /// Reads the file of `--plan` if it is the schedule of a shrunk simulation.
 ///
 /// Flags may name its system and a fabric. The schedule defines everything else, including the seed.
-pub(super) fn read_schedule(
+pub(crate) fn read_schedule(
     arguments: &PlanArguments,
     has_many_seeds: bool,
 ) -> Result<Option<Schedule>, PlanError> {
@@ -165,7 +165,7 @@ pub(super) fn read_schedule(
 }
 
 /// A seed for a run that is given none: the only random choice that is not derived from a seed.
-pub(super) fn fresh_seed() -> u64 {
+pub(crate) fn fresh_seed() -> u64 {
     use std::hash::{BuildHasher, Hasher};
     // The standard library keys its hashers from the operating system's randomness. Six digits are easy to
     // repeat.
@@ -173,21 +173,21 @@ pub(super) fn fresh_seed() -> u64 {
 }
 
 /// The name of this binary: `rashomon`, or the name of a custom binary with its own systems.
-pub(super) fn program() -> String {
+pub(crate) fn program() -> String {
     let called = std::env::args_os().next().map(PathBuf::from);
     let name = called.as_deref().and_then(Path::file_name).map(|name| name.to_string_lossy().into_owned());
     name.unwrap_or_else(|| "rashomon".to_owned())
 }
 
 /// The command that runs `plan` again: the flags as they were given, and its seed.
-pub(super) fn command(verb: &str, plan: &Plan, arguments: &PlanArguments) -> String {
+pub(crate) fn command(verb: &str, plan: &Plan, arguments: &PlanArguments) -> String {
     let mut arguments = arguments.clone();
     arguments.fields.seed = None;
     format!("{} --seed {}", command_as_given(verb, plan, &arguments), plan.seed)
 }
 
 /// The command for the system of `plan` with exactly these flags.
-pub(super) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArguments) -> String {
+pub(crate) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArguments) -> String {
     let file = arguments.plan.as_ref().map(|file| resolved(file.as_ref()).display().to_string());
     let mut words = vec![program(), verb.to_owned(), plan.system.argument().to_owned()];
     words.extend(PlanArguments { plan: file, ..arguments.clone() }.words());
@@ -195,7 +195,7 @@ pub(super) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArgument
 }
 
 /// Quotes a word for the shell, if necessary.
-pub(super) fn quoted(word: &str) -> String {
+pub(crate) fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./,=:@%+".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         word.to_owned()
@@ -205,7 +205,7 @@ pub(super) fn quoted(word: &str) -> String {
 }
 
 /// Resolves symbolic links, since `runs/latest` will later point to another run.
-pub(super) fn resolved(path: &Path) -> PathBuf {
+pub(crate) fn resolved(path: &Path) -> PathBuf {
     path.components().fold(PathBuf::new(), |path, next| {
         let path = path.join(next);
         match std::fs::read_link(&path) {

@@ -7,18 +7,52 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::Args;
 use rashomon_results::counted;
 use rashomon_run::plan::Environment;
 use rashomon_run::shrink::live::{Budget, Original, Reduction, Runner, sentence, shrink};
 use rashomon_run::{Nemesis, Plan};
 use serde_json::{Value, json};
 
-use super::driver::Driver;
-use super::plan::{program, quoted, resolved};
-use super::results::print_paragraph;
-use crate::args::ShrinkArguments;
+use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
+use crate::input::plan::{program, quoted, resolved};
+use crate::output::results::print_paragraph;
 use runner::LiveRunner;
+
+/// Reduce a failed run of real processes to a small plan that still fails.
+///
+/// This removes faults, time and clients while the same checker still finds the same kind of anomaly. Ctrl-C
+/// keeps the best plan so far. Exits 0 if the plan failed again in fresh runs, and 2 if not, or if the
+/// failure did not repeat.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon shrink runs/latest
+  rashomon shrink runs/latest --budget 30m --jobs 2 --max-misses 5")]
+pub(crate) struct ShrinkArguments {
+    /// The folder of an invalid run.
+    #[arg(default_value = "runs/latest")]
+    pub(crate) run: PathBuf,
+    /// The time for search and measurement. Runs in progress may end later.
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
+    pub(crate) budget: Duration,
+    /// Runs at a time. Each has processes of its own, and they compete for the cores.
+    #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: u16,
+    /// Reject a set of faults after this many runs without the failure. A rare failure needs more.
+    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) max_misses: u16,
+    /// Measure the result on this many fresh runs.
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) times: u16,
+    /// The folder for `shrunk-plan.json` and one failed run of it [default: RUN/shrunk].
+    #[arg(long, value_name = "DIR")]
+    pub(crate) out: Option<PathBuf>,
+    /// Print the result as JSON; see docs/reference/formats.md.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
 
 pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let run = resolved(&arguments.run);

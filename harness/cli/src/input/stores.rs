@@ -22,7 +22,7 @@ const LOG_START: u64 = 1 << 18;
 
 /// The histories of a path: the file itself, the history of a run, the logs of one history, or every file of
 /// a folder and every run below it.
-pub(super) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
+pub(crate) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
     if path.as_os_str() == "-" {
         return Ok(vec![Source::StandardInput]);
     }
@@ -52,7 +52,7 @@ pub(super) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
 }
 
 /// The options of the Jepsen test that recorded a history, if its log is beside it.
-pub(super) fn test_options(source: &Source) -> Option<TestOptions> {
+pub(crate) fn test_options(source: &Source) -> Option<TestOptions> {
     let Source::File(path) = source else { return None };
     COMPLETE.iter().chain(&FALLBACKS).find(|name| path.ends_with(name))?;
     let mut start = Vec::new();
@@ -110,7 +110,7 @@ fn history_of_run(files: &[PathBuf]) -> Option<PathBuf> {
         .cloned()
 }
 
-pub(super) fn has_extension(file: &Path, extensions: &[&str]) -> bool {
+pub(crate) fn has_extension(file: &Path, extensions: &[&str]) -> bool {
     file.extension().is_some_and(|extension| extensions.iter().any(|one| extension == *one))
 }
 

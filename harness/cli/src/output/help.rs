@@ -42,7 +42,7 @@ const COMMON: [&str; 13] = [
 ];
 
 /// Lists the commands by task.
-pub(super) fn group_commands(program: Command) -> Command {
+pub(crate) fn group_commands(program: Command) -> Command {
     let header = *program.get_styles().get_header();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (task, names) in TASKS {
@@ -57,7 +57,7 @@ pub(super) fn group_commands(program: Command) -> Command {
 }
 
 /// Groups or shortens the flags of a command that takes a plan. The other commands have few flags.
-pub(super) fn group_flags(command: Command, is_short: bool) -> Command {
+pub(crate) fn group_flags(command: Command, is_short: bool) -> Command {
     if !command.get_arguments().any(|flag| flag.get_long() == Some("plan")) {
         return command;
     }
@@ -82,7 +82,7 @@ pub(super) fn group_flags(command: Command, is_short: bool) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::Arguments;
+    use crate::command_line::Arguments;
 
     #[test]
     fn every_command_is_listed_under_one_task() {

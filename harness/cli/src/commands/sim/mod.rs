@@ -1,7 +1,11 @@
 //! `rashomon sim`: runs a plan in virtual time, for one seed or for many.
 
-use std::sync::atomic::AtomicBool;
+mod shrink;
 
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use clap::Args;
 use rashomon_core::Validity;
 use rashomon_results::{Status, Suite};
 use rashomon_run::plan::Environment;
@@ -10,13 +14,52 @@ use rashomon_run::search::sweep::{check, describe};
 use rashomon_run::{Plan, RunError};
 use serde_json::json;
 
-use super::driver::{Driver, stop_if};
-use super::plan::{self, PlanRequest};
-use super::results::{conclude, conclude_suite, print, swept_case};
-use super::shrink::{self, Kept};
-use crate::args::SimArguments;
+use self::shrink::Kept;
+use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};
-use crate::progress;
+use crate::input::flags::{PlanArguments, ShardArguments};
+use crate::input::plan::{self, PlanRequest};
+use crate::output::flags::OutputArguments;
+use crate::output::progress;
+use crate::output::results::{conclude, conclude_suite, print, swept_case};
+
+/// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
+///
+/// Each seed draws its own mix of faults, rates, sizes and latencies, and flags fix what they name. The first
+/// invalid run is shrunk to the fewest faults, operations and lost messages that fail in the same way, and
+/// drawn in its report.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  rashomon sim raft --seeds 1000
+  rashomon sim raft --seeds 1000 --shard 1/4 --junit junit.xml
+  rashomon sim raft --seeds 2000 --bug vote-not-persisted
+  rashomon sim raft --seed 42
+  rashomon sim --plan runs/latest/shrunk.json")]
+pub(crate) struct SimArguments {
+    #[command(flatten)]
+    pub(crate) plan: PlanArguments,
+    /// Run this many different seeds, from --seed on, or else from 0 [default: the one seed of --seed, with
+    /// all its files].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) seeds: Option<u64>,
+    /// Seeds at a time [default: one per core].
+    #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: Option<u16>,
+    #[command(flatten)]
+    pub(crate) shard: ShardArguments,
+    /// Go on with other seeds after a failure.
+    #[arg(long)]
+    pub(crate) keep_going: bool,
+    /// The real time for running seeds and shrinking [default: all seeds, and 60s to shrink each failure].
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    pub(crate) budget: Option<Duration>,
+    /// Do not shrink the first failure.
+    #[arg(long)]
+    pub(crate) no_shrink: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArguments,
+}
 
 pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     if let Some(schedule) = plan::read_schedule(&arguments.plan, arguments.seeds.is_some())? {

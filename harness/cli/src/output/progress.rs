@@ -9,7 +9,7 @@ use rashomon_results::counted;
 use rashomon_run::progress::{Event, Observer, Phase};
 use rashomon_run::{DiskKind, FabricKind, Plan};
 
-use crate::terminal::is_terminal;
+use super::terminal::is_terminal;
 
 /// Prints which nodes have which role, if a program has several.
 pub(crate) fn list_roles(plan: &Plan) {

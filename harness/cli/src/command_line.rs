@@ -1,0 +1,117 @@
+//! The command line as a whole. Each command declares its own flags.
+
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+
+use crate::commands::{
+    check, compare, completions, convert, doctor, exec, explore, generate, heal, list, maelstrom, merge, new,
+    node, report, shell, shrink, sim, test, zoo,
+};
+use crate::output::help;
+
+/// Published binaries name their commit as well: see `cargo xtask dist`.
+const VERSION: &str = match option_env!("RASHOMON_VERSION") {
+    Some(version) => version,
+    None => env!("CARGO_PKG_VERSION"),
+};
+
+/// Test distributed systems: run them under faults, and check every answer that clients got.
+///
+/// `rashomon test raft` starts five Raft nodes as processes, injects faults for 15 seconds, and says whether
+/// one order of events explains all that the clients saw.
+///
+/// Exit codes: 0 valid, 1 invalid, 2 unknown, 254 usage, 255 the harness itself failed.
+#[derive(Debug, Parser)]
+#[command(version = VERSION, max_term_width = 100, propagate_version = true, disable_help_subcommand = true)]
+pub(crate) struct Arguments {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+    /// Print the harness log of each live run to standard error.
+    #[arg(long, short = 'v', global = true, hide_short_help = true)]
+    pub(crate) verbose: bool,
+}
+
+/// Whether a command cannot use one of the fields of a plan. It then hides and refuses the flag.
+fn is_unusable(command: &str, flag: &clap::Arg) -> bool {
+    const OF_SHELL: [&str; 14] = [
+        "nodes",
+        "workload",
+        "isolation",
+        "black-box",
+        "seed",
+        "fabric",
+        "disk",
+        "bug",
+        "set",
+        "out",
+        "json",
+        "system-version",
+        "junit",
+        "summary",
+    ];
+    match (command, flag.get_long()) {
+        ("sim", Some("fabric" | "disk")) => true,
+        ("shell", Some(name)) => !OF_SHELL.contains(&name) && !["help", "version", "verbose"].contains(&name),
+        _ => false,
+    }
+}
+
+impl Arguments {
+    /// All commands and flags, with the short or the long form of the help.
+    pub(crate) fn definition(is_short: bool) -> clap::Command {
+        help::group_commands(Arguments::command()).mut_subcommands(|command| {
+            let name = command.get_name().to_owned();
+            help::group_flags(command, is_short).mut_args(|flag| {
+                let is_hidden = flag.is_hide_set() || is_unusable(&name, &flag);
+                // So `--rate -1` is a wrong number and not an unknown flag `-1`.
+                let takes_values = flag.get_action().takes_values();
+                flag.allow_negative_numbers(takes_values).hide(is_hidden)
+            })
+        })
+    }
+
+    /// Parses the command line.
+    pub(crate) fn read() -> Result<Arguments, clap::Error> {
+        let mut program = Arguments::definition(std::env::args_os().any(|word| word == "-h"));
+        let matches = program.try_get_matches_from_mut(std::env::args_os())?;
+        if let Some((name, given)) = matches.subcommand() {
+            for flag in program.find_subcommand(name).into_iter().flat_map(clap::Command::get_arguments) {
+                if is_unusable(name, flag)
+                    && given.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine)
+                {
+                    let message = format!("`{name}` cannot use {flag}\n");
+                    return Err(clap::Error::raw(ErrorKind::UnknownArgument, message));
+                }
+            }
+        }
+        Arguments::from_arg_matches(&matches)
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    Test(test::TestArguments),
+    Shell(shell::ShellArguments),
+    Explore(explore::ExploreArguments),
+    Shrink(shrink::ShrinkArguments),
+    New(new::NewArguments),
+    /// Print the JSON Schema of system files, with which an editor completes their keys.
+    Schema,
+    Exec(exec::ExecArguments),
+    Heal(heal::HealArguments),
+    Compare(compare::flags::CompareArguments),
+    Sim(sim::SimArguments),
+    Zoo(zoo::ZooArguments),
+    Maelstrom(maelstrom::flags::MaelstromArguments),
+    Merge(merge::MergeArguments),
+    Check(check::flags::CheckArguments),
+    Convert(convert::ConvertArguments),
+    Generate(generate::GenerateArguments),
+    List(list::ListArguments),
+    Doctor(doctor::DoctorArguments),
+    Report(report::ReportArguments),
+    Completions(completions::CompletionsArguments),
+    #[command(hide = true)]
+    Node(node::NodeArguments),
+}

@@ -1,0 +1,10 @@
+//! What commands print and write.
+
+#[macro_use]
+pub(crate) mod terminal;
+
+pub(crate) mod file;
+pub(crate) mod flags;
+pub(crate) mod help;
+pub(crate) mod progress;
+pub(crate) mod results;
