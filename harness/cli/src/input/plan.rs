@@ -196,12 +196,11 @@ pub(crate) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArgument
 
 /// Quotes a word for the shell, if necessary.
 pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./,=:@%+".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
+    let quoter = shlex::Quoter::new().allow_nul(true);
+    let quote = |word: &str| quoter.quote(word).expect("only NUL can be refused").into_owned();
+    // `shlex` also quotes these characters. They are safe in an argument, and common: `--nemesis kill,pause`.
+    let rest = word.replace([',', '=', '%'], "_");
+    if quote(&rest) == rest { word.to_owned() } else { quote(word) }
 }
 
 /// Resolves symbolic links, since `runs/latest` will later point to another run.
@@ -229,6 +228,6 @@ mod tests {
 
     #[test]
     fn words_are_quoted_for_the_shell() {
-        assert_eq!([quoted("a=1"), quoted("my run"), quoted("it's")], ["a=1", "'my run'", r"'it'\''s'"]);
+        assert_eq!([quoted("a=1"), quoted("my run"), quoted("it's")], ["a=1", "'my run'", "\"it's\""]);
     }
 }
