@@ -12,6 +12,8 @@
 //! - Messages that the kernel dropped, or whose checksum was wrong, are counted. They are never reported as
 //!   received.
 
+#![forbid(unsafe_code)]
+
 mod clock;
 mod control;
 mod error;
@@ -55,5 +57,5 @@ pub use fabric::{FabricKind, JournalSummary};
 pub use log_watch::{LogFindings, LogMatches};
 pub use program::DiskKind;
 pub use sdk::{FalseAssertion, SdkFindings};
-pub use tun::{Access, Ids, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
-pub use world::{LiveWorld, Network, cpu_time_below};
+pub use tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
+pub use world::{LiveWorld, Network};

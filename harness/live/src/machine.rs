@@ -10,11 +10,10 @@ use std::process::{Child, Command};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 
+use rashomon_linux::namespace;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
-
-use crate::tun::namespace;
 
 type Job = Box<dyn FnOnce() + Send>;
 

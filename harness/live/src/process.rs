@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::NodeId;
 use rashomon_disk::Control;
+use rashomon_linux::tree;
 use rashomon_system_file::excerpt;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, pidfd_send_signal};
@@ -26,7 +27,6 @@ use crate::output::PipeReader;
 use crate::program::SUPERVISOR_PREFIX;
 use crate::program::command_line::PROGRAM_VARIABLE;
 use crate::program::supervisor::SupervisedProgram;
-use crate::program::tree;
 use crate::sdk::{self, Tail};
 
 /// How long it may take until a stopped process is shown as stopped in `/proc`.

@@ -34,11 +34,11 @@ pub use file::launch::{BackendCapabilities, Launch, MAX_NODES, ProcessSpec, Rest
 pub use file::roles::Role;
 pub use file::workload::{CustomOperation, CustomWorkload, Domain};
 pub use file::{Folder, Selection};
-pub use image::container::{Container, DEFAULT_CAPABILITIES, DIR, Limit, MountUser, Options};
+pub use image::container::{Container, DEFAULT_CAPABILITIES, DIR, MountUser, Options};
 pub use image::engine::{Description, Engine, progress};
 pub use image::mount::{Mount, Source};
 pub use image::user::ImageUser;
-pub use image::{ExportImage, HealthCheck, Image, ImageConfig, check_engine, doing, open_inside};
+pub use image::{ExportImage, HealthCheck, Image, ImageConfig, check_engine};
 pub use installation::local_command;
 pub use rashomon_adapters::fields::ProgramError;
 pub use rashomon_adapters::{ValueSize, plain, secrets};

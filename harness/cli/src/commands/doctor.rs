@@ -7,8 +7,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use clap::Args;
+use rashomon_linux::Ids;
+use rashomon_live::program;
 use rashomon_live::program::image::cache;
-use rashomon_live::{Ids, program};
 use rashomon_results::terminal::{Align, Table};
 use rashomon_run::{Access, try_tun};
 use serde_json::json;

@@ -11,6 +11,7 @@ use rashomon_adapters::LastSeen;
 use rashomon_adapters::json_lines::{self, Input};
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
+use rashomon_linux::tree;
 use rashomon_system_file::describe;
 use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
@@ -24,7 +25,6 @@ use crate::output::PipeReader;
 use crate::process::{piped, pipes};
 use crate::program::command_line::{CommandLine, PROGRAM_VARIABLE};
 use crate::program::supervisor::{PIPES, PipedProgram};
-use crate::program::tree;
 
 /// Maximum number of late processes per node. At the limit, requests wait instead of starting a new process.
 const MAX_LATE: usize = 4;

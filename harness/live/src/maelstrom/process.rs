@@ -10,6 +10,7 @@ use std::process::{Child, ChildStdin, ChildStdout, ExitStatus};
 use std::time::Duration;
 
 use rashomon_core::NodeId;
+use rashomon_linux::tree;
 use rashomon_system_file::excerpt;
 use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
@@ -21,7 +22,6 @@ use crate::output::{LineSplitter, PipeReader};
 use crate::process::{piped, pipes};
 use crate::program::command_line::CommandLine;
 use crate::program::supervisor::{PIPES, PipedProgram};
-use crate::program::tree;
 
 /// Maximum message size in bytes.
 const MAX_MESSAGE: usize = 64 * 1024 * 1024;

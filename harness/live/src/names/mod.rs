@@ -13,11 +13,11 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use rashomon_linux::mount::mount_private;
+use rashomon_linux::namespace;
 use rustix::mount::{UnmountFlags, mount_bind, unmount};
 
 use crate::logging::OrLog;
-use crate::program::image::root::mount_private;
-use crate::tun::namespace;
 pub(crate) use dns::Server;
 
 const SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);

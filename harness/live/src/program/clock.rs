@@ -12,10 +12,10 @@ use std::thread::Builder;
 use std::time::{Duration, Instant, SystemTime};
 
 use rashomon_core::{Skew, TRUE_RATE, WallClock};
+use rashomon_linux::tree;
+use rashomon_linux::vdso::{MAX_STROBES, Parameters, Vdso};
 use rustix::process::{Signal, pidfd_send_signal};
 
-use super::tree;
-use super::vdso::{MAX_STROBES, Parameters, Vdso};
 use crate::clock::Clock;
 
 /// How long it may take to change the clocks of all processes, or to stop one. A thread stops only after its

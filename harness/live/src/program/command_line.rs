@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rashomon_linux::privileges;
 use rashomon_system_file::{Program, local_command};
 use serde::{Deserialize, Serialize};
 
 use super::image::enter::{CONTAINER, Entry};
 use super::user::Account;
 use crate::sdk;
-use crate::tun::namespace;
 
 /// Environment variable that passes a command to a supervisor. A file could expose the command's secrets.
 pub(crate) const PROGRAM_VARIABLE: &str = "RASHOMON_PROGRAM";
@@ -50,7 +50,7 @@ impl CommandLine {
     /// Gives a supervisor of this command the privileges that the command needs to start.
     pub(crate) fn prepare_supervisor(&self, supervisor: &mut Command) {
         if self.container.is_some() {
-            namespace::keep_capabilities(supervisor);
+            privileges::keep_capabilities(supervisor);
         }
     }
 
@@ -61,7 +61,7 @@ impl CommandLine {
                 .args(["node", CONTAINER, "--config", "-"])
                 .env(PROGRAM_VARIABLE, line)
                 .env_remove(sdk::VARIABLE);
-            namespace::keep_capabilities(&mut command);
+            privileges::keep_capabilities(&mut command);
             return command;
         }
         let mut command = local_command(&self.words, &self.folder, &self.path);

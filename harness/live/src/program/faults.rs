@@ -4,10 +4,10 @@ use std::io;
 use std::process::{Child, Command};
 
 use rashomon_core::{TRUE_RATE, WallClock};
+use rashomon_linux::tree;
 
 use super::clock::ProgramClock;
 use super::sync_delay::{Event, FuseDisk, Syncs};
-use super::tree;
 use crate::clock::Clock;
 use crate::control::{ClockState, NodeCounters, Order, Report};
 use crate::error::Unsupported;

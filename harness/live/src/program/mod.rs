@@ -31,7 +31,6 @@ pub(crate) mod task;
 pub mod supervisor;
 pub(crate) mod ready;
 pub(crate) mod stdio;
-pub(crate) mod tree;
 
 mod faults;
 
@@ -41,8 +40,6 @@ pub(crate) mod disk;
 mod sync_delay;
 
 mod clock;
-mod seccomp;
-mod vdso;
 
 pub use disk::{DISK_SERVER, DiskKind, check_fuse, serve_disk};
 pub use faults::{check_clocks, check_slow_disks};

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use rashomon_linux::tree;
 use rashomon_system_file::{DIR, NodeCondition, NodeContext, ProgramError, RenderedFile, describe};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
@@ -31,11 +32,11 @@ use serde::{Deserialize, Serialize};
 use super::command_line::{CommandLine, PROGRAM_VARIABLE};
 use super::context::NodeCommands;
 use super::faults::MachineFaults;
+use super::files;
 use super::image::enter::Entry;
 use super::ready::Ready;
 use super::stdio::{self, Bridge};
 use super::sync_delay::FuseDisk;
-use super::{files, tree};
 use crate::control::{Order, Report, report};
 use crate::node::{NodeConfig, NodeError, doing};
 use crate::sdk;
@@ -143,7 +144,7 @@ pub fn run(config: &Path) -> Result<Infallible, NodeError> {
             .map_err(|error| doing("asking for a signal when the harness ends")(error.into()))?;
     }
     // Without privilege, the shared memory of a killed program stays.
-    let _ = crate::tun::namespace::isolate_shared_memory();
+    let _ = rashomon_linux::namespace::isolate_shared_memory();
     let (sender, orders) = channel();
     thread("orders", move || {
         for line in io::stdin().lock().lines().map_while(Result::ok) {

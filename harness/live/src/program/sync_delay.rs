@@ -20,10 +20,9 @@ use std::thread::Builder;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{DurationRange, Seed};
+use rashomon_linux::seccomp::{Condition, Observation, Observer, PendingCall, Rule};
+use rashomon_linux::vdso::MARK;
 use rustix::fs::FsWord;
-
-use super::seccomp::{Condition, Observation, Observer, PendingCall, Rule};
-use super::vdso::MARK;
 
 /// With these flags, `sync_file_range` waits for the disk.
 const WAITS: u32 = 1 | 4;

@@ -13,14 +13,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rashomon_adapters::{beginning, secrets, split_command};
+use rashomon_linux::{namespace, tree};
 use rashomon_system_file::{CommandTemplate, Program, describe, excerpt};
 use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::command_line::{CommandLine, PROGRAM_VARIABLE};
 use super::supervisor::{PIPES, PipedProgram};
-use super::tree;
 use crate::logging::OrLog;
-use crate::tun::namespace;
 
 /// Maximum size of a command's output in bytes.
 const MAX_OUTPUT: u64 = 64 << 20;

@@ -1,14 +1,15 @@
 //! Whether this process can use the `tun` fabric, and what enables it.
 
-use std::io::{self, Write};
+use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
-use std::panic::UnwindSafe;
 use std::process::Command;
 use std::sync::OnceLock;
 
-use rustix::process::{Pid, WaitOptions, geteuid, waitpid};
+use rashomon_linux::privileges::is_privileged;
+use rashomon_linux::{Ids, doing, namespace, try_in_child};
+use rustix::process::geteuid;
 
-use super::{Ids, connect, namespace};
+use super::connect;
 use crate::error::Unsupported;
 use crate::machine::{Isolation, Machine};
 
@@ -25,7 +26,7 @@ pub enum Access {
 ///
 /// That works only while this process has a single thread. An error says what is missing and what enables it.
 pub fn acquire() -> io::Result<Access> {
-    if namespace::is_privileged() {
+    if is_privileged() {
         return Ok(Access::Privileged);
     }
     namespace::enter_user_namespace(Ids::needed()).map(|()| Access::UserNamespace).map_err(|error| {
@@ -43,7 +44,7 @@ pub fn try_out() -> io::Result<Access> {
     let (own, other) = (Ipv4Addr::new(10, 77, 0, 1), Ipv4Addr::new(10, 77, 0, 2));
     let mut uplink = connect(&machine, own)?.wait()?;
     machine.run(move || UdpSocket::bind((own, 0))?.send_to(b"trial", (other, 9)))?;
-    uplink.expect_packet_for(other).map_err(super::doing("the TUN device does not pass packets on"))?;
+    uplink.expect_packet_for(other).map_err(doing("the TUN device does not pass packets on"))?;
     let mut process = machine.spawn(Command::new("true"), || {})?;
     let status = process.child.wait()?;
     machine.stop();
@@ -55,7 +56,7 @@ pub fn try_out() -> io::Result<Access> {
 pub fn check(changes_user: bool) -> Result<(), Unsupported> {
     static RESULT: OnceLock<Result<Access, String>> = OnceLock::new();
     let result = RESULT.get_or_init(|| {
-        if namespace::is_privileged() {
+        if is_privileged() {
             try_out()
         } else {
             try_in_child(|| try_out().map(drop)).map(|()| Access::UserNamespace)
@@ -71,31 +72,4 @@ pub fn check(changes_user: bool) -> Result<(), Unsupported> {
         return Err(Unsupported::Tun(reason.to_owned()));
     }
     Ok(())
-}
-
-/// A process cannot leave a user namespace that turns out to be useless, so a child makes the attempt.
-#[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
-pub(crate) fn try_in_child(attempt: impl FnOnce() -> io::Result<()> + UnwindSafe) -> io::Result<()> {
-    namespace::await_single_thread()?;
-    let (reader, mut writer) = io::pipe()?;
-    // SAFETY: This process has one thread, so the child inherits no lock that another thread holds.
-    let child = match unsafe { libc::fork() } {
-        -1 => return Err(io::Error::last_os_error()),
-        0 => {
-            let result = std::panic::catch_unwind(|| attempt().map_err(|error| error.to_string()));
-            if let Ok(Err(reason)) = &result {
-                // The exit status reports the failure in any case.
-                let _ = writer.write_all(reason.as_bytes());
-            }
-            // SAFETY: It ends the child without running the parent's destructors.
-            unsafe { libc::_exit(i32::from(!matches!(result, Ok(Ok(()))))) }
-        }
-        child => Pid::from_raw(child),
-    };
-    drop(writer);
-    let reason = io::read_to_string(reader);
-    match waitpid(child, WaitOptions::empty())? {
-        Some((_, status)) if status.exit_status() == Some(0) => Ok(()),
-        _ => Err(io::Error::other(reason?)),
-    }
 }

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read, Seek};
 
-use super::doing;
+use rashomon_linux::doing;
 
 /// Open counter files. Every thread that reads them sees the namespace in which they were opened.
 #[derive(Debug)]

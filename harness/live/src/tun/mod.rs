@@ -9,9 +9,6 @@
 
 mod access;
 mod counters;
-mod device;
-mod ids;
-pub(crate) mod namespace;
 mod packet;
 
 use std::collections::BTreeMap;
@@ -20,23 +17,17 @@ use std::io::{self, Read, Write};
 use std::net::Ipv4Addr;
 
 use rashomon_core::{Link, NodeId};
+use rashomon_linux::{doing, namespace};
 
 use crate::fabric::{Ports, Received};
 use crate::logging::OrLog;
 use crate::machine::{Machine, Pending};
 use crate::poller::{Interest, Poller};
-pub(crate) use access::try_in_child;
 pub use access::{Access, acquire, check, try_out};
 
 pub(crate) use counters::KernelCounters;
 pub use counters::MachineCounters;
-pub use ids::Ids;
 use packet::Packet;
-
-/// Adds context to an I/O error.
-fn doing(context: &'static str) -> impl FnOnce(io::Error) -> io::Error {
-    move |error| io::Error::new(error.kind(), format!("{context}: {error}"))
-}
 
 /// The network of one machine, as the harness holds it.
 #[derive(Debug)]
@@ -57,7 +48,11 @@ pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pendin
         std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1").or_log("disabling IPv6");
         // Programs may use every port without root.
         std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0").or_log("allowing low ports");
-        Ok(Uplink { address, device: device::create(address)?, counters: KernelCounters::open()? })
+        Ok(Uplink {
+            address,
+            device: rashomon_linux::tun::create(address)?,
+            counters: KernelCounters::open()?,
+        })
     })
 }
 

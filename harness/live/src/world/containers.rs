@@ -4,6 +4,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use rashomon_core::{NodeId, WorldError};
+use rashomon_linux::mount::mount_private;
 use rashomon_system_file::{Container, Mount, MountUser, NodeContext, Restart};
 
 use super::{LiveWorld, doing};
@@ -12,7 +13,7 @@ use crate::names::{self, Names};
 use crate::program::context::NodeCommands;
 use crate::program::damage;
 use crate::program::image::container::{contents_of, owner_of};
-use crate::program::image::root::{Place, mount_private};
+use crate::program::image::root::Place;
 
 impl LiveWorld {
     pub(super) fn contexts(&self) -> impl Iterator<Item = NodeContext<'_>> {
@@ -114,7 +115,7 @@ impl LiveWorld {
         let source = move |place: &Place| {
             place
                 .source(&mount, contents, owner, is_written)
-                .map_err(rashomon_system_file::doing(format!("mounting {}", mount.target.display())))
+                .map_err(rashomon_linux::doing(format!("mounting {}", mount.target.display())))
         };
         if let Some(home) = home {
             return self.on_stage(home, source);

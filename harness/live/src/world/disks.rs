@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use rashomon_core::{NodeId, Seed, WorldError};
 use rashomon_disk::Crash;
+use rashomon_linux::namespace::own_mounts;
 use rashomon_system_file::secrets;
 use tokio::sync::mpsc::error::TrySendError;
 
 use super::{LiveWorld, doing};
 use crate::logging::OrLog;
 use crate::notice::Notice;
-use crate::program::disk::{Disk, DiskKind, FileSystem, own_mounts};
+use crate::program::disk::{Disk, DiskKind, FileSystem};
 
 impl LiveWorld {
     /// Gives each node a disk of its own, which the clients see as well.

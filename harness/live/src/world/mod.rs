@@ -48,7 +48,6 @@ use crate::presence::Presence;
 use crate::program::redactor::Redactor;
 use crate::tun::MachineCounters;
 use node::{NodeState, ProcessState};
-pub use usage::cpu_time_below;
 
 /// Capacity of the notice channel.
 const MAX_NOTICES: usize = 64 * 1024;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use rashomon_core::{
     Counter, Event, FaultActions, FaultId, FaultKind, Impact, NodeId, Time, World, WorldError,
 };
+use rashomon_linux::tree;
 use rashomon_system_file::NodeContext;
 use rustix::process::Signal;
 
@@ -20,7 +21,6 @@ use crate::control::Order;
 use crate::logging::OrLog;
 use crate::program::context::NodeCommands;
 use crate::program::damage::Damage;
-use crate::program::tree;
 
 /// How long a node serves before a rolling restart stops the next one.
 const ROLLING_PAUSE: Duration = Duration::from_millis(500);

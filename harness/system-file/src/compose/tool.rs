@@ -4,10 +4,10 @@ use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use rashomon_linux::doing;
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde_json::{Value, json};
 
-use crate::image::doing;
 use crate::image::engine::{Engine, output, with_progress};
 
 /// Compose, for the files of one project.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use rashomon_adapters::Template;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::NodeId;
+use rashomon_linux::privileges::Limit;
 use rustix::thread::CapabilitySet;
 
 use super::mount::Mount;
@@ -33,9 +34,6 @@ pub const DEFAULT_CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::SYS_CHROOT)
     .union(CapabilitySet::KILL)
     .union(CapabilitySet::AUDIT_WRITE);
-
-/// A resource limit: its number for `setrlimit`, the soft limit and the hard limit.
-pub type Limit = (u32, u64, u64);
 
 /// The settings that only a Compose service can have.
 #[derive(Clone, Debug, Default)]

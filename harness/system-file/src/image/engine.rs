@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use rashomon_adapters::secrets;
+use rashomon_linux::doing;
 use serde::{Deserialize, Serialize};
 
-use super::{HealthCheck, ImageConfig, doing};
+use super::{HealthCheck, ImageConfig};
 use crate::exit::{describe, excerpt};
 
 /// The variable that names the engine.

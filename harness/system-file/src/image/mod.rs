@@ -7,14 +7,11 @@ pub(crate) mod mount;
 pub(crate) mod user;
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::fs::File;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use rustix::fs::{Mode, OFlags, ResolveFlags};
-use rustix::io::Errno;
 use serde::Deserialize;
 
 use engine::{Description, Engine};
@@ -106,25 +103,5 @@ impl<T: Clone> Memo<T> {
             results.insert(key.to_owned(), compute()?);
         }
         Ok(results[key].clone())
-    }
-}
-
-/// Adds context to the error of a system call.
-pub fn doing<E: Into<io::Error>>(context: impl Display) -> impl FnOnce(E) -> io::Error {
-    move |error| {
-        let error = error.into();
-        io::Error::new(error.kind(), format!("{context}: {error}"))
-    }
-}
-
-/// Opens a path as a process with this root would.
-pub fn open_inside(root: &File, path: &Path, flags: OFlags) -> io::Result<File> {
-    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
-    loop {
-        match rustix::fs::openat2(root, path, flags | OFlags::CLOEXEC, Mode::empty(), resolve) {
-            // Any rename or mount on this machine interrupts a lookup that contains `..`.
-            Err(Errno::AGAIN) => {}
-            result => return Ok(result?.into()),
-        }
     }
 }

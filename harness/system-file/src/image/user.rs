@@ -4,10 +4,11 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use rashomon_linux::mount::open_inside;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 
-use super::{Image, open_inside};
+use super::Image;
 
 /// Maximum size of `/etc/passwd` and `/etc/group` in bytes.
 const MAX_FILE: u64 = 1 << 20;

@@ -4,15 +4,9 @@
 //! journal. It keeps what the program had synced, by the rules of ext4, or what the kernel had already
 //! written back.
 
-#![expect(
-    unsafe_code,
-    reason = "no safe wrapper of the requests to loop devices exists among the dependencies"
-)]
-
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,11 +14,13 @@ use std::time::{Duration, Instant};
 
 use rand::RngExt;
 use rashomon_core::Seed;
+use rashomon_linux::block::{self, LOOP_CONTROL};
+use rashomon_linux::namespace::own_mounts;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, mount};
 
-use super::{TIMEOUT, own_mounts};
+use super::TIMEOUT;
 use crate::logging::OrLog;
 
 /// Disk size in bytes. The image is sparse.
@@ -34,15 +30,6 @@ const SIZE: u64 = 4 << 30;
 const BLOCK: u64 = 4096;
 /// Maximum number of files that the harness keeps open during a shutdown.
 const MAX_OPEN: usize = 128;
-
-const LOOP_CONTROL: &str = "/dev/loop-control";
-// Requests of `linux/loop.h` and `linux/fs.h`.
-const LOOP_CTL_GET_FREE: libc::Ioctl = 0x4c82;
-const LOOP_CONFIGURE: libc::Ioctl = 0x4c0a;
-const LO_FLAGS_AUTOCLEAR: u32 = 4;
-const SHUTDOWN: libc::Ioctl = 0x8004_587d_u32 as libc::Ioctl;
-const WITH_JOURNAL: u32 = 1;
-const WITHOUT_JOURNAL: u32 = 2;
 
 #[derive(Debug)]
 pub(crate) struct Ext4 {
@@ -91,7 +78,7 @@ impl Ext4 {
     pub(super) fn create(folder: &Path) -> io::Result<Ext4> {
         let image = unnamed_file(folder)?;
         image.set_len(SIZE)?;
-        let (device, path) = attach(&image)?;
+        let (device, path) = block::attach(&image)?;
         // Preparing the rest of the file system later would only keep the host's disk busy.
         let output = mkfs().args(["-q", "-F", "-m", "0", "-E", "nodiscard"]).arg(&path).output()?;
         if !output.status.success() {
@@ -114,13 +101,11 @@ impl Ext4 {
         if self.before.is_some() {
             return Ok(());
         }
-        let (root, flags) =
-            (File::open(&self.folder)?, if seed.rng().random() { WITH_JOURNAL } else { WITHOUT_JOURNAL });
+        let (root, commits_journal) = (File::open(&self.folder)?, seed.rng().random());
         self.lacked_space = self.has_lacked_space()?;
         let mut open = Vec::new();
         self.before = Some((contents(&self.folder, &mut open)?, self.filler.take().is_some()));
-        // SAFETY: the kernel reads a number from the given address during the call.
-        succeeded(unsafe { libc::ioctl(root.as_raw_fd(), SHUTDOWN, &raw const flags) }).map(drop)
+        block::shut_down(&root, commits_journal)
     }
 
     pub(super) fn mount(&self) -> io::Result<()> {
@@ -223,65 +208,9 @@ fn mkfs() -> Command {
     command
 }
 
-fn succeeded(result: libc::c_int) -> io::Result<libc::c_int> {
-    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
-}
-
 /// Creates an unnamed file in this folder. Closing the file deletes it.
 fn unnamed_file(folder: &Path) -> io::Result<File> {
     OpenOptions::new().read(true).write(true).custom_flags(libc::O_TMPFILE).open(folder)
-}
-
-/// `struct loop_config` of `linux/loop.h`.
-#[derive(Default)]
-#[repr(C)]
-struct LoopConfig {
-    fd: u32,
-    block_size: u32,
-    info: LoopInfo,
-    reserved: [u64; 8],
-}
-
-/// `struct loop_info64`. The 64-byte names are split in two, since only arrays of up to 32 elements implement
-/// `Default`.
-#[derive(Default)]
-#[repr(C)]
-struct LoopInfo {
-    device: u64,
-    inode: u64,
-    real_device: u64,
-    offset: u64,
-    size_limit: u64,
-    number: u32,
-    encrypt_type: u32,
-    encrypt_key_size: u32,
-    flags: u32,
-    file_name: [[u8; 32]; 2],
-    crypt_name: [[u8; 32]; 2],
-    encrypt_key: [u8; 32],
-    init: [u64; 2],
-}
-
-const _: () = assert!(size_of::<LoopConfig>() == 304 && std::mem::offset_of!(LoopConfig, info.flags) == 60);
-
-/// Attaches a loop device to a file. The kernel detaches it after its last use.
-fn attach(image: &File) -> io::Result<(File, PathBuf)> {
-    let control = OpenOptions::new().read(true).write(true).open(LOOP_CONTROL)?;
-    let info = LoopInfo { flags: LO_FLAGS_AUTOCLEAR, ..LoopInfo::default() };
-    let config = LoopConfig { fd: image.as_raw_fd().cast_unsigned(), info, ..LoopConfig::default() };
-    loop {
-        // SAFETY: this request has no argument.
-        let number = succeeded(unsafe { libc::ioctl(control.as_raw_fd(), LOOP_CTL_GET_FREE) })?;
-        let path = PathBuf::from(format!("/dev/loop{number}"));
-        let device = OpenOptions::new().read(true).write(true).open(&path)?;
-        // SAFETY: the kernel reads a `struct loop_config` from the given address during the call.
-        match succeeded(unsafe { libc::ioctl(device.as_raw_fd(), LOOP_CONFIGURE, &raw const config) }) {
-            Ok(_) => return Ok((device, path)),
-            // Another process has taken the device in the meantime.
-            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {}
-            Err(error) => return Err(error),
-        }
-    }
 }
 
 /// The checksum of each block of each file below a folder.

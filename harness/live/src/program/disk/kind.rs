@@ -5,11 +5,11 @@ use std::sync::OnceLock;
 use std::{fmt, io};
 
 use rashomon_disk::Rules;
+use rashomon_linux::namespace::own_mounts;
 use rustix::thread::{CapabilitySet, capabilities};
 use serde::{Deserialize, Serialize};
 
 use super::ext4::Ext4;
-use super::own_mounts;
 use crate::error::Unsupported;
 use crate::program::check_slow_disks;
 use crate::tun;
@@ -104,7 +104,7 @@ fn try_fuse() -> io::Result<()> {
         // In a user namespace, root could not switch to the `user` of a program.
         Err(io::Error::other("root may not mount; grant it SYS_ADMIN, or run as an ordinary user"))
     } else {
-        tun::try_in_child(move || tun::acquire().and_then(|_| mount()))
+        rashomon_linux::try_in_child(move || tun::acquire().and_then(|_| mount()))
     }
 }
 

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::Seed;
 use rashomon_disk::{Class, Control, Crash, Server};
+use rashomon_linux::namespace::own_mounts;
 use rashomon_system_file::secrets;
 use rustix::fs::CWD;
 use rustix::io::Errno;
@@ -28,7 +29,6 @@ use rustix::mount::{
 
 use crate::machine::Machine;
 use crate::node::{NodeError, doing};
-pub(crate) use crate::tun::namespace::own_mounts;
 use ext4::Ext4;
 pub use kind::{DiskKind, check_fuse};
 

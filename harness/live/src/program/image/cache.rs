@@ -11,13 +11,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rashomon_adapters::secrets;
-use rashomon_system_file::{Description, Engine, doing};
+use rashomon_linux::{Ids, doing};
+use rashomon_system_file::{Description, Engine};
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
 use super::unpack::{EXPORTER, Export};
 use crate::program::command_line::PROGRAM_VARIABLE;
-use crate::tun::{self, Ids};
+use crate::tun;
 
 /// The folder of an entry that is being written or removed.
 pub(super) const PARTIAL: &str = "partial";

@@ -3,14 +3,14 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use rashomon_system_file::{Container, DEFAULT_CAPABILITIES, DIR, Mount, Source, open_inside};
+use rashomon_linux::Ids;
+use rashomon_linux::mount::{open_inside, path_of};
+use rashomon_system_file::{Container, DEFAULT_CAPABILITIES, DIR, Mount, Source};
 use rustix::fs::OFlags;
 use rustix::thread::CapabilitySet;
 
 use super::enter::Entry;
-use super::root::path_of;
 use crate::program::command_line::CommandLine;
-use crate::tun::Ids;
 
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 

@@ -5,23 +5,24 @@
 //! supervisor stays outside, so it never waits for the disk of its node.
 
 use std::convert::Infallible;
-use std::fs::{self, File};
-use std::io::{self, IsTerminal, Read, Write};
+use std::fs::File;
+use std::io::{self, IsTerminal};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rashomon_system_file::{ImageUser, Limit, doing, open_inside};
+use rashomon_linux::mount::{READ_ONLY, attach, clone_tree, open_inside};
+use rashomon_linux::privileges::{Limit, set_limit};
+use rashomon_linux::{Ids, doing, enter_mapped_user_namespace, namespace};
+use rashomon_system_file::ImageUser;
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_move, unmount};
-use rustix::process::{Gid, Pid, Uid, WaitOptions, waitpid};
+use rustix::process::{Gid, Uid};
 use rustix::thread::{self, CapabilitySet, CapabilitySets};
 use serde::{Deserialize, Serialize};
 
-use super::root::{READ_ONLY, attach, clone_tree};
 use crate::program::command_line::{CommandLine, PROGRAM_VARIABLE};
 use crate::sdk;
-use crate::tun::{Ids, namespace};
 
 /// The system name that selects this process: `PROGRAM node program-container --config -`.
 pub const CONTAINER: &str = "program-container";
@@ -128,7 +129,7 @@ impl Entry {
     fn change_user(&self) -> io::Result<()> {
         let ImageUser { uid, gid, ref groups, .. } = self.user;
         if let Some(maps) = self.ids.container_maps(uid, gid) {
-            enter_user_namespace(&maps)?;
+            enter_mapped_user_namespace(&maps)?;
         }
         let kept = CapabilitySet::from_bits_retain(self.capabilities);
         for capability in (0..u64::BITS).map(|bit| CapabilitySet::from_bits_retain(1 << bit)) {
@@ -151,41 +152,4 @@ impl Entry {
         )?;
         Ok(thread::set_no_new_privs(true)?)
     }
-}
-
-/// Enters a new user namespace with this `uid_map` and `gid_map`. Only a process outside it may write them.
-#[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
-fn enter_user_namespace(maps: &[String; 2]) -> io::Result<()> {
-    let (own, (mut reader, mut writer)) = (std::process::id(), io::pipe()?);
-    // SAFETY: This process has one thread, so the child inherits no lock that another thread holds.
-    let child = unsafe { libc::fork() };
-    if child == 0 {
-        drop(writer);
-        let write = |(file, map)| fs::write(format!("/proc/{own}/{file}"), map);
-        let written = reader
-            .read_exact(&mut [0])
-            .and_then(|()| ["uid_map", "gid_map"].into_iter().zip(maps).try_for_each(write));
-        // SAFETY: It ends the child without running the parent's destructors.
-        unsafe { libc::_exit(written.map_or_else(|error| error.raw_os_error().unwrap_or(libc::EIO), |()| 0)) }
-    }
-    let child =
-        Some(child).filter(|pid| *pid > 0).and_then(Pid::from_raw).ok_or_else(io::Error::last_os_error)?;
-    namespace::new_user_namespace()?;
-    writer.write_all(&[0])?;
-    match waitpid(Some(child), WaitOptions::empty())?.and_then(|(_, status)| status.exit_status()) {
-        Some(0) => Ok(()),
-        status => Err(io::Error::from_raw_os_error(status.unwrap_or(libc::EINTR))),
-    }
-}
-
-/// Sets a limit, or as much of it as this process may.
-#[expect(unsafe_code, reason = "rustix cannot name a resource by its number")]
-fn set_limit((resource, soft, hard): Limit) -> io::Result<()> {
-    let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: Each call accesses one `rlimit` that outlives it.
-    let set = |soft: u64, hard: u64| unsafe { libc::setrlimit(resource as _, &libc::rlimit { rlim_cur: soft.min(hard), rlim_max: hard }) } == 0;
-    // SAFETY: As above.
-    let is_set = set(soft, hard)
-        || unsafe { libc::getrlimit(resource as _, &raw mut old) } == 0 && set(soft, old.rlim_max.min(hard));
-    if is_set { Ok(()) } else { Err(io::Error::last_os_error()) }
 }

@@ -12,25 +12,26 @@
 use std::ffi::CString;
 use std::fs::{self, File, FileTimes, Permissions};
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use rashomon_disk::LAYERS;
-use rashomon_system_file::{Container, Mount, Source, doing, open_inside};
-use rustix::fs::{CWD, Mode, OFlags};
+use rashomon_linux::doing;
+use rashomon_linux::mount::{
+    HARMLESS, READ_ONLY, attach, bind, clone_tree, create_inside, mount_new, mount_private, open_inside,
+    path_of, set_attributes,
+};
+use rashomon_system_file::{Container, Mount, Source};
+use rustix::fs::OFlags;
 use rustix::io::Errno;
-use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags};
+use rustix::mount::{MountFlags, UnmountFlags};
 
 use super::enter::SDK_FILE;
 
-pub(super) const READ_ONLY: u64 = libc::MOUNT_ATTR_RDONLY;
-const HARMLESS: u64 = libc::MOUNT_ATTR_NOSUID | libc::MOUNT_ATTR_NODEV;
 const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
 /// Docker's size of `/dev/shm` in bytes.
 const SHARED_MEMORY: u64 = 64 << 20;
-/// Maximum number of links in the path of a mount.
-const MAX_LINKS: u32 = 40;
 
 /// The two folders that hold the files of containers.
 #[derive(Clone, Debug)]
@@ -191,18 +192,6 @@ impl Place {
     }
 }
 
-/// Mounts an empty file system in memory, which only this user can enter.
-pub(crate) fn mount_private(folder: &Path) -> io::Result<()> {
-    fs::create_dir_all(folder)?;
-    Ok(rustix::mount::mount(
-        "tmpfs",
-        folder,
-        "tmpfs",
-        MountFlags::NOSUID | MountFlags::NODEV,
-        Some(c"mode=700"),
-    )?)
-}
-
 /// A file name for a path. Different paths get different names.
 fn flat_name(path: &str) -> String {
     path.replace('%', "%25").replace('+', "%2B").replace('/', "+")
@@ -225,85 +214,6 @@ fn mount_devices(root: &File, shared_memory: u64) -> io::Result<()> {
         ("ptmx", "pts/ptmx"),
     ];
     Ok(links.into_iter().try_for_each(|(name, target)| rustix::fs::symlinkat(target, &folder, name))?)
-}
-
-/// Like [`open_inside`], but creates a missing folder or file. `links` counts the links followed so far.
-fn create_inside(root: &File, path: &Path, is_folder: bool, links: u32) -> io::Result<File> {
-    let (parent, name) = match (open_inside(root, path, OFlags::PATH), path.parent().zip(path.file_name())) {
-        (Err(error), Some(parts)) if error.kind() == io::ErrorKind::NotFound && links < MAX_LINKS => parts,
-        (result, _) => return result,
-    };
-    let folder = create_inside(root, parent, true, links)?;
-    if let Ok(target) = fs::read_link(path_of(&folder).join(name)) {
-        return create_inside(root, &parent.join(target), is_folder, links + 1);
-    }
-    let (kind, mode) = (rustix::fs::FileType::RegularFile, Mode::from_raw_mode(0o755));
-    if is_folder {
-        rustix::fs::mkdirat(&folder, name, mode)
-    } else {
-        rustix::fs::mknodat(&folder, name, kind, mode, 0)
-    }?;
-    // The umask of the harness must not apply.
-    rustix::fs::chmodat(&folder, name, mode, rustix::fs::AtFlags::empty())?;
-    open_inside(root, path, OFlags::PATH)
-}
-
-pub(super) fn path_of(file: &File) -> PathBuf {
-    format!("/proc/thread-self/fd/{}", file.as_raw_fd()).into()
-}
-
-fn mount_new(
-    root: &File,
-    target: impl AsRef<Path>,
-    kind: &str,
-    flags: MountFlags,
-    options: &str,
-) -> io::Result<()> {
-    let (target, options) = (create_inside(root, target.as_ref(), true, 0)?, CString::new(options)?);
-    Ok(rustix::mount::mount(
-        kind,
-        path_of(&target),
-        kind,
-        flags | MountFlags::NOSUID,
-        Some(options.as_c_str()),
-    )?)
-}
-
-fn bind(root: &File, target: &Path, source: OwnedFd) -> io::Result<()> {
-    let source = File::from(source);
-    let target = create_inside(root, target, source.metadata()?.is_dir(), 0)?;
-    attach(source.into(), &target)
-}
-
-/// A detached copy of the mounts at a path, with more attributes.
-pub(super) fn clone_tree(path: &Path, attributes: u64) -> io::Result<OwnedFd> {
-    let flags =
-        OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC | OpenTreeFlags::AT_RECURSIVE;
-    let tree = rustix::mount::open_tree(CWD, path, flags)?;
-    set_attributes(&tree, attributes, libc::AT_RECURSIVE).map(|()| tree)
-}
-
-pub(super) fn attach(tree: OwnedFd, target: &File) -> io::Result<()> {
-    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_EMPTY_PATH;
-    Ok(rustix::mount::move_mount(tree, "", target, "", flags)?)
-}
-
-#[expect(unsafe_code, reason = "`mount_setattr` has no safe wrapper")]
-fn set_attributes(mount: impl AsFd, attributes: u64, flags: i32) -> io::Result<()> {
-    let change = libc::mount_attr { attr_set: attributes, attr_clr: 0, propagation: 0, userns_fd: 0 };
-    let (mount, flags) = (mount.as_fd().as_raw_fd(), flags | libc::AT_EMPTY_PATH);
-    // SAFETY: The kernel reads the path and `change`, which outlive the call.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_mount_setattr,
-            mount,
-            c"".as_ptr(),
-            flags,
-            &raw const change,
-            size_of_val(&change),
-        )
-    };
-    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
 /// Copies files, folders and links with their attributes. Follows no link.

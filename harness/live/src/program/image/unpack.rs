@@ -8,7 +8,8 @@ use std::io::{self, BufReader, Read};
 use std::path::{Component, Path, PathBuf};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use rashomon_system_file::{Engine, doing, progress};
+use rashomon_linux::{Ids, doing, namespace, privileges};
+use rashomon_system_file::{Engine, progress};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,6 @@ use tar::{Archive, Entry, EntryType};
 use super::cache::{self, CachedImage};
 use crate::program::command_line::PROGRAM_VARIABLE;
 use crate::program::damage::{open_below, open_folder};
-use crate::tun::{Ids, namespace};
 
 /// The system name that selects the exporter: `PROGRAM node program-exporter --config -`.
 pub const EXPORTER: &str = "program-exporter";
@@ -49,7 +49,7 @@ impl Export {
         let mut engine = self.engine.export(&self.image.id)?;
         let archive =
             WhileParentLives { reader: engine.stdout.take().expect("it has a pipe"), parent: self.parent };
-        if matches!(self.ids, Ids::Subordinate { .. }) && !namespace::is_privileged() {
+        if matches!(self.ids, Ids::Subordinate { .. }) && !privileges::is_privileged() {
             namespace::enter_user_namespace(self.ids)?;
         }
         let (cache, partial) =

@@ -157,7 +157,7 @@ impl OwnShare {
             return;
         }
         self.delay = Duration::ZERO;
-        let used = rashomon_live::cpu_time_below(nodes);
+        let used = rashomon_linux::usage::cpu_time_below(nodes);
         // The total falls when a node is killed.
         if let Some((at, before)) = self.reading.replace((Instant::now(), used))
             && let Some(used) = used.checked_sub(before)

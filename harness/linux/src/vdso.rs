@@ -21,11 +21,11 @@ const JUMP: usize = 5;
 /// Size of the mark in the parameters, in bytes.
 const MARK_BYTES: usize = 8;
 /// How many strobes can be active at a time.
-pub(super) const MAX_STROBES: usize = 4;
+pub const MAX_STROBES: usize = 4;
 
 /// The third argument of `clock_gettime`, which the kernel ignores, when a program reads a wrong clock. A
 /// filter of system calls can observe it.
-pub(super) const MARK: u32 = 0x7261_7368;
+pub const MARK: u32 = 0x7261_7368;
 
 #[cfg(target_arch = "x86_64")]
 mod code {
@@ -85,17 +85,17 @@ mod code {
 
 /// The clock error, as `vdso_clock.s` reads it. Times are in nanoseconds of the true wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Parameters {
+pub struct Parameters {
     /// How far the clock is ahead without drift and strobes.
-    pub(super) ahead: i64,
+    pub ahead: i64,
     /// When the drift began.
-    pub(super) since: i64,
+    pub since: i64,
     /// The gain per nanosecond, times 2^32.
-    pub(super) drift: i64,
+    pub drift: i64,
     /// When the phases of the strobes begin.
-    pub(super) epoch: i64,
+    pub epoch: i64,
     /// Each strobe's phase length, and how far the clock is ahead in every second phase.
-    pub(super) strobes: [Option<(i64, i64)>; MAX_STROBES],
+    pub strobes: [Option<(i64, i64)>; MAX_STROBES],
 }
 
 impl Parameters {
@@ -108,7 +108,7 @@ impl Parameters {
 
 /// The vDSO that the running kernel gives to every process of this architecture.
 #[derive(Debug)]
-pub(super) struct Vdso {
+pub struct Vdso {
     image: Vec<u8>,
     functions: Vec<Function>,
     /// The offset of the injected code.
@@ -125,7 +125,7 @@ struct Function {
 
 impl Vdso {
     /// Reads the vDSO of this process. The error says why clocks cannot be made wrong on this machine.
-    pub(super) fn read() -> Result<Vdso, String> {
+    pub fn read() -> Result<Vdso, String> {
         if code::bytes().is_empty() {
             return Err("the clocks of programs can be changed on x86-64 only".to_owned());
         }
@@ -153,7 +153,7 @@ impl Vdso {
     ///
     /// Returns an error if a thread is just entering one of the functions. Then nothing was changed, and the
     /// caller can try again. Injected code is never removed, since a thread may be executing it.
-    pub(super) fn set(&self, pid: i32, wanted: Option<&Parameters>) -> io::Result<()> {
+    pub fn set(&self, pid: i32, wanted: Option<&Parameters>) -> io::Result<()> {
         let mapping = self.mapping(pid)?;
         let is_changed = self.is_changed(&mapping)?;
         if !is_changed && wanted.is_some() {
@@ -174,7 +174,7 @@ impl Vdso {
     }
 
     /// Whether a process has the `wanted` clock error, or the true clock for `None`.
-    pub(super) fn shows(&self, pid: i32, wanted: Option<&Parameters>) -> io::Result<bool> {
+    pub fn shows(&self, pid: i32, wanted: Option<&Parameters>) -> io::Result<bool> {
         let mapping = self.mapping(pid)?;
         if !self.is_changed(&mapping)? {
             return Ok(wanted.is_none());
@@ -187,7 +187,7 @@ impl Vdso {
     }
 
     /// Ends the marking of reads in a process. It need not be stopped, since a single byte changes.
-    pub(super) fn unmark(&self, pid: i32) -> io::Result<()> {
+    pub fn unmark(&self, pid: i32) -> io::Result<()> {
         let mapping = self.mapping(pid)?;
         if self.is_changed(&mapping)? { mapping.write(self.room + code::parameters(), &[0]) } else { Ok(()) }
     }

@@ -28,16 +28,16 @@ const SYNC_WAKE_UP: libc::c_ulong = 1;
 
 /// Which system calls are observed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Rule {
+pub struct Rule {
     /// The number of the system call.
-    pub(super) call: libc::c_long,
+    pub call: libc::c_long,
     /// The 0-based index of an argument, and a condition on its low 32 bits.
-    pub(super) argument: Option<(usize, Condition)>,
+    pub argument: Option<(usize, Condition)>,
 }
 
 /// A condition on an argument.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Condition {
+pub enum Condition {
     /// The argument has any of these bits set.
     AnyBit(u32),
     /// The argument equals this number.
@@ -46,18 +46,19 @@ pub(super) enum Condition {
 
 /// A system call that waits for permission to continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct PendingCall {
+pub struct PendingCall {
     id: u64,
     /// The calling thread, in the PID namespace of this process.
-    pub(super) thread: u32,
+    pub thread: u32,
     /// The number of the system call.
-    pub(super) call: libc::c_long,
-    pub(super) first_argument: u64,
+    pub call: libc::c_long,
+    /// The value of its first argument.
+    pub first_argument: u64,
 }
 
 /// What [`Observer::next`] found.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Observation {
+pub enum Observation {
     /// A system call waits.
     Call(PendingCall),
     /// No system call arrived in time.
@@ -68,14 +69,14 @@ pub(super) enum Observation {
 
 /// Receives the system calls of all threads with the filter.
 #[derive(Debug)]
-pub(super) struct Observer {
+pub struct Observer {
     listener: OwnedFd,
 }
 
 impl Observer {
     /// Installs a filter in this thread. The thread must not make an observed call itself, unless another
     /// thread answers.
-    pub(super) fn install(rules: &[Rule]) -> io::Result<Observer> {
+    pub fn install(rules: &[Rule]) -> io::Result<Observer> {
         let mut program = compile(rules);
         let program = sock_fprog { len: program.len() as u16, filter: program.as_mut_ptr() };
         // Without the second flag, older kernels slow down everything that has a filter.
@@ -111,7 +112,7 @@ impl Observer {
     }
 
     /// Waits for the next system call, at most for `timeout`.
-    pub(super) fn next(&self, timeout: Option<Duration>) -> io::Result<Observation> {
+    pub fn next(&self, timeout: Option<Duration>) -> io::Result<Observation> {
         let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
         let mut ready = [PollFd::new(&self.listener, PollFlags::IN)];
         match poll(&mut ready, timeout.as_ref()) {
@@ -142,7 +143,7 @@ impl Observer {
     }
 
     /// Lets a system call continue. Does nothing if a signal has interrupted it.
-    pub(super) fn proceed(&self, call: PendingCall) -> io::Result<()> {
+    pub fn proceed(&self, call: PendingCall) -> io::Result<()> {
         self.answer(seccomp_notif_resp {
             id: call.id,
             val: 0,
@@ -152,7 +153,7 @@ impl Observer {
     }
 
     /// Fails a system call with `errno`, without executing the call.
-    pub(super) fn fail(&self, call: PendingCall, errno: i32) -> io::Result<()> {
+    pub fn fail(&self, call: PendingCall, errno: i32) -> io::Result<()> {
         self.answer(seccomp_notif_resp { id: call.id, val: 0, error: -errno, flags: 0 })
     }
 

@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use rustix::process::{getegid, geteuid};
 use serde::{Deserialize, Serialize};
 
-use super::{namespace, try_in_child};
+use crate::{namespace, privileges, try_in_child};
 
 /// The number of ids that images expect.
 const COUNT: u32 = 65_536;
@@ -42,7 +42,7 @@ impl Ids {
                 let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
                 let counts =
                     map.lines().filter_map(|line| line.split_whitespace().nth(2)?.parse::<u64>().ok());
-                let has_all = namespace::is_privileged() && counts.sum::<u64>() >= COUNT.into();
+                let has_all = privileges::is_privileged() && counts.sum::<u64>() >= COUNT.into();
                 return if has_all { Ids::All } else { Ids::One };
             }
             let ids = first_subordinate("/etc/subuid").zip(first_subordinate("/etc/subgid"));
@@ -53,12 +53,12 @@ impl Ids {
     }
 
     /// The result of [`Ids::of_user`], or only the user's own id if no image has asked for more.
-    pub(super) fn needed() -> Ids {
+    pub fn needed() -> Ids {
         OF_USER.get().copied().unwrap_or(Ids::One)
     }
 
     /// The ids outside a container for a user and a group inside it.
-    pub(crate) fn outside(self, uid: u32, gid: u32) -> (u32, u32) {
+    pub fn outside(self, uid: u32, gid: u32) -> (u32, u32) {
         let (own_user, own_group) = (geteuid().as_raw(), getegid().as_raw());
         let map = |id: u32, own, first| if id == 0 { own } else { first + id.min(COUNT - 1) - 1 };
         match self {
@@ -69,7 +69,7 @@ impl Ids {
     }
 
     /// The `uid_map` and `gid_map` of a container that runs as this user; `None` if it needs no namespace.
-    pub(crate) fn container_maps(self, uid: u32, gid: u32) -> Option<[String; 2]> {
+    pub fn container_maps(self, uid: u32, gid: u32) -> Option<[String; 2]> {
         let (own_user, own_group) = (geteuid().as_raw(), getegid().as_raw());
         let map = |own, first| format!("0 {own} 1\n1 {first} {}", COUNT - 1);
         match self {
@@ -80,7 +80,7 @@ impl Ids {
     }
 
     /// Calls `unshare`, which must create a user namespace, and maps each id of the user to itself.
-    pub(super) fn map_own(self, unshare: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    pub(crate) fn map_own(self, unshare: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let (own_user, own_group) = (geteuid().as_raw(), getegid().as_raw());
         let Ids::Subordinate { user, group } = self else {
             unshare()?;

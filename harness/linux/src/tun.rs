@@ -9,12 +9,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use rustix::ioctl::{Opcode, Updater, ioctl, opcode};
 use rustix::net::{AddressFamily, SocketType, socket};
 
-use super::doing;
-use crate::logging::OrLog;
+use crate::doing;
 
 /// The size of the largest packet. A message of a reference system fits into one, as in a data centre with
 /// jumbo frames.
-pub(super) const MTU: i32 = 9000;
+pub const MTU: i32 = 9000;
 /// How many packets may wait until the switch reads them. The kernel drops and counts further ones.
 const QUEUE: i32 = 5000;
 
@@ -66,7 +65,7 @@ impl InterfaceRequest {
 /// Creates the interface `eth0` in the network namespace of the calling thread, and brings it and `lo` up.
 ///
 /// Its packets can be read and written from any thread, without waiting.
-pub(super) fn create(address: Ipv4Addr) -> io::Result<File> {
+pub fn create(address: Ipv4Addr) -> io::Result<File> {
     const NONBLOCK: i32 = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();
     let device = File::options()
         .read(true)
@@ -82,9 +81,9 @@ pub(super) fn create(address: Ipv4Addr) -> io::Result<File> {
     InterfaceRequest::address("eth0", Ipv4Addr::new(255, 255, 255, 0)).send::<SET_NETMASK>(&control)?;
     InterfaceRequest::new("eth0", &MTU.to_ne_bytes()).send::<SET_MTU>(&control)?;
     // In a user namespace this is not allowed. Then the queue keeps its default length of 500.
-    InterfaceRequest::new("eth0", &QUEUE.to_ne_bytes())
-        .send::<SET_QUEUE>(&control)
-        .or_log("enlarging the queue of a TUN device");
+    if let Err(error) = InterfaceRequest::new("eth0", &QUEUE.to_ne_bytes()).send::<SET_QUEUE>(&control) {
+        tracing::warn!("enlarging the queue of a TUN device: {error}");
+    }
     bring_up(&control, "lo")?;
     bring_up(&control, "eth0")?;
     Ok(device)

@@ -47,17 +47,17 @@ impl Entry {
 }
 
 /// The letter for the state of a process, if it exists.
-pub(crate) fn state(pid: i32) -> Option<char> {
+pub fn state(pid: i32) -> Option<char> {
     Entry::read(pid).map(|entry| entry.state)
 }
 
 /// The processes below `root` that have not ended, parents before their children.
-pub(crate) fn descendants(root: i32) -> io::Result<Vec<i32>> {
+pub fn descendants(root: i32) -> io::Result<Vec<i32>> {
     Ok(below(&[root])?.into_iter().map(|(pid, _)| pid).collect())
 }
 
 /// A process and its ancestors below `root`, parents before their children. Returns an error if it has ended.
-pub(super) fn lineage(root: i32, mut pid: i32) -> io::Result<Vec<i32>> {
+pub fn lineage(root: i32, mut pid: i32) -> io::Result<Vec<i32>> {
     let mut lineage = Vec::new();
     while pid != root {
         lineage.insert(0, pid);
@@ -67,7 +67,7 @@ pub(super) fn lineage(root: i32, mut pid: i32) -> io::Result<Vec<i32>> {
 }
 
 /// These processes and their descendants.
-pub(crate) fn with_descendants(roots: &[i32]) -> io::Result<Vec<i32>> {
+pub fn with_descendants(roots: &[i32]) -> io::Result<Vec<i32>> {
     Ok(below(roots)?.into_iter().map(|(pid, _)| pid).chain(roots.iter().copied()).collect())
 }
 
@@ -98,12 +98,12 @@ fn below(roots: &[i32]) -> io::Result<Vec<(i32, Entry)>> {
 /// Kills all descendants of `root` and waits until they have exited.
 ///
 /// Parents die first, so none of them can react to the death of a child.
-pub(crate) fn kill(root: i32) -> io::Result<()> {
+pub fn kill(root: i32) -> io::Result<()> {
     until_all(root, Signal::KILL, Entry::has_ended)
 }
 
 /// Ends a supervisor and everything that it has started.
-pub(crate) fn kill_with_supervisor(supervisor: &mut Child) -> io::Result<ExitStatus> {
+pub fn kill_with_supervisor(supervisor: &mut Child) -> io::Result<ExitStatus> {
     if supervisor.try_wait()?.is_none() {
         // A stopped supervisor cannot start anything after the others were killed.
         kill_process(Pid::from_child(supervisor), Signal::STOP)?;
@@ -114,17 +114,17 @@ pub(crate) fn kill_with_supervisor(supervisor: &mut Child) -> io::Result<ExitSta
 }
 
 /// Sends a signal to everything below `root`, and does not wait for its effect.
-pub(crate) fn signal(root: i32, signal: Signal) -> io::Result<()> {
+pub fn signal(root: i32, signal: Signal) -> io::Result<()> {
     below(&[root])?.into_iter().try_for_each(|(pid, entry)| send(pid, entry.parent, signal))
 }
 
 /// Stops all descendants of `root` and waits until they have stopped.
-pub(crate) fn stop(root: i32) -> io::Result<()> {
+pub fn stop(root: i32) -> io::Result<()> {
     until_all(root, Signal::STOP, Entry::is_stopped)
 }
 
 /// Continues everything below `root` after a stop.
-pub(crate) fn resume(root: i32) -> io::Result<()> {
+pub fn resume(root: i32) -> io::Result<()> {
     until_all(root, Signal::CONT, |entry| !matches!(entry.state, 'T'))
 }
 

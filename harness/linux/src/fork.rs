@@ -1,0 +1,74 @@
+//! Child processes that execute no program. Only a process with one thread can create them safely.
+
+use std::fs;
+use std::io::{self, Read, Write};
+use std::panic::UnwindSafe;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, WaitOptions, waitpid};
+
+use crate::namespace;
+
+/// Returns an error unless this process has one thread. The kernel still counts a joined thread for a moment.
+pub(crate) fn await_single_thread() -> io::Result<()> {
+    let until = Instant::now() + Duration::from_secs(1);
+    while fs::read_dir("/proc/self/task")?.count() > 1 {
+        if Instant::now() > until {
+            return Err(io::Error::other("a process with several threads cannot enter a user namespace"));
+        }
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    Ok(())
+}
+
+/// Makes an attempt in a child, since a process cannot leave a user namespace that turns out to be useless.
+#[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
+pub fn try_in_child(attempt: impl FnOnce() -> io::Result<()> + UnwindSafe) -> io::Result<()> {
+    await_single_thread()?;
+    let (reader, mut writer) = io::pipe()?;
+    // SAFETY: This process has one thread, so the child inherits no lock that another thread holds.
+    let child = match unsafe { libc::fork() } {
+        -1 => return Err(io::Error::last_os_error()),
+        0 => {
+            let result = std::panic::catch_unwind(|| attempt().map_err(|error| error.to_string()));
+            if let Ok(Err(reason)) = &result {
+                // The exit status reports the failure in any case.
+                let _ = writer.write_all(reason.as_bytes());
+            }
+            // SAFETY: It ends the child without running the parent's destructors.
+            unsafe { libc::_exit(i32::from(!matches!(result, Ok(Ok(()))))) }
+        }
+        child => Pid::from_raw(child),
+    };
+    drop(writer);
+    let reason = io::read_to_string(reader);
+    match waitpid(child, WaitOptions::empty())? {
+        Some((_, status)) if status.exit_status() == Some(0) => Ok(()),
+        _ => Err(io::Error::other(reason?)),
+    }
+}
+
+/// Enters a new user namespace with this `uid_map` and `gid_map`. Only a process outside it may write them.
+#[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
+pub fn enter_mapped_user_namespace(maps: &[String; 2]) -> io::Result<()> {
+    let (own, (mut reader, mut writer)) = (std::process::id(), io::pipe()?);
+    // SAFETY: This process has one thread, so the child inherits no lock that another thread holds.
+    let child = unsafe { libc::fork() };
+    if child == 0 {
+        drop(writer);
+        let write = |(file, map)| fs::write(format!("/proc/{own}/{file}"), map);
+        let written = reader
+            .read_exact(&mut [0])
+            .and_then(|()| ["uid_map", "gid_map"].into_iter().zip(maps).try_for_each(write));
+        // SAFETY: It ends the child without running the parent's destructors.
+        unsafe { libc::_exit(written.map_or_else(|error| error.raw_os_error().unwrap_or(libc::EIO), |()| 0)) }
+    }
+    let child =
+        Some(child).filter(|pid| *pid > 0).and_then(Pid::from_raw).ok_or_else(io::Error::last_os_error)?;
+    namespace::new_user_namespace()?;
+    writer.write_all(&[0])?;
+    match waitpid(Some(child), WaitOptions::empty())?.and_then(|(_, status)| status.exit_status()) {
+        Some(0) => Ok(()),
+        status => Err(io::Error::from_raw_os_error(status.unwrap_or(libc::EINTR))),
+    }
+}

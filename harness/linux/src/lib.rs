@@ -1,0 +1,32 @@
+//! Safe functions for the interfaces of Linux that the live world uses.
+//!
+//! This crate has all unsafe code of the live world. It knows nothing about nodes, runs or faults.
+
+pub mod namespace;
+mod ids;
+pub mod privileges;
+mod fork;
+
+pub mod tree;
+pub mod usage;
+
+pub mod mount;
+pub mod block;
+pub mod tun;
+
+pub mod seccomp;
+pub mod vdso;
+
+use std::fmt::Display;
+use std::io;
+
+pub use fork::{enter_mapped_user_namespace, try_in_child};
+pub use ids::Ids;
+
+/// Adds context to the error of a system call.
+pub fn doing<E: Into<io::Error>>(context: impl Display) -> impl FnOnce(E) -> io::Error {
+    move |error| {
+        let error = error.into();
+        io::Error::new(error.kind(), format!("{context}: {error}"))
+    }
+}

@@ -1,0 +1,126 @@
+//! Mounts, and paths that cannot leave a root folder.
+
+use std::ffi::CString;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
+use rustix::io::Errno;
+use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags};
+
+/// The attribute of a read-only mount.
+pub const READ_ONLY: u64 = libc::MOUNT_ATTR_RDONLY;
+/// The attributes of a mount on which setuid bits and devices have no effect.
+pub const HARMLESS: u64 = libc::MOUNT_ATTR_NOSUID | libc::MOUNT_ATTR_NODEV;
+/// Maximum number of links in the path of a mount.
+const MAX_LINKS: u32 = 40;
+
+/// Mounts an empty file system in memory, which only this user can enter.
+pub fn mount_private(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    Ok(rustix::mount::mount(
+        "tmpfs",
+        folder,
+        "tmpfs",
+        MountFlags::NOSUID | MountFlags::NODEV,
+        Some(c"mode=700"),
+    )?)
+}
+
+/// Opens a path as a process with this root would.
+pub fn open_inside(root: &File, path: &Path, flags: OFlags) -> io::Result<File> {
+    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
+    loop {
+        match rustix::fs::openat2(root, path, flags | OFlags::CLOEXEC, Mode::empty(), resolve) {
+            // Any rename or mount on this machine interrupts a lookup that contains `..`.
+            Err(Errno::AGAIN) => {}
+            result => return Ok(result?.into()),
+        }
+    }
+}
+
+/// Like [`open_inside`], but creates a missing folder or file. `links` counts the links followed so far.
+pub fn create_inside(root: &File, path: &Path, is_folder: bool, links: u32) -> io::Result<File> {
+    let (parent, name) = match (open_inside(root, path, OFlags::PATH), path.parent().zip(path.file_name())) {
+        (Err(error), Some(parts)) if error.kind() == io::ErrorKind::NotFound && links < MAX_LINKS => parts,
+        (result, _) => return result,
+    };
+    let folder = create_inside(root, parent, true, links)?;
+    if let Ok(target) = fs::read_link(path_of(&folder).join(name)) {
+        return create_inside(root, &parent.join(target), is_folder, links + 1);
+    }
+    let (kind, mode) = (rustix::fs::FileType::RegularFile, Mode::from_raw_mode(0o755));
+    if is_folder {
+        rustix::fs::mkdirat(&folder, name, mode)
+    } else {
+        rustix::fs::mknodat(&folder, name, kind, mode, 0)
+    }?;
+    // The umask of the harness must not apply.
+    rustix::fs::chmodat(&folder, name, mode, rustix::fs::AtFlags::empty())?;
+    open_inside(root, path, OFlags::PATH)
+}
+
+/// A path that leads to an open file.
+pub fn path_of(file: &File) -> PathBuf {
+    format!("/proc/thread-self/fd/{}", file.as_raw_fd()).into()
+}
+
+/// Mounts a new file system of this kind at a path inside `root`.
+pub fn mount_new(
+    root: &File,
+    target: impl AsRef<Path>,
+    kind: &str,
+    flags: MountFlags,
+    options: &str,
+) -> io::Result<()> {
+    let (target, options) = (create_inside(root, target.as_ref(), true, 0)?, CString::new(options)?);
+    Ok(rustix::mount::mount(
+        kind,
+        path_of(&target),
+        kind,
+        flags | MountFlags::NOSUID,
+        Some(options.as_c_str()),
+    )?)
+}
+
+/// Attaches a detached mount at a path inside `root`.
+pub fn bind(root: &File, target: &Path, source: OwnedFd) -> io::Result<()> {
+    let source = File::from(source);
+    let target = create_inside(root, target, source.metadata()?.is_dir(), 0)?;
+    attach(source.into(), &target)
+}
+
+/// A detached copy of the mounts at a path, with more attributes.
+pub fn clone_tree(path: &Path, attributes: u64) -> io::Result<OwnedFd> {
+    let flags =
+        OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC | OpenTreeFlags::AT_RECURSIVE;
+    let tree = rustix::mount::open_tree(CWD, path, flags)?;
+    set_attributes(&tree, attributes, libc::AT_RECURSIVE).map(|()| tree)
+}
+
+/// Attaches a detached mount on top of a file or folder.
+pub fn attach(tree: OwnedFd, target: &File) -> io::Result<()> {
+    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_EMPTY_PATH;
+    Ok(rustix::mount::move_mount(tree, "", target, "", flags)?)
+}
+
+/// Adds attributes to a mount. `flags` are those of `mount_setattr`.
+#[expect(unsafe_code, reason = "`mount_setattr` has no safe wrapper")]
+pub fn set_attributes(mount: impl AsFd, attributes: u64, flags: i32) -> io::Result<()> {
+    let change = libc::mount_attr { attr_set: attributes, attr_clr: 0, propagation: 0, userns_fd: 0 };
+    let (mount, flags) = (mount.as_fd().as_raw_fd(), flags | libc::AT_EMPTY_PATH);
+    // SAFETY: The kernel reads the path and `change`, which outlive the call.
+    let result = unsafe {
+        libc::syscall(
+            libc::SYS_mount_setattr,
+            mount,
+            c"".as_ptr(),
+            flags,
+            &raw const change,
+            size_of_val(&change),
+        )
+    };
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
