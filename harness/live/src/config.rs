@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::program::DiskKind;
+use crate::disk::DiskKind;
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
 use rashomon_core::{AnyProbe, Map, Protocol, RunId, Seed, System, Value};
 use rashomon_system_file::Program;
 
-use crate::fabric::FabricKind;
+use crate::net::fabric::FabricKind;
 
 /// A live run.
 #[derive(Clone, Debug)]

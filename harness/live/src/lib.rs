@@ -2,7 +2,7 @@
 //!
 //! [`LiveWorld`] is the harness's side. It starts the nodes, forwards their messages through one
 //! [`Switch`](rashomon_core::switch::Switch), runs the clients, and carries out the faults that the nemesis
-//! injects. [`node::run`] is the side of a node process. It drives one state machine with a write-ahead log,
+//! injects. [`reference_node::run`] is the side of a node process. It drives one state machine with a write-ahead log,
 //! UDP to the other nodes and TCP to clients.
 //!
 //! # Invariants
@@ -14,48 +14,36 @@
 
 #![forbid(unsafe_code)]
 
-mod clock;
-mod control;
-mod error;
-mod frame;
-pub mod logging;
-mod poller;
-mod wal;
-
-pub mod node;
-
-mod address;
-mod log_watch;
-mod notice;
-mod output;
-pub mod pcap;
-mod presence;
-pub mod program;
-mod sdk;
-
-mod clients;
-mod machine;
-mod names;
-mod process;
-
-mod fabric;
-mod relay;
-mod tun;
-
 mod config;
 mod world;
-
 pub mod maelstrom;
+
+mod clients;
+mod net;
+mod process;
+
+pub mod reference_node;
+#[macro_use]
+pub mod supervisor;
+pub mod command;
+pub mod container;
+pub mod disk;
+
+mod clock;
+mod error;
+pub mod logging;
 
 #[cfg(test)]
 mod lines;
 
 pub use config::Config;
-pub use control::NodeCounters;
+pub use disk::{DiskKind, check_fuse};
 pub use error::Unsupported;
-pub use fabric::{FabricKind, JournalSummary};
-pub use log_watch::{LogFindings, LogMatches};
-pub use program::DiskKind;
-pub use sdk::{FalseAssertion, SdkFindings};
-pub use tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
+pub use net::fabric::{FabricKind, JournalSummary};
+pub use net::tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
+pub use process::control::NodeCounters;
+pub use process::log_watch::{LogFindings, LogMatches};
+pub use process::sdk::{FalseAssertion, SdkFindings};
+pub use supervisor::{check_clocks, check_slow_disks};
+pub use world::redactor;
 pub use world::{LiveWorld, Network};

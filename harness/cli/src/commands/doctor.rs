@@ -8,8 +8,7 @@ use std::time::Instant;
 
 use clap::Args;
 use rashomon_linux::Ids;
-use rashomon_live::program;
-use rashomon_live::program::image::cache;
+use rashomon_live::container::cache;
 use rashomon_results::terminal::{Align, Table};
 use rashomon_run::{Access, try_tun};
 use serde_json::json;
@@ -79,11 +78,11 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
         fault_of_programs(
             "disks of programs",
             "power-off, full-disk and crash points",
-            program::check_fuse(),
+            rashomon_live::check_fuse(),
         ),
-        fault_of_programs("--disk ext4", "power-off and full-disk", program::DiskKind::Ext4.check()),
-        fault_of_programs("syncs of programs", "slow-disk", program::check_slow_disks()),
-        fault_of_programs("clocks of programs", "clock", program::check_clocks()),
+        fault_of_programs("--disk ext4", "power-off and full-disk", rashomon_live::DiskKind::Ext4.check()),
+        fault_of_programs("syncs of programs", "slow-disk", rashomon_live::check_slow_disks()),
+        fault_of_programs("clocks of programs", "clock", rashomon_live::check_clocks()),
         engine(),
         images,
         container_ids(),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use rashomon_core::NodeId;
-use rashomon_live::program::exec;
+use rashomon_live::command::exec;
 
 use crate::exit::{Exit, fail};
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_live::program::ledger;
+use rashomon_live::command::ledger;
 
 use crate::exit::{Exit, fail};
 

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use rashomon_core::FaultKind;
-use rashomon_live::{DiskKind, program};
+use rashomon_live::DiskKind;
 use serde_json::{Value, json};
 
 use crate::rows::{Law, Row};
@@ -67,9 +67,9 @@ impl Cell {
                 self.disk().unwrap_or_else(DiskKind::best).check().map_err(|error| error.to_string())
             }
             FaultKind::SlowDisk | FaultKind::FsyncError => {
-                program::check_slow_disks().map_err(|error| error.to_string())
+                rashomon_live::check_slow_disks().map_err(|error| error.to_string())
             }
-            FaultKind::Clock => program::check_clocks().map_err(|error| error.to_string()),
+            FaultKind::Clock => rashomon_live::check_clocks().map_err(|error| error.to_string()),
             _ if kind.is_link() => TUN.clone(),
             _ => Ok(()),
         })

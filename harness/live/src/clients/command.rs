@@ -19,12 +19,12 @@ use tokio::net::unix::pipe::{Receiver, Sender};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::clock::Clock;
+use crate::command::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::logging::OrLog;
-use crate::machine::Machine;
-use crate::output::PipeReader;
+use crate::process::machine::Machine;
+use crate::process::output::PipeReader;
 use crate::process::{piped, pipes};
-use crate::program::command_line::{CommandLine, PROGRAM_VARIABLE};
-use crate::program::supervisor::{PIPES, PipedProgram};
+use crate::supervisor::{PIPES, PipedProgram};
 
 /// Maximum number of late processes per node. At the limit, requests wait instead of starting a new process.
 const MAX_LATE: usize = 4;

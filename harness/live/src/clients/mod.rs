@@ -29,11 +29,11 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until};
 
 use crate::clock::Clock;
-use crate::fabric::Connector;
-use crate::notice::{Notice, Notices};
-use crate::presence::Presence;
-use crate::program::context::NodeCommands;
-use crate::program::stdio;
+use crate::command::context::NodeCommands;
+use crate::net::fabric::Connector;
+use crate::net::presence::Presence;
+use crate::process::notice::{Notice, Notices};
+use crate::supervisor::stdio;
 pub(crate) use command::ClientEnvironment;
 use command::CommandClient;
 

@@ -8,7 +8,7 @@ use rand::RngExt;
 use rashomon_core::switch::{Fate, Switch};
 use rashomon_core::{Link, NodeId, Seed, Time};
 
-use crate::fabric::{Entry, Journal, JournalPlan, JournalWriter};
+use crate::net::fabric::{Entry, Journal, JournalPlan, JournalWriter};
 
 /// How long messages between nodes take when no fault is active. Messages of clients take no time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! A program, which reads messages from its standard input and writes them to its standard output.
 //!
-//! It runs below a [supervisor](crate::program::supervisor), which ends everything that the program has
+//! It runs below a [supervisor](crate::supervisor), which ends everything that the program has
 //! started, also when the harness is killed.
 
 use std::io::{self, Read, Write};
@@ -17,11 +17,11 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::MaelstromConfig;
 use crate::clock::Clock;
-use crate::log_watch::LogWatch;
-use crate::output::{LineSplitter, PipeReader};
+use crate::command::line::CommandLine;
+use crate::process::log_watch::LogWatch;
+use crate::process::output::{LineSplitter, PipeReader};
 use crate::process::{piped, pipes};
-use crate::program::command_line::CommandLine;
-use crate::program::supervisor::{PIPES, PipedProgram};
+use crate::supervisor::{PIPES, PipedProgram};
 
 /// Maximum message size in bytes.
 const MAX_MESSAGE: usize = 64 * 1024 * 1024;

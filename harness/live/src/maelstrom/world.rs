@@ -21,13 +21,13 @@ use super::network::{Delivery, Messages};
 use super::process::Process;
 use super::services::Services;
 use crate::clock::Clock;
-use crate::control::NodeCounters;
-use crate::fabric::{JournalPlan, JournalSummary};
-use crate::log_watch::LogWatch;
 use crate::logging::OrLog;
-use crate::notice::beginning;
-use crate::poller::{Interest, Poller, Ready};
-use crate::presence::Presence;
+use crate::net::fabric::{JournalPlan, JournalSummary};
+use crate::net::poller::{Interest, Poller, Ready};
+use crate::net::presence::Presence;
+use crate::process::control::NodeCounters;
+use crate::process::log_watch::LogWatch;
+use crate::process::notice::beginning;
 use crate::world::{Network, doing};
 
 /// How many invalid lines of one node are reported.

@@ -8,10 +8,10 @@ use rashomon_system_file::{BackendCapabilities, Launch};
 
 use super::node::ProcessState;
 use super::{LiveWorld, doing};
-use crate::control::Order;
-use crate::fabric::FabricKind;
+use crate::command::task::{Processes, Task};
 use crate::logging::OrLog;
-use crate::program::task::{Processes, Task};
+use crate::net::fabric::FabricKind;
+use crate::process::control::Order;
 
 /// Starts nodes, signals them, and executes commands at them.
 pub(super) trait NodeBackend {

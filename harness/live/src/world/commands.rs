@@ -10,10 +10,10 @@ use rashomon_system_file::{CommandTemplate, CustomFault};
 use super::deployment::log;
 use super::job::{Job, JobResult};
 use super::{LiveWorld, POLL, doing};
+use crate::command::context::NodeCommands;
+use crate::command::task::Processes;
+use crate::command::{Task, ledger};
 use crate::logging::OrLog;
-use crate::program::context::NodeCommands;
-use crate::program::task::Processes;
-use crate::program::{Task, ledger};
 
 /// The commands that run or wait.
 #[derive(Debug, Default)]

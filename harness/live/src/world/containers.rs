@@ -8,12 +8,12 @@ use rashomon_linux::mount::mount_private;
 use rashomon_system_file::{Container, Mount, MountUser, NodeContext, Restart};
 
 use super::{LiveWorld, doing};
-use crate::fabric::FabricKind;
-use crate::names::{self, Names};
-use crate::program::context::NodeCommands;
-use crate::program::damage;
-use crate::program::image::container::{contents_of, owner_of};
-use crate::program::image::root::Place;
+use crate::command::context::NodeCommands;
+use crate::container::command::{contents_of, owner_of};
+use crate::container::root::Place;
+use crate::disk::damage;
+use crate::net::fabric::FabricKind;
+use crate::net::names::{self, Names};
 
 impl LiveWorld {
     pub(super) fn contexts(&self) -> impl Iterator<Item = NodeContext<'_>> {

@@ -13,17 +13,17 @@ use rashomon_system_file::{CommandTemplate, NodeCondition, NodeContext, secrets}
 
 use super::job::{Job, JobResult};
 use super::node::NodeState;
+use super::redactor::Redactor;
 use super::{LiveWorld, POLL};
 use crate::clock::Clock;
-use crate::control::Report;
+use crate::command::Task;
+use crate::command::context::NodeCommands;
 use crate::logging::OrLog;
-use crate::notice::{Notice, OutputLine};
-use crate::output::LogFile;
-use crate::program::Task;
-use crate::program::context::NodeCommands;
-use crate::program::ready::{Ready, check_url, is_listening};
-use crate::program::redactor::Redactor;
-use crate::program::supervisor::SupervisedProgram;
+use crate::process::control::Report;
+use crate::process::notice::{Notice, OutputLine};
+use crate::process::output::LogFile;
+use crate::supervisor::SupervisedProgram;
+use crate::supervisor::ready::{Ready, check_url, is_listening};
 
 /// The interval between checks of a node, and the timeout of each check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -267,7 +267,7 @@ pub(super) fn log(path: &Path, clock: Clock, what: &str, result: &JobResult) {
         Err(error) => tracing::warn!("{what} failed: {error}"),
     }
     let entry =
-        format!("{}{what}\n{text:.65000}", crate::program::SUPERVISOR_PREFIX).trim_end().to_owned() + "\n";
+        format!("{}{what}\n{text:.65000}", crate::supervisor::SUPERVISOR_PREFIX).trim_end().to_owned() + "\n";
     LogFile::append(path, Some(clock)).map(|mut file| file.write(entry.as_bytes())).or_log(path.display());
 }
 

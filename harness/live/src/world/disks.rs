@@ -9,9 +9,9 @@ use rashomon_system_file::secrets;
 use tokio::sync::mpsc::error::TrySendError;
 
 use super::{LiveWorld, doing};
+use crate::disk::{Disk, DiskKind, FileSystem};
 use crate::logging::OrLog;
-use crate::notice::Notice;
-use crate::program::disk::{Disk, DiskKind, FileSystem};
+use crate::process::notice::Notice;
 
 impl LiveWorld {
     /// Gives each node a disk of its own, which the clients see as well.

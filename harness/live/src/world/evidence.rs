@@ -14,8 +14,8 @@ use rashomon_system_file::secrets;
 use serde_json::json;
 
 use super::LiveWorld;
+use super::redactor::UNMASKED_COPY;
 use crate::logging::OrLog;
-use crate::program::redactor::UNMASKED_COPY;
 
 /// Maximum size of all copies of a node's files, in bytes.
 const MAX_BYTES: u64 = 256 << 20;

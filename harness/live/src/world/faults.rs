@@ -10,8 +10,8 @@ use rashomon_core::{
 
 use super::node::ProcessState;
 use super::{LiveWorld, doing};
-use crate::control::Order;
-use crate::wal;
+use crate::process::control::Order;
+use crate::reference_node::wal;
 
 /// How long the nodes may take to acknowledge a new setting of their disk or clock.
 const SETTING_TIMEOUT: Duration = Duration::from_secs(1);

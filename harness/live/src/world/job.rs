@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{Builder, JoinHandle};
 
-use crate::machine::Machine;
+use crate::process::machine::Machine;
 
 /// A job's output, or the reason for its failure.
 pub(super) type JobResult = Result<String, String>;

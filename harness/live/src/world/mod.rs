@@ -8,6 +8,7 @@ mod evidence;
 mod faults;
 mod node;
 mod processes;
+pub mod redactor;
 mod usage;
 
 mod commands;
@@ -38,16 +39,16 @@ use tokio::time::timeout;
 use crate::clients::{AnyServer, ClientEnvironment, ClientPool};
 use crate::clock::Clock;
 use crate::config::Config;
-use crate::control::NodeCounters;
-use crate::fabric::{self, Fabric, FabricKind, JournalPlan, JournalSummary, Traffic};
-use crate::log_watch::LogFindings;
 use crate::logging::OrLog;
-use crate::machine::Machine;
-use crate::notice::{Notice, Notices};
-use crate::presence::Presence;
-use crate::program::redactor::Redactor;
-use crate::tun::MachineCounters;
+use crate::net::fabric::{self, Fabric, FabricKind, JournalPlan, JournalSummary, Traffic};
+use crate::net::presence::Presence;
+use crate::net::tun::MachineCounters;
+use crate::process::control::NodeCounters;
+use crate::process::log_watch::LogFindings;
+use crate::process::machine::Machine;
+use crate::process::notice::{Notice, Notices};
 use node::{NodeState, ProcessState};
+use redactor::Redactor;
 
 /// Capacity of the notice channel.
 const MAX_NOTICES: usize = 64 * 1024;
@@ -96,7 +97,7 @@ pub struct LiveWorld {
     next_order: u64,
     ips: NodeAddresses,
     clients_machine: Arc<Machine>,
-    name_server: Option<crate::names::Server>,
+    name_server: Option<crate::net::names::Server>,
     /// A node and its role, if it has exited like a job although its role is not known to be one.
     possible_job: Option<(NodeId, String)>,
     redactor: Option<Redactor>,

@@ -17,10 +17,10 @@ use rustix::process::Signal;
 
 use super::node::ProcessState;
 use super::{LiveWorld, doing};
-use crate::control::Order;
+use crate::command::context::NodeCommands;
+use crate::disk::damage::Damage;
 use crate::logging::OrLog;
-use crate::program::context::NodeCommands;
-use crate::program::damage::Damage;
+use crate::process::control::Order;
 
 /// How long a node serves before a rolling restart stops the next one.
 const ROLLING_PAUSE: Duration = Duration::from_millis(500);

@@ -13,12 +13,12 @@ use rashomon_system_file::{NodeContext, Restart, describe, fatal_signal};
 
 use super::node::{NodeState, ProcessState};
 use super::{LiveWorld, doing};
-use crate::control::{Order, Report};
 use crate::logging::OrLog;
-use crate::node::{NodeConfig, Peer, VERSION};
-use crate::notice::{Notice, OutputLine};
+use crate::process::control::{Order, Report};
+use crate::process::notice::{Notice, OutputLine};
 use crate::process::{NodeProcess, StartRequest};
-use crate::program::supervisor::{SUPERVISOR, SupervisedProgram};
+use crate::reference_node::{NodeConfig, Peer, VERSION};
+use crate::supervisor::{SUPERVISOR, SupervisedProgram};
 
 /// The pause before a program that has exited is started again.
 pub(super) const RESTART_DELAY: Duration = Duration::from_millis(200);

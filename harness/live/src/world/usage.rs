@@ -6,7 +6,7 @@ use rashomon_linux::tree;
 use rashomon_linux::usage::{cpu_time, peak_memory};
 
 use super::{LAST_COUNTERS, LiveWorld};
-use crate::fabric::FabricKind;
+use crate::net::fabric::FabricKind;
 
 impl LiveWorld {
     pub(super) fn read_usage(&mut self) -> Usage {

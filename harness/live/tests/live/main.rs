@@ -29,8 +29,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Trial};
-use rashomon_live::program::supervisor::{self, PIPES, SUPERVISOR};
-use rashomon_live::program::{DISK_SERVER, serve_disk};
+use rashomon_live::disk::{DISK_SERVER, serve_disk};
+use rashomon_live::supervisor::{self, PIPES, SUPERVISOR};
 use rashomon_live::{DiskKind, FabricKind};
 
 /// The name of a test, a function that panics if it fails, and the checks of its requirements.
@@ -67,8 +67,10 @@ fn run_node(system: &str, config: &Path) -> ExitCode {
     };
     match system {
         "test" => {
-            match rashomon_live::node::run(&rashomon_core::AnySystem::of::<test_system::TestSystem>(), config)
-            {
+            match rashomon_live::reference_node::run(
+                &rashomon_core::AnySystem::of::<test_system::TestSystem>(),
+                config,
+            ) {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(error) => {
                     eprintln!("{error}");
@@ -123,7 +125,7 @@ fn trial((name, test, checks): Test) -> Trial {
 }
 
 fn check_clocks() -> Result<(), String> {
-    rashomon_live::program::check_clocks().map_err(|error| error.to_string())
+    rashomon_live::check_clocks().map_err(|error| error.to_string())
 }
 
 fn check_own_disks() -> Result<(), String> {

@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value, unknown};
-use rashomon_live::program::{LineProtocol, Task};
+use rashomon_live::command::{LineProtocol, Task};
 use rashomon_system_file::{CustomOperation, CustomWorkload, Domain, plain};
 use rashomon_workloads::{Field, Request, Syntax, Workload};
 use serde_json::json;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
 use rashomon_core::{History, Value, Verdict};
-use rashomon_live::program::{LineProtocol, Task, TaskError};
+use rashomon_live::command::{LineProtocol, Task, TaskError};
 use rashomon_system_file::{CommandTemplate, CustomWorkload, Program, secrets};
 use rashomon_workloads::Workload;
 

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use rashomon_core::{Disruption, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
-use rashomon_live::{DiskKind, FabricKind, program};
+use rashomon_live::{DiskKind, FabricKind};
 
 /// Why a world cannot inject some faults, and which setup can.
 type Unsupported = Cow<'static, str>;
@@ -67,8 +67,8 @@ impl Capabilities {
             } else {
                 world.power.clone()
             };
-            world.disks = program::check_slow_disks().map_err(|error| error.to_string().into());
-            world.clocks = program::check_clocks().map_err(|error| error.to_string().into());
+            world.disks = rashomon_live::check_slow_disks().map_err(|error| error.to_string().into());
+            world.clocks = rashomon_live::check_clocks().map_err(|error| error.to_string().into());
         }
         if fabric == FabricKind::Loopback {
             world.client_links = Err(Cow::Borrowed(

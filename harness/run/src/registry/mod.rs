@@ -12,8 +12,9 @@ use rashomon_checkers::Checker;
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::RegisterError;
 use rashomon_core::{AnySystem, System};
-use rashomon_live::node::{self, NodeError};
-use rashomon_live::program::{DISK_SERVER, image, redactor, serve_disk, supervisor};
+use rashomon_live::disk::{DISK_SERVER, serve_disk};
+use rashomon_live::reference_node::{self, NodeError};
+use rashomon_live::{container, redactor, supervisor};
 use rashomon_workloads::WorkloadInfo;
 
 pub use rashomon_checkers::registry::ExternalChecker;
@@ -147,12 +148,12 @@ pub fn run_node(system: &str, config: &Path) -> Result<Result<(), NodeError>, Un
         supervisor::PIPES => supervisor::run_piped(config).map(|never| match never {}),
         DISK_SERVER => serve_disk(config),
         redactor::REDACTOR => redactor::run(),
-        image::enter::CONTAINER => image::enter::run(),
-        image::unpack::EXPORTER => {
-            image::unpack::run();
+        container::enter::CONTAINER => container::enter::run(),
+        container::unpack::EXPORTER => {
+            container::unpack::run();
             Ok(())
         }
-        name => node::run(&self::system(name)?, config),
+        name => reference_node::run(&self::system(name)?, config),
     })
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rashomon_core::{AnyProbe, FaultKind, Recovery, SystemInfo, Tolerance};
-use rashomon_live::program::image::cache;
+use rashomon_live::container::cache;
 use rashomon_system_file::{Durable, Folder, Program, ProgramError, Selection, WorkloadRequests};
 
 use super::{files, systems, workloads};

@@ -15,7 +15,7 @@ use rashomon_checkers::{
     Budget, Checker, Question, StreamedVerdict, assumptions, excerpt, isolation, suggest_initial,
 };
 use rashomon_core::{Cause, History, Validity, Verdict};
-use rashomon_live::program::Task;
+use rashomon_live::command::Task;
 use rashomon_results::{Ended, RunFolder, RunInfo, RunVerdict, Totals, report};
 use rashomon_run::{Threads, custom};
 

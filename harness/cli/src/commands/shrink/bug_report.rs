@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use rashomon_core::Class;
-use rashomon_live::program::Recipe;
+use rashomon_live::command::Recipe;
 use rashomon_results::RunFolder;
 use rashomon_results::report::BugReport;
 use rashomon_run::plan::portable::SHRUNK_PLAN;

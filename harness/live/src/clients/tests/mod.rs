@@ -15,7 +15,7 @@ use tokio::sync::mpsc::{Receiver, channel};
 
 use super::*;
 use crate::lines::lines;
-use crate::machine::{Isolation, Machine};
+use crate::process::machine::{Isolation, Machine};
 
 mod command;
 mod http;

@@ -2,7 +2,7 @@
 
 use rashomon_core::{Skew, Time, WallClock};
 
-use crate::control::ClockState;
+use crate::process::control::ClockState;
 
 #[derive(Debug, Default)]
 pub(crate) struct Orders {

@@ -5,10 +5,10 @@ use std::io;
 use rashomon_disk::Control;
 
 use super::NodeState;
+use crate::container::root::Place;
+use crate::disk::Disk;
+use crate::disk::damage::Damage;
 use crate::logging::OrLog;
-use crate::program::damage::Damage;
-use crate::program::disk::Disk;
-use crate::program::image::root::Place;
 
 #[derive(Debug, Default)]
 pub(crate) struct Storage {

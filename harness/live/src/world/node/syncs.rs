@@ -2,7 +2,7 @@
 
 use rashomon_core::DurationRange;
 
-use crate::control::NodeCounters;
+use crate::process::control::NodeCounters;
 
 #[derive(Debug, Default)]
 pub(crate) struct Syncs {

@@ -1,0 +1,75 @@
+//! A command with its environment, after placeholders are expanded.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use rashomon_linux::privileges;
+use rashomon_system_file::{Program, local_command};
+use serde::{Deserialize, Serialize};
+
+use super::user::Account;
+use crate::container::enter::{CONTAINER, Entry};
+use crate::process::sdk;
+
+/// Environment variable that passes a command to a supervisor. A file could expose the command's secrets.
+pub(crate) const PROGRAM_VARIABLE: &str = "RASHOMON_PROGRAM";
+
+/// A command without placeholders.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct CommandLine {
+    /// The program and its arguments.
+    pub(crate) words: Vec<String>,
+    /// The working directory.
+    pub(crate) folder: PathBuf,
+    /// Folders prepended to `PATH`.
+    pub(crate) path: Vec<PathBuf>,
+    pub(crate) env: Vec<(String, String)>,
+    pub(crate) account: Option<Account>,
+    /// The container in which it runs. Then `folder` is a path in there, and `env` is the whole environment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) container: Option<Entry>,
+}
+
+impl CommandLine {
+    pub(crate) fn new(words: Vec<String>, folder: PathBuf) -> CommandLine {
+        CommandLine { words, folder, path: Vec::new(), env: Vec::new(), account: None, container: None }
+    }
+
+    /// A command of a program, in the run with this folder.
+    pub(crate) fn in_run(program: &Program, run: &Path, words: Vec<String>) -> CommandLine {
+        let line = CommandLine::new(program.words_in(run, words), program.folder_in(run));
+        CommandLine { path: program.path.clone(), ..line }
+    }
+
+    /// The user and group of the command, unless they are those of the harness.
+    pub(crate) fn owner(&self) -> Option<(u32, u32)> {
+        let account = self.account.as_ref().map(|account| (account.uid, account.gid));
+        self.container.as_ref().map(Entry::owner).or(account)
+    }
+
+    /// Gives a supervisor of this command the privileges that the command needs to start.
+    pub(crate) fn prepare_supervisor(&self, supervisor: &mut Command) {
+        if self.container.is_some() {
+            privileges::keep_capabilities(supervisor);
+        }
+    }
+
+    pub(crate) fn command(&self) -> Command {
+        if self.container.is_some() {
+            let (mut command, line) = (Command::new("/proc/self/exe"), serde_json::json!(self).to_string());
+            command
+                .args(["node", CONTAINER, "--config", "-"])
+                .env(PROGRAM_VARIABLE, line)
+                .env_remove(sdk::VARIABLE);
+            privileges::keep_capabilities(&mut command);
+            return command;
+        }
+        let mut command = local_command(&self.words, &self.folder, &self.path);
+        command.env_remove(PROGRAM_VARIABLE);
+        if let Some(account) = &self.account {
+            account.apply(&mut command);
+        }
+        command.envs(self.env.iter().cloned());
+        command
+    }
+}

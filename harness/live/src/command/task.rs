@@ -1,0 +1,230 @@
+//! Commands that run beside the nodes: setups, checks and faults. Each has a supervisor, so none outlives the
+//! harness.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::FileExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use rashomon_adapters::{beginning, secrets, split_command};
+use rashomon_linux::{namespace, tree};
+use rashomon_system_file::{CommandTemplate, Program, describe, excerpt};
+use rustix::fs::{MemfdFlags, memfd_create};
+
+use super::line::{CommandLine, PROGRAM_VARIABLE};
+use crate::logging::OrLog;
+use crate::supervisor::{PIPES, PipedProgram};
+
+/// Maximum size of a command's output in bytes.
+const MAX_OUTPUT: u64 = 64 << 20;
+/// Number of trailing output lines shown in an error.
+const LAST_LINES: usize = 12;
+const POLL: Duration = Duration::from_millis(5);
+const RETRY: Duration = Duration::from_millis(300);
+
+/// Which processes a command sees.
+#[derive(Clone, Debug)]
+pub(crate) enum Processes {
+    /// The processes of the harness's machine.
+    Harness,
+    /// Like `Harness`, but background processes outlive the command, which operates an external cluster.
+    External,
+    /// Only the command's own processes.
+    Isolated,
+    /// The processes of the node with this supervisor. Background processes end with the node.
+    Node(Arc<OwnedFd>),
+}
+
+/// Why a command gave no result.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TaskError {
+    /// The command or its input could not be prepared.
+    #[error("{0}")]
+    Input(String),
+    /// The command could not start, failed or timed out. The text includes its last output.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// A command of a system file that is ready to run.
+#[derive(Clone, Debug)]
+pub struct Task {
+    /// Where the command is defined; the prefix of its error messages.
+    pub place: String,
+    pub(crate) line: CommandLine,
+    pub(crate) processes: Processes,
+    /// The program that runs its supervisor.
+    executable: PathBuf,
+}
+
+impl Task {
+    pub(crate) fn new(line: CommandLine, place: &str, executable: &Path) -> Task {
+        Task {
+            place: place.to_owned(),
+            line,
+            processes: Processes::Harness,
+            executable: executable.to_owned(),
+        }
+    }
+
+    /// Parses a command given as a command-line flag.
+    pub fn of_flag(flag: &str, text: &str, executable: &Path) -> Result<Task, TaskError> {
+        let words = split_command(text).map_err(|reason| TaskError::Input(format!("{flag}: {reason}")))?;
+        Ok(Task::new(CommandLine::new(words, ".".into()), flag, executable))
+    }
+
+    /// Runs the command to completion and returns its output. An error has the command's place, how it ended
+    /// and its last output.
+    pub fn run(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, TaskError> {
+        // A thread can enter only one PID namespace.
+        let result = std::thread::scope(|scope| {
+            scope.spawn(crate::logging::inherit(|| self.run_here(timeout, cancelled))).join()
+        });
+        let result = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        result.map_err(|error| TaskError::Failed(format!("{} {error}", self.place)))
+    }
+
+    /// Like [`Task::run`], but replaces `path` in the arguments with an in-memory file, so `text` may contain
+    /// secrets.
+    pub fn run_with_file(&self, path: &Path, text: &str, timeout: Duration) -> Result<String, TaskError> {
+        let failed =
+            |error: io::Error| TaskError::Input(format!("{} cannot get its input: {error}", self.place));
+        let Capture(file) = Capture::new().map_err(failed)?;
+        file.write_all_at(text.as_bytes(), 0).map_err(failed)?;
+        let replacement = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
+        let mut task = self.clone();
+        for word in &mut task.line.words {
+            *word = word.replace(&*path.to_string_lossy(), &replacement);
+        }
+        task.run(timeout, &AtomicBool::new(false))
+    }
+
+    /// Retries the command until it succeeds or `timeout` expires.
+    pub(crate) fn repeat(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, TaskError> {
+        let (start, mut earlier) = (Instant::now(), None);
+        loop {
+            let result = self.run(timeout.saturating_sub(start.elapsed()), cancelled);
+            if result.is_ok() || start.elapsed() + RETRY >= timeout || cancelled.load(Ordering::Relaxed) {
+                // The last attempt may have been cut short.
+                return result.map_err(|error| earlier.unwrap_or(error));
+            }
+            result.as_ref().or_log("retrying a command");
+            earlier = result.err();
+            std::thread::park_timeout(RETRY);
+        }
+    }
+
+    fn run_here(&self, timeout: Duration, cancelled: &AtomicBool) -> io::Result<String> {
+        let (start, stdout) = (Instant::now(), Capture::new()?);
+        let mut process = self.spawn(Stdio::null(), stdout.0.try_clone()?.into())?;
+        let end = loop {
+            match process.child.try_wait()? {
+                _ if stdout.is_full() || process.stderr.is_full() => break "printed too much".to_owned(),
+                Some(status) if status.success() => return Ok(stdout.end(MAX_OUTPUT)),
+                Some(status) => break describe(status),
+                None if cancelled.load(Ordering::Relaxed) => break "was interrupted".to_owned(),
+                None if start.elapsed() >= timeout => {
+                    break format!("did not end within {:.0} s", timeout.as_secs_f64());
+                }
+                None => std::thread::sleep(POLL),
+            }
+        };
+        Err(io::Error::other(
+            end + &stdout.excerpt("its output") + &process.stderr.excerpt("its standard error"),
+        ))
+    }
+
+    pub(crate) fn spawn(&self, stdin: Stdio, stdout: Stdio) -> io::Result<TaskProcess> {
+        let (harness, stderr) = (std::process::id().cast_signed(), Capture::new()?);
+        let mut command = Command::new(&self.executable);
+        let (parent, detaches) = match &self.processes {
+            Processes::Harness => (harness, false),
+            Processes::External => (harness, true),
+            Processes::Node(supervisor) if namespace::join_processes(supervisor, &mut command).is_ok() => {
+                (0, true)
+            }
+            // The process of the node may have ended.
+            Processes::Node(_) | Processes::Isolated => {
+                namespace::isolate_processes(&mut command).map(|()| (0, false))?
+            }
+        };
+        self.line.prepare_supervisor(&mut command);
+        let program = serde_json::to_string(&PipedProgram { parent, command: self.line.clone(), detaches })?;
+        command.args(["node", PIPES, "--config", "-"]).env(PROGRAM_VARIABLE, program).process_group(0);
+        let child = command.stdin(stdin).stdout(stdout).stderr(stderr.0.try_clone()?).spawn();
+        Ok(TaskProcess {
+            child: child.map_err(|error| io::Error::other(format!("cannot be run: {error}")))?,
+            stderr,
+        })
+    }
+}
+
+/// The supervisor of a task. Dropping it kills the supervisor and its descendants.
+#[derive(Debug)]
+pub(crate) struct TaskProcess {
+    pub(crate) child: Child,
+    pub(crate) stderr: Capture,
+}
+
+impl Drop for TaskProcess {
+    fn drop(&mut self) {
+        // A process that cannot be killed ends with the harness.
+        tree::kill_with_supervisor(&mut self.child).or_log("killing a command");
+    }
+}
+
+/// Output in memory. Unlike a pipe, it needs no reader.
+#[derive(Debug)]
+pub(crate) struct Capture(File);
+
+impl Capture {
+    fn new() -> io::Result<Capture> {
+        let file = memfd_create("output", MemfdFlags::CLOEXEC)?;
+        rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::APPEND)?;
+        Ok(Capture(file.into()))
+    }
+
+    fn length(&self) -> u64 {
+        self.0.metadata().map_or(0, |file| file.len())
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.length() > MAX_OUTPUT
+    }
+
+    /// The last bytes of the output, with secrets redacted.
+    fn end(&self, most: u64) -> String {
+        let length = self.length();
+        let mut bytes = vec![0; length.min(most) as usize];
+        let count = self.0.read_at(&mut bytes, length.saturating_sub(most)).unwrap_or(0);
+        secrets::redact(&String::from_utf8_lossy(&bytes[..count]))
+    }
+
+    pub(crate) fn excerpt(&self, heading: &str) -> String {
+        let mut lines: Vec<String> = self
+            .end(64 << 10)
+            .lines()
+            .rev()
+            .take(LAST_LINES)
+            .map(|line| beginning(line.as_bytes()))
+            .collect();
+        lines.reverse();
+        excerpt(heading, &lines)
+    }
+}
+
+impl Task {
+    /// A command of a custom workload, in the run with this folder.
+    pub fn of_workload(program: &Program, command: &CommandTemplate, run: &Path, executable: &Path) -> Task {
+        let run = std::env::current_dir().unwrap_or_default().join(run);
+        let history = run.join("history.jsonl");
+        let words = command.words.iter().map(|word| word.expand(|_| history.to_string_lossy())).collect();
+        Task::new(CommandLine::in_run(program, &run, words), &command.place, executable)
+    }
+}

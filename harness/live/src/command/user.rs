@@ -1,0 +1,37 @@
+//! The account under which a program runs, if the harness is root.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use rashomon_system_file::User;
+use rustix::process::geteuid;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Account {
+    name: String,
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+    home: PathBuf,
+    /// Whether the account may still read all files, because its folders are below a private folder such as
+    /// `/root`.
+    reads_all: bool,
+}
+
+impl Account {
+    /// The account of a command with this data folder and working folder; `None` if the user does not change.
+    pub(crate) fn for_folders(user: &User, dir: &Path, folder: &Path) -> Option<Account> {
+        let (uid, gid) = user.ids().ok().filter(|(uid, _)| geteuid().is_root() && *uid != 0)?;
+        let is_closed =
+            |path: &Path| path.metadata().is_ok_and(|file| file.uid() != uid && file.mode() & 0o001 == 0);
+        let paths = [dir.parent().unwrap_or(dir), folder].map(|path| path.canonicalize().unwrap_or_default());
+        let reads_all = paths.iter().flat_map(|path| path.ancestors()).any(is_closed);
+        Some(Account { name: user.name.clone(), uid, gid, home: dir.to_owned(), reads_all })
+    }
+
+    pub(crate) fn apply(&self, command: &mut Command) {
+        command.env("HOME", &self.home).env("USER", &self.name).env("LOGNAME", &self.name);
+        rashomon_linux::privileges::change_user(command, self.uid, self.gid, self.reads_all);
+    }
+}

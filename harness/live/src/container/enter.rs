@@ -1,0 +1,155 @@
+//! Enters a container whose files are mounted, gives up the privileges of the harness, and executes a
+//! command.
+//!
+//! This happens in a new process of the harness's program, which has a single thread and may allocate. The
+//! supervisor stays outside, so it never waits for the disk of its node.
+
+use std::convert::Infallible;
+use std::fs::File;
+use std::io::{self, IsTerminal};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use rashomon_linux::mount::{READ_ONLY, attach, clone_tree, open_inside};
+use rashomon_linux::privileges::{Limit, set_limit};
+use rashomon_linux::{Ids, doing, enter_mapped_user_namespace, namespace};
+use rashomon_system_file::ImageUser;
+use rustix::io::Errno;
+use rustix::mount::{MountFlags, UnmountFlags, mount, mount_move, unmount};
+use rustix::process::{Gid, Uid};
+use rustix::thread::{self, CapabilitySet, CapabilitySets};
+use serde::{Deserialize, Serialize};
+
+use crate::command::line::{CommandLine, PROGRAM_VARIABLE};
+use crate::process::sdk;
+
+/// The system name that selects this process: `PROGRAM node program-container --config -`.
+pub const CONTAINER: &str = "program-container";
+/// The file in a container to which an SDK writes.
+pub(super) const SDK_FILE: &str = "/rashomon/sdk.jsonl";
+
+/// The parts of `/proc` through which root could change or read the whole machine, even without capabilities.
+const READ_ONLY_PROC: [&str; 8] = ["sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi", "asound"];
+const HIDDEN_PROC: [&str; 4] = ["kcore", "keys", "timer_list", "latency_stats"];
+/// The limit of open files, unless a service sets one.
+const OPEN_FILES: u64 = 1 << 20;
+
+/// How a command enters its container.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    /// Where the node's machine has mounted the files of the container.
+    pub(super) root: PathBuf,
+    pub(super) user: ImageUser,
+    pub(super) ids: Ids,
+    /// The bits of a [`CapabilitySet`].
+    pub(super) capabilities: u64,
+    pub(super) limits: Vec<Limit>,
+}
+
+/// The entry point of the process. Like a shell, it exits with status 127 if the command cannot be run.
+pub fn run() -> ! {
+    let line = serde_json::from_str(&std::env::var(PROGRAM_VARIABLE).unwrap_or_default());
+    let Err(error) = line.map_err(io::Error::from).and_then(|line| execute(&line));
+    log!("{error}");
+    std::process::exit(127)
+}
+
+fn execute(line: &CommandLine) -> io::Result<Infallible> {
+    let (Some(entry), Some((program, arguments))) = (&line.container, line.words.split_first()) else {
+        return Err(io::Error::other("the command has no container"));
+    };
+    let sdk = std::env::var_os(sdk::VARIABLE).map(PathBuf::from);
+    entry.change_root(sdk.as_deref()).map_err(doing("entering the container"))?;
+    std::env::set_current_dir(&line.folder).map_err(doing(line.folder.display()))?;
+    for limit in [(libc::RLIMIT_NOFILE as _, OPEN_FILES, OPEN_FILES)].iter().chain(&entry.limits) {
+        set_limit(*limit).map_err(doing("setting `ulimits`"))?;
+    }
+    entry.change_user().map_err(doing(format!("changing to the user {}", entry.user.uid)))?;
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    if !io::stdin().is_terminal() {
+        // A node must not reach the user's terminal through `/dev/tty`.
+        rustix::process::setsid()?;
+    }
+    let mut command = Command::new(program);
+    command
+        .args(arguments)
+        .env_clear()
+        .envs(sdk.map(|_| (sdk::VARIABLE, SDK_FILE)))
+        .envs(line.env.iter().cloned());
+    Err(doing(format!("`{program}` cannot be run in the image"))(command.exec()))
+}
+
+impl Entry {
+    /// The user and group of the command, as the harness sees them.
+    pub(crate) fn owner(&self) -> (u32, u32) {
+        self.ids.outside(self.user.uid, self.user.gid)
+    }
+
+    /// The file system in memory on which the node's machine has mounted the container.
+    pub(crate) fn stage(&self) -> &Path {
+        self.root.parent().unwrap_or(&self.root)
+    }
+
+    /// Whether the command runs as root, but cannot use other ids.
+    pub(crate) fn is_only_root(&self) -> bool {
+        self.ids == Ids::One && self.user.uid == 0
+    }
+
+    fn change_root(&self, sdk: Option<&Path>) -> io::Result<()> {
+        namespace::own_mounts()?;
+        let root = File::open(&self.root).map_err(doing("the node has not started"))?;
+        let open = |path: &str| open_inside(&root, Path::new(path), rustix::fs::OFlags::PATH);
+        if let Some(sdk) = sdk {
+            attach(clone_tree(sdk, 0)?, &open(SDK_FILE)?)?;
+        }
+        // The supervisor has mounted the `/proc` of this PID namespace.
+        attach(clone_tree(Path::new("/proc"), 0)?, &open("/proc")?)?;
+        rustix::process::fchdir(&root)?;
+        match rustix::process::pivot_root(".", ".") {
+            Ok(()) => unmount(".", UnmountFlags::DETACH)?,
+            // Docker's seccomp profile forbids that call, if the harness itself is in a container.
+            Err(Errno::PERM | Errno::NOSYS) => {
+                mount_move(".", "/").and_then(|()| rustix::process::chroot("."))?;
+            }
+            Err(error) => return Err(error.into()),
+        }
+        std::env::set_current_dir("/")?;
+        let existing = |name| Some(Path::new("/proc").join(name)).filter(|path| path.exists());
+        for path in READ_ONLY_PROC.into_iter().filter_map(existing) {
+            attach(clone_tree(&path, READ_ONLY)?, &open(&path.to_string_lossy())?)?;
+        }
+        HIDDEN_PROC
+            .into_iter()
+            .filter_map(existing)
+            .try_for_each(|path| mount("/dev/null", path, "", MountFlags::BIND, None))?;
+        Ok(())
+    }
+
+    fn change_user(&self) -> io::Result<()> {
+        let ImageUser { uid, gid, ref groups, .. } = self.user;
+        if let Some(maps) = self.ids.container_maps(uid, gid) {
+            enter_mapped_user_namespace(&maps)?;
+        }
+        let kept = CapabilitySet::from_bits_retain(self.capabilities);
+        for capability in (0..u64::BITS).map(|bit| CapabilitySet::from_bits_retain(1 << bit)) {
+            // The kernel does not know the highest bits.
+            if !kept.contains(capability) && thread::capability_is_in_bounding_set(capability) == Ok(true) {
+                thread::remove_capability_from_bounding_set(capability)?;
+            }
+        }
+        if self.ids != Ids::One {
+            thread::set_thread_groups(&groups.iter().map(|group| Gid::from_raw(*group)).collect::<Vec<_>>())?;
+        }
+        let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
+        thread::set_thread_res_gid(gid, gid, gid)?;
+        thread::set_thread_res_uid(uid, uid, uid)?;
+        let permitted =
+            thread::capabilities(None)?.permitted & if uid.is_root() { kept } else { CapabilitySet::empty() };
+        thread::set_capabilities(
+            None,
+            CapabilitySets { effective: permitted, permitted, inheritable: CapabilitySet::empty() },
+        )?;
+        Ok(thread::set_no_new_privs(true)?)
+    }
+}

@@ -1,0 +1,186 @@
+//! Damages and deletes the files of a node: only inside its data folder, and never through a link.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use rand::RngExt;
+use rand::seq::SliceRandom;
+use rashomon_core::{FaultKind, Rng};
+use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
+
+/// Number of most recently written files that are candidates for damage. Most older files are never read.
+const RECENT: usize = 4;
+/// Size in bytes of the file tail in which bits are flipped, and the maximum number of bytes truncated.
+const WINDOW: u64 = 1 << 20;
+const MAX_CUT: usize = 4096;
+const MAX_FLIPS: usize = 8;
+
+/// Opens a data folder, unless the program has replaced it by a link.
+pub(crate) fn open_folder(dir: &Path) -> io::Result<File> {
+    Ok(rustix::fs::open(dir, OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?.into())
+}
+
+/// Opens a file below a folder. The kernel refuses links, other mounts and `..`.
+pub(crate) fn open_below(folder: &File, path: &Path, flags: OFlags) -> io::Result<File> {
+    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
+    Ok(openat2(folder, path, flags | OFlags::CLOEXEC | OFlags::NONBLOCK, Mode::empty(), resolve)?.into())
+}
+
+/// Empties a data folder.
+pub(crate) fn wipe(dir: &Path) -> io::Result<()> {
+    open_folder(dir)?;
+    fs::read_dir(dir)?.try_for_each(|entry| {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())
+        } else {
+            fs::remove_file(entry.path())
+        }
+    })
+}
+
+/// What was done to a file, and how to undo it.
+#[derive(Debug)]
+pub(crate) struct Damage {
+    pub(crate) description: String,
+    path: PathBuf,
+    length: u64,
+    /// A part of the file, before and after the damage.
+    offset: u64,
+    before: Vec<u8>,
+    after: Vec<u8>,
+}
+
+impl Damage {
+    /// Damages one of the files that `is_data` accepts, if one has any content.
+    pub(crate) fn inflict(
+        kind: FaultKind,
+        dir: &Path,
+        is_data: &dyn Fn(&Path) -> bool,
+        rng: &mut Rng,
+    ) -> io::Result<Option<Damage>> {
+        let root = open_folder(dir)?;
+        let mut paths = files_by_age(dir)?;
+        paths.retain(|path| is_data(path));
+        let recent = paths.len().min(RECENT);
+        paths[..recent].shuffle(rng);
+        for path in paths {
+            let Ok(file) = open_below(&root, &path, OFlags::RDWR) else { continue };
+            let Some((offset, before)) = last_content(&file)? else { continue };
+            let (mut after, length) = (before.clone(), file.metadata()?.len());
+            let description = if kind == FaultKind::Truncate {
+                after.truncate(before.len() - rng.random_range(1..=before.len().min(MAX_CUT)));
+                file.set_len(offset + after.len() as u64)?;
+                format!("cut {} from {length} to {} bytes", path.display(), offset + after.len() as u64)
+            } else {
+                let places: Vec<usize> =
+                    (0..rng.random_range(1..=MAX_FLIPS)).map(|_| rng.random_range(0..before.len())).collect();
+                let flip = |at: usize| {
+                    after[at] = before[at] ^ (1 << rng.random_range(0..8_u8));
+                    (offset + at as u64).to_string()
+                };
+                let places: Vec<String> = places.into_iter().map(flip).collect();
+                file.write_all_at(&after, offset)?;
+                format!("flipped a bit of {} at each of the offsets {}", path.display(), places.join(" "))
+            };
+            file.sync_all()?;
+            return Ok(Some(Damage { description, path, length, offset, before, after }));
+        }
+        Ok(None)
+    }
+
+    /// Undoes the damage. Returns false if the program has changed that part of the file since.
+    pub(crate) fn repair(&self, dir: &Path) -> io::Result<bool> {
+        let file = open_below(&open_folder(dir)?, &self.path, OFlags::RDWR)?;
+        let (mut now, length) = (vec![0; self.after.len()], file.metadata()?.len());
+        file.read_exact_at(&mut now, self.offset)?;
+        let has_grown = self.after.len() < self.before.len() && length > self.offset + now.len() as u64;
+        if now != self.after || has_grown {
+            return Ok(false);
+        }
+        file.write_all_at(&self.before, self.offset)?;
+        file.set_len(length.max(self.length))?;
+        file.sync_all().map(|()| true)
+    }
+}
+
+/// The regular files below a folder, newest first. Skips hard-linked files, which may also have a name
+/// outside the folder.
+fn files_by_age(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let (mut files, mut folders) = (Vec::new(), vec![PathBuf::new()]);
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(dir.join(&folder))? {
+            let entry = entry?;
+            let (file, path) = (entry.metadata()?, folder.join(entry.file_name()));
+            if file.is_dir() {
+                folders.push(path);
+            } else if file.is_file() && file.nlink() == 1 {
+                files.push((file.modified()?, path));
+            }
+        }
+    }
+    files.sort_unstable();
+    Ok(files.into_iter().rev().map(|(_, path)| path).collect())
+}
+
+/// The last bytes of a file before any preallocated zeros, with their offset.
+fn last_content(file: &File) -> io::Result<Option<(u64, Vec<u8>)>> {
+    let mut end = file.metadata()?.len();
+    while end > 0 {
+        let start = end.saturating_sub(WINDOW);
+        let mut bytes = vec![0; (end - start) as usize];
+        file.read_exact_at(&mut bytes, start)?;
+        if let Some(last) = bytes.iter().rposition(|byte| *byte != 0) {
+            bytes.truncate(last + 1);
+            return Ok(Some((start, bytes)));
+        }
+        end = start;
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use rashomon_core::Seed;
+
+    use super::*;
+
+    #[test]
+    fn nothing_is_damaged_or_wiped_through_a_link() {
+        let (dir, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (dir, outside) = (dir.path(), outside.path());
+        for name in ["soft", "hard"] {
+            fs::write(outside.join(name), "precious").unwrap();
+        }
+        symlink(outside.join("soft"), dir.join("file")).unwrap();
+        symlink(outside, dir.join("folder")).unwrap();
+        fs::hard_link(outside.join("hard"), dir.join("hard")).unwrap();
+        let inflict = |dir: &Path| Damage::inflict(FaultKind::Truncate, dir, &|_| true, &mut Seed(1).rng());
+        assert!(inflict(dir).unwrap().is_none());
+        assert!(inflict(&dir.join("folder")).is_err() && wipe(&dir.join("folder")).is_err());
+        wipe(dir).unwrap();
+        assert_eq!(fs::read_dir(dir).unwrap().count(), 0);
+        assert_eq!(
+            ["soft", "hard"].map(|name| fs::read_to_string(outside.join(name)).unwrap()),
+            ["precious"; 2]
+        );
+    }
+
+    #[test]
+    fn damage_hits_the_content_and_is_undone_once() {
+        for kind in [FaultKind::BitFlip, FaultKind::Truncate] {
+            let dir = tempfile::tempdir().unwrap();
+            let (log, original) = (dir.path().join("log"), [&b"records"[..], &[0; 9000]].concat());
+            fs::write(&log, &original).unwrap();
+            let damage = Damage::inflict(kind, dir.path(), &|_| true, &mut Seed(1).rng()).unwrap().unwrap();
+            assert!(!fs::read(&log).unwrap().starts_with(b"records"));
+            assert!(damage.repair(dir.path()).unwrap());
+            assert_eq!(fs::read(&log).unwrap(), original);
+            assert!(!damage.repair(dir.path()).unwrap());
+        }
+    }
+}

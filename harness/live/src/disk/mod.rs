@@ -1,0 +1,203 @@
+//! The disk of a node's machine: a file system of its own, whose power can fail and which can be full.
+//!
+//! It is the FUSE file system of `rashomon-disk`, or a real ext4. Both keep their data in an unnamed file,
+//! and are mounted only in the namespaces of the node's machine and of the clients' machine. So nothing is
+//! left when the harness ends, however that happens.
+
+pub(crate) mod damage;
+mod ext4;
+mod kind;
+mod snapshot;
+mod survey;
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rashomon_core::Seed;
+use rashomon_disk::{Class, Control, Crash, Server};
+use rashomon_linux::namespace::own_mounts;
+use rashomon_system_file::secrets;
+use rustix::fs::CWD;
+use rustix::io::Errno;
+use rustix::mount::{
+    MountPropagationFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags, mount_bind, mount_change, move_mount,
+    open_tree, unmount,
+};
+
+use crate::process::machine::Machine;
+use crate::reference_node::{NodeError, doing};
+use ext4::Ext4;
+pub use kind::{DiskKind, check_fuse};
+
+/// The system name that selects the server of a disk: `PROGRAM node program-disk --config FOLDER`.
+pub const DISK_SERVER: &str = "program-disk";
+
+/// The variable that gives the server all secrets.
+const SECRETS: &str = "RASHOMON_SECRETS";
+
+/// How long the last descriptor of an ended process may keep the disk busy.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The entry point of the process that serves a disk.
+pub fn serve_disk(folder: &Path) -> Result<(), NodeError> {
+    secrets::import(&std::env::var(SECRETS).unwrap_or_default())
+        .map_err(io::Error::other)
+        .and_then(|()| rashomon_disk::serve(folder, secrets::redact))
+        .map_err(doing("serving a disk"))
+}
+
+/// A disk. Its methods must run in the thread of the node's machine.
+#[derive(Debug)]
+pub(crate) struct Disk {
+    folder: PathBuf,
+    file_system: FileSystem,
+    /// The disk is also mounted here, since `setup` and client programs may use `{dir}`.
+    clients: Arc<Machine>,
+    is_full: bool,
+    /// Whether the program ran out of space before the harness last needed some.
+    has_lacked_space: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum FileSystem {
+    Fuse(Server),
+    Ext4(Ext4),
+}
+
+impl FileSystem {
+    /// Creates an empty file system for this folder. It must not be called on a machine.
+    pub(crate) fn create(
+        kind: DiskKind,
+        folder: &Path,
+        executable: &Path,
+        on_hold: impl Fn(Class) + Send + 'static,
+    ) -> io::Result<FileSystem> {
+        let Some(rules) = kind.rules() else { return Ext4::create(folder).map(FileSystem::Ext4) };
+        let mut command = Command::new(executable);
+        command.args(["node", DISK_SERVER, "--config"]).arg(folder).env(SECRETS, secrets::export());
+        Server::start(command, rules, on_hold).map(FileSystem::Fuse)
+    }
+}
+
+impl Disk {
+    /// Gives the calling thread its own mount namespace, and mounts a new file system at this empty folder.
+    /// The machine of the clients must have called [`own_mounts`].
+    pub(crate) fn attach(
+        file_system: FileSystem,
+        folder: PathBuf,
+        clients: Arc<Machine>,
+    ) -> io::Result<Disk> {
+        own_mounts()?;
+        let disk =
+            Disk { folder: folder.clone(), file_system, clients, is_full: false, has_lacked_space: false };
+        disk.clients.run(move || {
+            // A client program may have a copy of the namespace. A shared mount propagates changes to it.
+            mount_bind(&folder, &folder)?;
+            Ok(mount_change(&folder, MountPropagationFlags::SHARED)?)
+        })?;
+        disk.mount()?;
+        // Some programs insist on an empty folder, but ext4 starts with `lost+found`.
+        damage::wipe(&disk.folder)?;
+        Ok(disk)
+    }
+
+    pub(crate) fn control(&self) -> Option<&Control> {
+        match &self.file_system {
+            FileSystem::Fuse(server) => Some(server.control()),
+            FileSystem::Ext4(_) => None,
+        }
+    }
+
+    fn mount(&self) -> io::Result<()> {
+        match &self.file_system {
+            FileSystem::Fuse(server) => server.control().mount(&self.folder)?,
+            FileSystem::Ext4(ext4) => ext4.mount()?,
+        }
+        let folder = self.folder.clone();
+        let copy =
+            open_tree(CWD, &folder, OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC)?;
+        self.clients
+            .run(move || Ok(move_mount(copy, "", CWD, folder, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?))
+    }
+
+    /// Shuts ext4 down while the node's processes are stopped. Killing them first would close their files,
+    /// which writes some of them back.
+    pub(crate) fn shut_down(&mut self, seed: Seed) -> io::Result<()> {
+        match &mut self.file_system {
+            FileSystem::Fuse(_) => Ok(()),
+            FileSystem::Ext4(ext4) => ext4.shut_down(seed),
+        }
+    }
+
+    /// Cuts the power and turns it on again. No process may use the disk any more.
+    pub(crate) fn power_off(&mut self, seed: Seed) -> io::Result<Crash> {
+        self.shut_down(seed)?;
+        let folder = self.folder.clone();
+        unmount_when_unused(&folder)?;
+        self.clients.run(move || unmount_when_unused(&folder))?;
+        let mut crash =
+            self.control().map_or_else(|| Ok(Crash::default()), |control| control.power_off(seed.0))?;
+        self.mount()?;
+        if let FileSystem::Ext4(ext4) = &mut self.file_system {
+            crash.lost_bytes = ext4.recover()?;
+        }
+        Ok(crash)
+    }
+
+    /// Sets whether the disk is full. Returns whether the program has run out of space since it was filled.
+    pub(crate) fn set_full(&mut self, is_full: bool) -> io::Result<bool> {
+        let has_lacked_space = match &mut self.file_system {
+            FileSystem::Fuse(server) => server.control().set_full(is_full),
+            FileSystem::Ext4(ext4) => ext4.set_full(is_full),
+        }?;
+        self.is_full = is_full;
+        Ok(std::mem::take(&mut self.has_lacked_space) || has_lacked_space)
+    }
+
+    /// Runs an action of the harness that needs space, even while the disk is full.
+    pub(crate) fn with_space<T>(&mut self, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        if !self.is_full {
+            return act();
+        }
+        let (has_lacked_space, result) = (self.set_full(false)?, act());
+        self.has_lacked_space = self.set_full(true)? || has_lacked_space;
+        result
+    }
+
+    /// Makes everything durable.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        sync(&self.folder, self.control().is_some())
+    }
+
+    pub(crate) fn survey(&self) -> io::Result<survey::Survey> {
+        survey::of(&self.folder)
+    }
+
+    /// Copies the files to a new folder. Returns false, and copies nothing, if they are too large.
+    pub(crate) fn snapshot(&self, to: &Path, max_bytes: u64) -> io::Result<bool> {
+        snapshot::copy(&self.folder, to, max_bytes)
+    }
+}
+
+/// Makes everything on the disk at this folder durable.
+pub(crate) fn sync(folder: &Path, is_fuse: bool) -> io::Result<()> {
+    if is_fuse { rashomon_disk::sync(folder) } else { Ok(rustix::fs::syncfs(File::open(folder)?)?) }
+}
+
+fn unmount_when_unused(folder: &Path) -> io::Result<()> {
+    let until = Instant::now() + TIMEOUT;
+    loop {
+        match unmount(folder, UnmountFlags::empty()) {
+            Err(Errno::BUSY) if Instant::now() > until => {
+                let reason = format!("a client or a command keeps a file open in {}", folder.display());
+                return Err(io::Error::new(io::ErrorKind::ResourceBusy, reason));
+            }
+            Err(Errno::BUSY) => std::thread::sleep(Duration::from_millis(1)),
+            result => return Ok(result?),
+        }
+    }
+}

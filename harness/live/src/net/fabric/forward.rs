@@ -1,0 +1,169 @@
+//! The thread that forwards messages.
+
+use std::fmt::Debug;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use rashomon_core::switch::Delivery;
+use rashomon_core::{Link, Time};
+
+use super::Shared;
+use super::delays::Delays;
+use super::journal::{Entry, JournalWriter};
+use crate::clock::Clock;
+use crate::net::pcap::{self, PacketLog};
+use crate::net::poller::{Interest, Poller, Ready, Waker};
+
+/// Maximum number of messages forwarded from one port before serving other ports.
+const BATCH: usize = 64;
+const WAKER: u64 = u64::MAX;
+
+/// The sockets or devices through which messages reach the harness and leave it.
+pub(crate) trait Ports: Debug + Send + 'static {
+    /// Adds each port to a poller, with its number as the token.
+    fn register(&self, poller: &Poller) -> io::Result<()>;
+
+    /// Receives the next message that waits at a port.
+    fn receive(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<Received>;
+
+    /// Passes a message to the receiver of its link.
+    fn send(&mut self, link: Link, message: &[u8]) -> io::Result<()>;
+
+    /// The name of a message in the journal.
+    fn kind(message: &[u8]) -> String;
+
+    /// Whether a message needs an answer or an action of the receiver's process.
+    fn needs_process(message: &[u8]) -> bool;
+}
+
+/// The result of reading from a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Received {
+    /// A message of this link and length.
+    Message(Link, usize),
+    /// A message that is not between two endpoints of the run. It is dropped and counted.
+    Stray,
+    /// Nothing.
+    Nothing,
+}
+
+/// Asks the switch about each message, and passes it on.
+#[derive(Debug)]
+pub(super) struct Forwarder<P> {
+    ports: P,
+    clock: Clock,
+    shared: Arc<Shared>,
+    poller: Poller,
+    waker: Waker,
+    journal: JournalWriter,
+    packets: Option<PacketLog>,
+    delays: Delays,
+}
+
+impl<P: Ports> Forwarder<P> {
+    /// Prepares to forward the messages of these ports.
+    pub(super) fn new(
+        ports: P,
+        clock: Clock,
+        shared: Arc<Shared>,
+        waker: Waker,
+        journal: JournalWriter,
+        packets: Option<PacketLog>,
+    ) -> io::Result<Forwarder<P>> {
+        let poller = Poller::new()?;
+        poller.add(&waker, WAKER, Interest::Read)?;
+        ports.register(&poller)?;
+        Ok(Forwarder { ports, clock, shared, poller, waker, journal, packets, delays: Delays::default() })
+    }
+
+    /// Forwards messages until the fabric is stopped.
+    pub(super) fn run(mut self) -> io::Result<()> {
+        let mut ready: Vec<Ready> = Vec::new();
+        let mut buffer = vec![0; 64 * 1024];
+        while !self.shared.stop.load(Ordering::SeqCst) {
+            while let Some((link, sequence, message)) = self.delays.next_due(self.clock.now()) {
+                self.deliver(link, sequence, &message);
+            }
+            let timeout = self.delays.first().map(|at| at.since(self.clock.now()));
+            self.poller.wait(timeout, &mut ready)?;
+            for ready in &ready {
+                if ready.token == WAKER {
+                    self.waker.clear();
+                } else {
+                    self.forward(ready.token as usize, &mut buffer)?;
+                }
+            }
+        }
+        match self.packets.and_then(|packets| packets.close().error) {
+            Some(error) => Err(io::Error::other(error)),
+            None => Ok(()),
+        }
+    }
+
+    /// Forwards the messages that wait at a port, as the switch decides.
+    fn forward(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<()> {
+        for _ in 0..BATCH {
+            let (link, count) = match self.ports.receive(port, buffer)? {
+                Received::Message(link, count) => (link, count),
+                Received::Stray => {
+                    self.shared.strays.fetch_add(1, Ordering::Relaxed);
+                    continue;
+                }
+                Received::Nothing => break,
+            };
+            let message = &buffer[..count];
+            let now = self.clock.now();
+            let fate = self.shared.switch().route(now, link, count);
+            self.journal.write(|| Entry::fate(now, link, P::kind(message), count, &fate));
+            if let Some(packets) = &self.packets {
+                packets.packet(now, link.from, message, &pcap::comment(now, &fate));
+            }
+            for delivery in &fate.deliveries {
+                self.schedule(link, fate.sequence, *delivery, message, now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Delivers one copy of a message, now or later.
+    fn schedule(&mut self, link: Link, sequence: u64, delivery: Delivery, message: &[u8], now: Time) {
+        if delivery.flip.is_none() && delivery.at <= now {
+            return self.deliver(link, sequence, message);
+        }
+        let mut bytes = message.to_owned();
+        if let Some(bit) = delivery.flip
+            && let Some(byte) = bytes.get_mut(bit / 8)
+        {
+            *byte ^= 1 << (bit % 8);
+        }
+        if delivery.at <= now {
+            return self.deliver(link, sequence, &bytes);
+        }
+        if !self.delays.add(delivery.at, link, sequence, bytes) {
+            self.refused(link, sequence);
+        }
+    }
+
+    /// Passes a message to its receiver. The journal shows if the receiver is unavailable or the kernel
+    /// refuses the message.
+    fn deliver(&mut self, link: Link, sequence: u64, message: &[u8]) {
+        let available = match self.shared.presence.get(&link.to) {
+            Some(presence) if P::needs_process(message) => presence.message_arrives(),
+            _ => true,
+        };
+        if self.ports.send(link, message).is_err() {
+            self.refused(link, sequence);
+        } else if !available {
+            let now = self.clock.now();
+            self.journal.write(|| Entry::missed(now, link, sequence, true));
+        }
+    }
+
+    /// A message that the switch let through did not reach its receiver.
+    fn refused(&self, link: Link, sequence: u64) {
+        self.shared.switch().kernel_dropped(link);
+        let now = self.clock.now();
+        self.journal.write(|| Entry::missed(now, link, sequence, false));
+    }
+}

@@ -1,0 +1,310 @@
+//! The network of a run: it carries every message, and one [`Switch`] decides the fate of each message.
+//!
+//! There are two fabrics. The loopback [`Relay`] needs no privileges, and carries the messages between nodes
+//! of reference systems. With [`Tun`], every node has a network of its own, so it carries everything that any
+//! program sends.
+//!
+//! One thread forwards all messages. Another writes the journal, so that forwarding never waits for it.
+
+mod connect;
+mod delays;
+mod drops;
+mod forward;
+mod journal;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+
+use rashomon_core::switch::{LinkCounts, LinkRule, Switch};
+use rashomon_core::{FaultId, Link, NodeId, ParseError, Seed};
+use serde::{Deserialize, Serialize};
+
+use super::address::Addresses;
+use super::pcap::PacketLog;
+use super::poller::Waker;
+use super::presence::Presence;
+use super::relay::Relay;
+use super::tun::{self, KernelCounters, MachineCounters, Tun};
+use crate::clock::Clock;
+use crate::process::machine::{Isolation, Machine};
+
+pub(crate) use connect::Connector;
+use drops::KernelDrops;
+pub(crate) use forward::{Ports, Received};
+pub use journal::JournalSummary;
+pub(crate) use journal::{Entry, Journal, JournalPlan, JournalWriter};
+
+/// Maximum size of the packet capture in bytes.
+const MAX_PACKETS: u64 = 1 << 30;
+
+/// How the nodes of a run are connected.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FabricKind {
+    /// By the loopback network of this machine. It needs no privileges.
+    #[default]
+    Loopback,
+    /// Each node and the clients have a network namespace and a TUN device.
+    Tun,
+}
+
+impl FabricKind {
+    /// Its name on the command line and in plans.
+    pub fn name(self) -> &'static str {
+        match self {
+            FabricKind::Loopback => "loopback",
+            FabricKind::Tun => "tun",
+        }
+    }
+}
+
+impl fmt::Display for FabricKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for FabricKind {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<FabricKind, ParseError> {
+        let all = [FabricKind::Loopback, FabricKind::Tun];
+        let known = all.into_iter().find(|kind| kind.name() == text);
+        known.ok_or_else(|| ParseError(format!("`{text}` is no fabric; there are loopback and tun")))
+    }
+}
+
+/// State shared by the forwarding thread and the harness.
+#[derive(Debug)]
+struct Shared {
+    switch: Mutex<Switch>,
+    presence: Arc<BTreeMap<NodeId, Presence>>,
+    /// Messages whose sender or receiver is not an endpoint of the run.
+    strays: AtomicU64,
+    stop: AtomicBool,
+}
+
+impl Shared {
+    fn switch(&self) -> MutexGuard<'_, Switch> {
+        // A panic cannot leave the switch in an invalid state.
+        self.switch.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The running network.
+#[derive(Debug)]
+pub(crate) struct Fabric {
+    addresses: Addresses,
+    links: Vec<Link>,
+    connector: Connector,
+    shared: Arc<Shared>,
+    waker: Waker,
+    thread: Option<JoinHandle<io::Result<()>>>,
+    journal: Option<Journal>,
+    /// The counters of each machine that has a network of its own.
+    counters: BTreeMap<NodeId, KernelCounters>,
+    drops: KernelDrops,
+}
+
+/// The settings of a fabric.
+#[derive(Debug)]
+pub(crate) struct Settings {
+    /// Which nodes are unavailable because of a fault.
+    pub(crate) presence: Arc<BTreeMap<NodeId, Presence>>,
+    /// The seed for the addresses, if they must differ from those of other runs.
+    pub(crate) addresses: Seed,
+    /// The seed for the fate of messages.
+    pub(crate) decisions: Seed,
+    /// The run's clock.
+    pub(crate) clock: Clock,
+    /// The journal of messages.
+    pub(crate) journal: JournalPlan,
+    /// The packet capture file, if enabled. Only the `tun` fabric has packets.
+    pub(crate) packets: Option<PathBuf>,
+}
+
+/// Traffic statistics of the network.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Traffic {
+    /// The messages of each link by fate.
+    pub(crate) links: BTreeMap<Link, LinkCounts>,
+    /// The kernel's counters for each machine that has a network of its own.
+    pub(crate) machines: BTreeMap<NodeId, MachineCounters>,
+    /// Messages whose sender or receiver is not an endpoint of the run.
+    pub(crate) strays: u64,
+}
+
+impl FabricKind {
+    /// Starts the machine of an endpoint.
+    pub(crate) fn machine(self, name: String) -> io::Result<Machine> {
+        let isolation = match self {
+            FabricKind::Loopback => Isolation::None,
+            FabricKind::Tun => Isolation::PidNamespace,
+        };
+        Machine::start(name, isolation)
+    }
+
+    /// Connects the machines of nodes and clients, and starts to forward messages.
+    pub(crate) fn connect(
+        self,
+        machines: &BTreeMap<NodeId, Machine>,
+        clients: &Arc<Machine>,
+        settings: Settings,
+    ) -> io::Result<Fabric> {
+        let Settings { presence, addresses, decisions, clock, journal, packets } = settings;
+        let shared = Arc::new(Shared {
+            switch: Mutex::new(Switch::new(decisions)),
+            presence,
+            strays: AtomicU64::new(0),
+            stop: AtomicBool::new(false),
+        });
+        let nodes: Vec<NodeId> = machines.keys().copied().collect();
+        let (journal, writer) = Journal::start(&journal)?;
+        let waker = Waker::new()?;
+        let addresses = match self {
+            FabricKind::Loopback => Addresses::claim(&mut addresses.rng())?,
+            FabricKind::Tun => Addresses::of_machines(),
+        };
+        let packets =
+            packets.map(|path| PacketLog::create(&path, nodes.len() as u16, MAX_PACKETS)).transpose()?;
+        let shared_too = Arc::clone(&shared);
+        let start = Start { clock, shared: shared_too, waker: waker.clone(), journal: writer, packets };
+        let (thread, counters, connector) = match self {
+            FabricKind::Loopback => {
+                (start.forward(Relay::bind(&addresses, &nodes)?)?, BTreeMap::new(), Connector::direct())
+            }
+            FabricKind::Tun => {
+                let endpoints = machines.iter().map(|(node, machine)| (*node, machine));
+                // The machines build their networks at the same time.
+                let uplinks = endpoints
+                    .chain([(NodeId::CLIENTS, &**clients)])
+                    .map(|(node, machine)| Ok((node, tun::connect(machine, addresses.ip(node))?)))
+                    .collect::<io::Result<Vec<_>>>()?;
+                let uplinks = uplinks.into_iter().map(|(node, uplink)| Ok((node, uplink.wait()?)));
+                let (tun, counters) = Tun::new(uplinks.collect::<io::Result<_>>()?);
+                (start.forward(tun)?, counters, Connector::from(Arc::clone(clients)))
+            }
+        };
+        Ok(Fabric {
+            addresses,
+            links: Link::all(&nodes).collect(),
+            connector,
+            shared,
+            waker,
+            thread: Some(thread),
+            journal: Some(journal),
+            counters,
+            drops: KernelDrops::default(),
+        })
+    }
+}
+
+/// What the forwarding thread needs besides the ports.
+struct Start {
+    clock: Clock,
+    shared: Arc<Shared>,
+    waker: Waker,
+    journal: JournalWriter,
+    packets: Option<PacketLog>,
+}
+
+impl Start {
+    fn forward(self, ports: impl Ports) -> io::Result<JoinHandle<io::Result<()>>> {
+        let Start { clock, shared, waker, journal, packets } = self;
+        let forwarder = forward::Forwarder::new(ports, clock, shared, waker, journal, packets)?;
+        std::thread::Builder::new().name("switch".to_owned()).spawn(move || forwarder.run())
+    }
+}
+
+impl Fabric {
+    /// The addresses of the run.
+    pub(crate) fn addresses(&self) -> &Addresses {
+        &self.addresses
+    }
+
+    /// Opens the connections of clients.
+    pub(crate) fn connector(&self) -> &Connector {
+        &self.connector
+    }
+
+    /// Activates a rule.
+    pub(crate) fn install(&self, id: FaultId, links: &[Link], rule: LinkRule) {
+        self.shared.switch().install(id, links, rule);
+    }
+
+    /// Removes a rule and returns how many messages it changed.
+    pub(crate) fn remove(&self, id: FaultId) -> u64 {
+        self.shared.switch().remove(id)
+    }
+
+    /// Whether no rule is active.
+    pub(crate) fn is_clear(&self) -> bool {
+        self.shared.switch().is_clear()
+    }
+
+    /// Whether messages are still forwarded.
+    pub(crate) fn is_running(&self) -> bool {
+        self.thread.as_ref().is_some_and(|thread| !thread.is_finished())
+    }
+
+    /// Reads the kernel's drop counters. Some counters disappear when a process ends.
+    pub(crate) fn read_drops(&mut self) -> io::Result<()> {
+        if self.counters.is_empty() {
+            let sockets = std::fs::read_to_string("/proc/net/udp")?;
+            self.drops.sample(&sockets, &self.addresses, &self.links);
+        }
+        for counters in self.counters.values_mut() {
+            self.drops.sample(&counters.udp_sockets()?, &self.addresses, &self.links);
+        }
+        Ok(())
+    }
+
+    /// The process of a node has ended.
+    pub(crate) fn process_ended(&mut self, node: NodeId) {
+        for link in self.links.iter().filter(|link| link.to == node) {
+            self.drops.receiver_ended(*link);
+        }
+    }
+
+    /// The traffic statistics so far.
+    pub(crate) fn traffic(&mut self) -> io::Result<Traffic> {
+        self.read_drops()?;
+        let mut links = self.shared.switch().counts();
+        for link in &self.links {
+            let counts = links.entry(*link).or_default();
+            let mut at_receiver = self.drops.at_receiver(*link);
+            if !self.counters.is_empty() {
+                // The kernel of the receiver drops damaged packets, and counts them at the socket as well.
+                at_receiver = at_receiver.saturating_sub(counts.corrupted);
+                counts.delivered = counts.delivered.saturating_sub(counts.corrupted);
+            }
+            counts.kernel_dropped += at_receiver + self.drops.at_relay(*link);
+            counts.delivered = counts.delivered.saturating_sub(at_receiver);
+        }
+        let machines = self.counters.iter_mut().map(|(node, counters)| Ok((*node, counters.read()?)));
+        Ok(Traffic {
+            links,
+            machines: machines.collect::<io::Result<_>>()?,
+            strays: self.shared.strays.load(Ordering::Relaxed),
+        })
+    }
+
+    /// Stops forwarding and closes the journal.
+    pub(crate) fn stop(&mut self) -> io::Result<JournalSummary> {
+        self.shared.stop.store(true, Ordering::SeqCst);
+        self.waker.wake();
+        if let Some(thread) = self.thread.take() {
+            thread.join().map_err(|_| io::Error::other("the thread of the switch panicked"))??;
+        }
+        match self.journal.take() {
+            Some(journal) => journal.close(),
+            None => Err(io::Error::other("the network was stopped before")),
+        }
+    }
+}

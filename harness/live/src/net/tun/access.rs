@@ -1,0 +1,75 @@
+//! Whether this process can use the `tun` fabric, and what enables it.
+
+use std::io;
+use std::net::{Ipv4Addr, UdpSocket};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use rashomon_linux::privileges::is_privileged;
+use rashomon_linux::{Ids, doing, namespace, try_in_child};
+use rustix::process::geteuid;
+
+use super::connect;
+use crate::error::Unsupported;
+use crate::process::machine::{Isolation, Machine};
+
+/// Where the privileges for the fabric come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// The process already has the privileges.
+    Privileged,
+    /// The process gained the privileges by entering a user namespace.
+    UserNamespace,
+}
+
+/// Gets the privileges for the `tun` fabric, through a user namespace if necessary.
+///
+/// That works only while this process has a single thread. An error says what is missing and what enables it.
+pub fn acquire() -> io::Result<Access> {
+    if is_privileged() {
+        return Ok(Access::Privileged);
+    }
+    namespace::enter_user_namespace(Ids::needed()).map(|()| Access::UserNamespace).map_err(|error| {
+        let remedy = "run as root, or let users create namespaces: `sysctl user.max_user_namespaces` must not be 0, and \
+                      `sysctl kernel.apparmor_restrict_unprivileged_userns`, where it exists, must be 0";
+        io::Error::new(error.kind(), format!("a user namespace cannot be created: {error}; {remedy}"))
+    })
+}
+
+/// Tries everything that the fabric needs: a network namespace with a device that carries packets, and a
+/// process in a PID namespace. Like [`acquire`], it must be called while this process has a single thread.
+pub fn try_out() -> io::Result<Access> {
+    let access = acquire()?;
+    let mut machine = Machine::start("trial".to_owned(), Isolation::PidNamespace)?;
+    let (own, other) = (Ipv4Addr::new(10, 77, 0, 1), Ipv4Addr::new(10, 77, 0, 2));
+    let mut uplink = connect(&machine, own)?.wait()?;
+    machine.run(move || UdpSocket::bind((own, 0))?.send_to(b"trial", (other, 9)))?;
+    uplink.expect_packet_for(other).map_err(doing("the TUN device does not pass packets on"))?;
+    let mut process = machine.spawn(Command::new("true"), || {})?;
+    let status = process.child.wait()?;
+    machine.stop();
+    if status.success() { Ok(access) } else { Err(io::Error::other(format!("`true` ended with {status}"))) }
+}
+
+/// Checks that the fabric would work after [`acquire`], without changing this process. `changes_user` says
+/// whether a program has the key `user`. The first call must be made while this process has a single thread.
+pub fn check(changes_user: bool) -> Result<(), Unsupported> {
+    static RESULT: OnceLock<Result<Access, String>> = OnceLock::new();
+    let result = RESULT.get_or_init(|| {
+        if is_privileged() {
+            try_out()
+        } else {
+            try_in_child(|| try_out().map(drop)).map(|()| Access::UserNamespace)
+        }
+        .map_err(|error| error.to_string())
+    });
+    if result.clone().map_err(Unsupported::Tun)? == Access::UserNamespace
+        && changes_user
+        && geteuid().is_root()
+    {
+        let reason = "root cannot switch to `user` in a user namespace; grant it SYS_ADMIN and NET_ADMIN, or run \
+                      as an ordinary user";
+        return Err(Unsupported::Tun(reason.to_owned()));
+    }
+    Ok(())
+}

@@ -1,0 +1,137 @@
+//! The `tun` fabric: a network of its own for every node, and the harness as the switch.
+//!
+//! The machine of each node has a network namespace with one interface, a TUN device that the harness holds.
+//! So programs run on it unchanged, and all of their packets pass the switch. The clients have a machine as
+//! well. No external command, bridge or traffic control is involved. When the harness ends, however it does,
+//! the kernel removes devices and namespaces.
+//!
+//! This needs root, or a user namespace and access to `/dev/net/tun`.
+
+mod access;
+mod counters;
+mod packet;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::net::Ipv4Addr;
+
+use rashomon_core::{Link, NodeId};
+use rashomon_linux::{doing, namespace};
+
+use super::fabric::{Ports, Received};
+use super::poller::{Interest, Poller};
+use crate::logging::OrLog;
+use crate::process::machine::{Machine, Pending};
+pub use access::{Access, acquire, check, try_out};
+
+pub(crate) use counters::KernelCounters;
+pub use counters::MachineCounters;
+use packet::Packet;
+
+/// The network of one machine, as the harness holds it.
+#[derive(Debug)]
+pub(crate) struct Uplink {
+    address: Ipv4Addr,
+    device: File,
+    counters: KernelCounters,
+}
+
+/// Gives a machine a network of its own, in which it has this address.
+pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pending<Uplink>> {
+    machine.submit(move || {
+        namespace::enter_machine().map_err(doing("creating a network namespace"))?;
+        // A container covers these settings with a read-only mount. Elsewhere there is no such mount.
+        let _ = rustix::mount::unmount("/proc/sys", rustix::mount::UnmountFlags::DETACH);
+        // Otherwise the kernel sends IPv6 packets as soon as the device is up. It may lack IPv6, and then
+        // there is no file.
+        std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1").or_log("disabling IPv6");
+        // Programs may use every port without root.
+        std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0").or_log("allowing low ports");
+        Ok(Uplink {
+            address,
+            device: rashomon_linux::tun::create(address)?,
+            counters: KernelCounters::open()?,
+        })
+    })
+}
+
+impl Uplink {
+    /// Returns an error unless the machine has sent a packet for this address.
+    fn expect_packet_for(&mut self, address: Ipv4Addr) -> io::Result<()> {
+        let mut buffer = [0; 2048];
+        loop {
+            let count = self.device.read(&mut buffer)?;
+            if Packet::parse(&buffer[..count]).is_some_and(|packet| packet.destination == address) {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// The devices of all endpoints.
+#[derive(Debug)]
+pub(crate) struct Tun {
+    devices: Vec<(NodeId, Ipv4Addr, File)>,
+    /// The position of the device with this address.
+    by_address: BTreeMap<Ipv4Addr, usize>,
+    by_node: BTreeMap<NodeId, usize>,
+}
+
+impl Tun {
+    /// Connects the networks of these endpoints. Also returns each network's kernel counters.
+    pub(crate) fn new(uplinks: Vec<(NodeId, Uplink)>) -> (Tun, BTreeMap<NodeId, KernelCounters>) {
+        let mut tun = Tun { devices: Vec::new(), by_address: BTreeMap::new(), by_node: BTreeMap::new() };
+        let mut counters = BTreeMap::new();
+        for (node, uplink) in uplinks {
+            tun.by_address.insert(uplink.address, tun.devices.len());
+            tun.by_node.insert(node, tun.devices.len());
+            tun.devices.push((node, uplink.address, uplink.device));
+            counters.insert(node, uplink.counters);
+        }
+        (tun, counters)
+    }
+
+    /// The link of a packet that came from this device. `None` if it is not for another endpoint.
+    fn link(&self, device: usize, packet: &[u8]) -> Option<Link> {
+        let packet = Packet::parse(packet)?;
+        let (from, address, _) = &self.devices[device];
+        let to = *self.by_address.get(&packet.destination)?;
+        (packet.source == *address && to != device).then(|| Link { from: *from, to: self.devices[to].0 })
+    }
+}
+
+impl Ports for Tun {
+    fn register(&self, poller: &Poller) -> io::Result<()> {
+        (0..)
+            .zip(&self.devices)
+            .try_for_each(|(token, (.., device))| poller.add(device, token, Interest::Read))
+    }
+
+    fn receive(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<Received> {
+        loop {
+            return match (&self.devices[port].2).read(buffer) {
+                Ok(count) => Ok(match self.link(port, &buffer[..count]) {
+                    Some(link) => Received::Message(link, count),
+                    None => Received::Stray,
+                }),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(Received::Nothing),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Err(error) => Err(error),
+            };
+        }
+    }
+
+    fn send(&mut self, link: Link, message: &[u8]) -> io::Result<()> {
+        (&self.devices[self.by_node[&link.to]].2).write(message).map(|_| ())
+    }
+
+    fn kind(message: &[u8]) -> String {
+        Packet::parse(message).map(|packet| packet.kind()).unwrap_or_default()
+    }
+
+    fn needs_process(message: &[u8]) -> bool {
+        // A damaged packet may no longer parse.
+        Packet::parse(message).is_some_and(|packet| packet.needs_process())
+    }
+}

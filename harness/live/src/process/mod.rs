@@ -1,0 +1,276 @@
+//! The process of a node, on the side of the harness.
+
+pub(crate) mod machine;
+pub(crate) mod control;
+pub(crate) mod notice;
+
+pub(crate) mod output;
+pub(crate) mod log_watch;
+pub(crate) mod sdk;
+
+use std::io::{self, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
+use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use rashomon_core::NodeId;
+use rashomon_disk::Control;
+use rashomon_linux::tree;
+use rashomon_system_file::excerpt;
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, pidfd_send_signal};
+
+use crate::clock::Clock;
+use crate::command::line::PROGRAM_VARIABLE;
+use crate::logging::OrLog;
+use crate::supervisor::{SUPERVISOR_PREFIX, SupervisedProgram};
+use control::Order;
+use log_watch::LogWatch;
+use machine::{Machine, Spawned};
+use notice::{Notice, Notices};
+use output::PipeReader;
+use sdk::Tail;
+
+/// How long it may take until a stopped process is shown as stopped in `/proc`.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The parameters for starting a node.
+#[derive(Debug)]
+pub(crate) struct StartRequest<'a> {
+    /// The program.
+    pub(crate) executable: &'a Path,
+    /// The system's name.
+    pub(crate) system: &'a str,
+    /// The node.
+    pub(crate) node: NodeId,
+    /// How often the node was started, this start included.
+    pub(crate) incarnation: u32,
+    /// The node's folder, which contains its `config.json`.
+    pub(crate) dir: &'a Path,
+    /// The external program that the process supervises, if any.
+    pub(crate) program: Option<&'a SupervisedProgram>,
+    /// The node's disk, if it can hold a request.
+    pub(crate) disk: Option<&'a Control>,
+    /// Watches the node's output.
+    pub(crate) watch: &'a LogWatch,
+    /// The clock of the run.
+    pub(crate) clock: Clock,
+}
+
+impl StartRequest<'_> {
+    /// Reads what the SDK of a program writes, until the sender is dropped.
+    fn follow_sdk(
+        &self,
+        machine: &Machine,
+        program: &SupervisedProgram,
+        notices: Notices,
+    ) -> io::Result<(JoinHandle<()>, Sender<()>)> {
+        let (node, clock, watch) = (self.node, self.clock, self.watch.clone());
+        let (command, findings) = (program.command.clone(), watch.clone());
+        let path = sdk::path(self.dir, self.incarnation, &command);
+        let (tail, running) = machine.run(move || Tail::create(path, &command, findings))?;
+        let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), None, move |line| {
+            for notice in watch.sdk(|findings| findings.observe(clock.now(), node, line)) {
+                // If the world has ended, the findings still record the violation.
+                let _ = notices.blocking_send(notice);
+            }
+        })?;
+        Ok((reader.into_thread(), running))
+    }
+}
+
+/// A node process that has not been reaped yet.
+#[derive(Debug)]
+pub(crate) struct NodeProcess {
+    child: Child,
+    pid: Pid,
+    /// Whether faults target the process's descendants instead of the process itself.
+    is_supervisor: bool,
+    disk: Option<Control>,
+    pub(crate) pidfd: Arc<OwnedFd>,
+    stdin: ChildStdin,
+    stdout: PipeReader,
+    stderr: PipeReader,
+    sdk: Option<(JoinHandle<()>, Sender<()>)>,
+    /// Waits for the end of the process.
+    watcher: JoinHandle<()>,
+}
+
+impl NodeProcess {
+    /// Spawns a node on its machine. Its output and its end are reported to `notices`.
+    pub(crate) fn launch(
+        machine: &Machine,
+        launch: &StartRequest<'_>,
+        notices: Notices,
+    ) -> io::Result<NodeProcess> {
+        let StartRequest { executable, system, node, incarnation, dir, program, watch, clock, .. } = *launch;
+        let sdk = program.map(|program| launch.follow_sdk(machine, program, notices.clone())).transpose()?;
+        let (watch, events) = (watch.clone(), notices.clone());
+        // The supervisor prints the command, which may contain the very pattern that is watched for.
+        let watch = move |line: &str| {
+            if !line.starts_with(SUPERVISOR_PREFIX) {
+                watch.observe(clock.now(), line);
+                for notice in watch.notices(node, incarnation, line) {
+                    let _ = events.blocking_send(notice);
+                }
+            }
+        };
+        let mut command = piped(executable);
+        command.arg("node").arg(system).arg("--config").arg(dir.join("config.json"));
+        if let Some(SupervisedProgram { command: line, .. }) = program {
+            command.env(PROGRAM_VARIABLE, serde_json::to_string(line)?);
+            line.prepare_supervisor(&mut command);
+        }
+        let exit = notices.clone();
+        // The world may have ended meanwhile.
+        let on_exit = move || drop(exit.blocking_send(Notice::Exit(node)));
+        let Spawned { mut child, pidfd, watcher } = machine.spawn(command, on_exit)?;
+        let (mut stdin, stdout, stderr) = pipes(&mut child);
+        std::fs::write(dir.join("pid"), child.id().to_string())?;
+        if let Some(program) = program {
+            // If the process has ended already, that is reported with its log.
+            writeln!(stdin, "{}", serde_json::to_string(program)?)
+                .or_log("sending the program to its supervisor");
+        }
+        Ok(NodeProcess {
+            is_supervisor: program.is_some(),
+            disk: launch.disk.cloned(),
+            pid: Pid::from_child(&child),
+            pidfd: Arc::new(pidfd),
+            sdk,
+            watcher,
+            stdin,
+            stdout: PipeReader::stdout(stdout, &dir.join("stdout.log"), node, incarnation, notices)?,
+            stderr: PipeReader::watched(stderr, &dir.join("stderr.log"), Some(clock), watch)?,
+            child,
+        })
+    }
+
+    /// Its process id.
+    pub(crate) fn pid(&self) -> i32 {
+        self.pid.as_raw_nonzero().get()
+    }
+
+    /// Sends an order. Returns an error if the process is about to end.
+    pub(crate) fn order(&mut self, order: &Order) -> io::Result<()> {
+        let mut line = serde_json::to_vec(order)?;
+        line.push(b'\n');
+        self.stdin.write_all(&line)
+    }
+
+    /// Sends a signal through the descriptor, because the process id may belong to another process by now.
+    fn signal(&self, signal: Signal) -> rustix::io::Result<()> {
+        pidfd_send_signal(&self.pidfd, signal)
+    }
+
+    /// Stops the process and waits until it has stopped.
+    pub(crate) fn stop(&self) -> io::Result<()> {
+        if self.is_supervisor {
+            return tree::stop(self.pid());
+        }
+        self.signal(Signal::STOP)?;
+        let start = Instant::now();
+        // The kernel reports a stop only to a wait for the process, which would also reap it.
+        while start.elapsed() < STOP_TIMEOUT {
+            match tree::state(self.pid()) {
+                Some('T' | 't') => return Ok(()),
+                _ => std::thread::sleep(Duration::from_micros(100)),
+            }
+        }
+        Err(io::Error::new(io::ErrorKind::TimedOut, "the process did not stop"))
+    }
+
+    /// Resumes the stopped process.
+    pub(crate) fn resume(&self) -> io::Result<()> {
+        if self.is_supervisor {
+            return tree::resume(self.pid());
+        }
+        Ok(self.signal(Signal::CONT)?)
+    }
+
+    /// The exit status, if the process has exited.
+    pub(crate) fn exit_status(&mut self) -> io::Result<Option<ExitStatus>> {
+        self.child.try_wait()
+    }
+
+    /// Kills the process and waits for it. Returns the exit status if it had already exited by itself.
+    pub(crate) fn kill(&mut self) -> io::Result<Option<ExitStatus>> {
+        if self.is_supervisor {
+            // Check before the kill: the supervisor exits with the program, so a later status cannot
+            // distinguish a crash from this kill.
+            if let Some(status) = self.child.try_wait()? {
+                return Ok(Some(status));
+            }
+            // Stop the supervisor first. If killed, it would orphan the program; if left running, it might
+            // start the next command.
+            self.signal(Signal::STOP).or_log("stopping a supervisor");
+            self.interrupt_held_request().or_log("interrupting a request to a disk");
+            tree::kill(self.pid())?;
+        }
+        match self.signal(Signal::KILL) {
+            // The process has already ended.
+            Ok(()) | Err(Errno::SRCH) => {}
+            Err(error) => return Err(error.into()),
+        }
+        let status = self.child.wait()?;
+        let is_killed = self.is_supervisor || status.signal() == Some(Signal::KILL.as_raw());
+        Ok((!is_killed).then_some(status))
+    }
+
+    /// Fails a request that the disk holds, since its process could not end otherwise.
+    fn interrupt_held_request(&self) -> io::Result<()> {
+        let Some(disk) = &self.disk else { return Ok(()) };
+        if !disk.mark_down()? {
+            return Ok(());
+        }
+        // No process may see the error. The first round misses those whose parent has just ended.
+        let killed = (0..2).try_for_each(|_| tree::signal(self.pid(), Signal::KILL));
+        disk.interrupt().and(killed)
+    }
+
+    /// The threads that read its output and wait for its end. They end soon after the process.
+    pub(crate) fn into_threads(self) -> impl Iterator<Item = JoinHandle<()>> {
+        let sdk = self.sdk.map(|(thread, _)| thread);
+        [self.stdout.into_thread(), self.stderr.into_thread(), self.watcher].into_iter().chain(sdk)
+    }
+
+    /// Describes how the process ended, with its last log lines.
+    pub(crate) fn exit_report(&self, end: &str) -> String {
+        let lines = self.stderr.last_lines(Duration::from_secs(1));
+        if lines.is_empty() {
+            return format!("{end}; its log is empty");
+        }
+        end.to_owned() + &excerpt("the end of its log", &lines)
+    }
+
+    /// Waits until the last reports of a supervisor that has ended are read.
+    pub(crate) fn await_reports(&self) {
+        if self.is_supervisor {
+            self.stdout.last_lines(Duration::from_secs(1));
+        }
+    }
+
+    /// The last lines of its log so far.
+    pub(crate) fn last_lines(&self) -> Vec<String> {
+        self.stderr.last_lines(Duration::ZERO)
+    }
+}
+
+/// A command with three pipes. It has a process group of its own, so Ctrl-C at the terminal reaches only the
+/// harness.
+pub(crate) fn piped(program: impl AsRef<std::ffi::OsStr>) -> Command {
+    let mut command = Command::new(program);
+    command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+/// Takes the pipes of a child process.
+pub(crate) fn pipes(child: &mut Child) -> (ChildStdin, ChildStdout, ChildStderr) {
+    let mut take = || Some((child.stdin.take()?, child.stdout.take()?, child.stderr.take()?));
+    take().expect("the command has three pipes")
+}

@@ -1,0 +1,95 @@
+//! What clients and other threads report to the world.
+
+pub(crate) use rashomon_adapters::beginning;
+use rashomon_core::client::Outcome;
+use rashomon_core::{NodeId, ProbeRecord, Value};
+use tokio::sync::mpsc::Sender;
+
+use super::control::{ProbeLine, Report};
+
+/// The sending end of the world's only channel.
+///
+/// The channel is bounded. If the world does not keep up, the nodes slow down and the memory does not fill
+/// up.
+pub(crate) type Notices = Sender<Notice>;
+
+/// One report.
+#[derive(Debug)]
+pub(crate) enum Notice {
+    /// The call of this client process ended.
+    Completion(u64, Outcome),
+    /// A node wrote a line to its standard output.
+    Output {
+        /// The node.
+        node: NodeId,
+        /// Its incarnation.
+        incarnation: u32,
+        /// The line.
+        line: OutputLine,
+    },
+    /// A process of this node ended.
+    Exit(NodeId),
+    /// This incarnation of a node of a program has gained or lost leadership.
+    Leads(NodeId, u32, bool),
+    /// A line in the log of a program matches one of its `events`, or its SDK has sent an event.
+    Event(NodeId, ProbeRecord),
+    /// The disk of this node holds an operation at a crash point.
+    DiskHeld(NodeId, rashomon_disk::Class),
+    /// A program has violated this assertion.
+    Assertion(NodeId, String),
+}
+
+/// A line that a node wrote to its standard output.
+#[derive(Debug)]
+pub(crate) enum OutputLine {
+    /// The state machine reports something, at this reading of `CLOCK_MONOTONIC`.
+    Probe(u64, ProbeRecord),
+    /// The driver reports something.
+    Report(Report),
+    /// Neither a probe nor a report. The text is the beginning of the line.
+    Invalid(String),
+}
+
+impl OutputLine {
+    /// Parses a line.
+    pub(crate) fn parse(line: &[u8]) -> OutputLine {
+        let invalid = || OutputLine::Invalid(beginning(line));
+        let Ok(line) = serde_json::from_slice::<Value>(line) else { return invalid() };
+        if line.get("report").is_some() {
+            return serde_json::from_value(line).map_or_else(|_| invalid(), OutputLine::Report);
+        }
+        serde_json::from_value(line)
+            .map_or_else(|_| invalid(), |ProbeLine { at, record }| OutputLine::Probe(at, record))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::lines::lines;
+
+    #[test]
+    fn a_line_is_a_probe_or_a_report_or_invalid() {
+        assert!(matches!(
+            OutputLine::parse(br#"{"at":5,"record":{"probe":"leader","at":3}}"#),
+            OutputLine::Probe(5, probe) if probe == ProbeRecord::new("leader").with("at", 3)
+        ));
+        let ready = OutputLine::parse(br#"{"report":"ready"}"#);
+        assert!(matches!(ready, OutputLine::Report(Report::Ready)));
+        for line in [&b"hello"[..], b"[]", br#"{"probe":"x"}"#, br#"{"report":"y"}"#, b"\xff\xfe"] {
+            assert!(matches!(OutputLine::parse(line), OutputLine::Invalid(_)));
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn no_line_panics(line in lines(&["at", "record", "probe", "report", "dropped"])) {
+            if let OutputLine::Probe(at, _) = OutputLine::parse(&line) {
+                let field = format!("\"at\":{at}");
+                prop_assert!(String::from_utf8_lossy(&line).contains(&field));
+            }
+        }
+    }
+}

@@ -1,0 +1,323 @@
+//! Reads the standard output and standard error of the nodes, and keeps both in log files.
+//!
+//! Each line of text begins with the run's time at which it arrived: `[   4.123456] text`. Logs of JSON lines
+//! are kept as they are.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use rashomon_adapters::secrets;
+use rashomon_core::NodeId;
+
+use super::control::MAX_LINE;
+use super::notice::{Notice, Notices, OutputLine, beginning};
+use crate::clock::Clock;
+
+/// Maximum size of a log file in bytes.
+const MAX_LOG: u64 = 64 * 1024 * 1024;
+/// How many of the last lines of standard error are reported when a node ends.
+const LAST_LINES: usize = 24;
+/// Maximum number of consecutive indented lines kept, so that a long backtrace does not push out its message.
+const BACKTRACE: usize = 12;
+/// How many invalid lines of one process are reported. The log file has them all.
+const MAX_INVALID: usize = 100;
+
+/// A thread that reads one pipe to its end.
+#[derive(Debug)]
+pub(crate) struct PipeReader {
+    thread: JoinHandle<()>,
+    ended: Receiver<()>,
+    last_lines: Arc<Mutex<VecDeque<String>>>,
+}
+
+impl PipeReader {
+    /// Reads standard output. Every line is kept in `log` and sent to the world.
+    ///
+    /// A last line without a line end is only in the log: the process was killed while it wrote the line.
+    pub(crate) fn stdout(
+        pipe: impl Read + Send + 'static,
+        log: &Path,
+        node: NodeId,
+        incarnation: u32,
+        notices: Notices,
+    ) -> io::Result<PipeReader> {
+        let mut invalid = 0;
+        PipeReader::start(pipe, LogFile::append(log, None)?, false, move |lines, _| {
+            for line in lines {
+                let line = OutputLine::parse(line);
+                if matches!(line, OutputLine::Invalid(_)) {
+                    invalid += 1;
+                    if invalid > MAX_INVALID {
+                        continue;
+                    }
+                }
+                // If the world has ended, the line is still in the log.
+                let _ = notices.blocking_send(Notice::Output { node, incarnation, line });
+            }
+        })
+    }
+
+    /// Reads standard error. Every line is kept in `log`, and the last ones in memory.
+    pub(crate) fn stderr(
+        pipe: impl Read + Send + 'static,
+        log: &Path,
+        clock: Clock,
+    ) -> io::Result<PipeReader> {
+        PipeReader::watched(pipe, log, Some(clock), |_| {})
+    }
+
+    /// Like `stderr`, but also passes each line to `watch`. Without a clock, lines get no time.
+    pub(crate) fn watched(
+        pipe: impl Read + Send + 'static,
+        log: &Path,
+        clock: Option<Clock>,
+        watch: impl Fn(&str) + Send + 'static,
+    ) -> io::Result<PipeReader> {
+        let mut indented = 0;
+        PipeReader::start(pipe, LogFile::append(log, clock)?, true, move |lines, last| {
+            for line in lines {
+                watch(&String::from_utf8_lossy(line));
+                let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
+                indented = if line.first().is_some_and(u8::is_ascii_whitespace) { indented + 1 } else { 0 };
+                if indented > BACKTRACE {
+                    // Some languages print the innermost call first, and others last.
+                    let middle = last.len() - BACKTRACE / 2;
+                    last.remove(middle);
+                    "  ...".clone_into(&mut last[middle]);
+                } else if last.len() == LAST_LINES {
+                    last.pop_front();
+                }
+                last.push_back(beginning(line));
+            }
+        })
+    }
+
+    fn start(
+        mut pipe: impl Read + Send + 'static,
+        mut file: LogFile,
+        takes_partial_line: bool,
+        mut take: impl FnMut(&[&[u8]], &Mutex<VecDeque<String>>) + Send + 'static,
+    ) -> io::Result<PipeReader> {
+        let last_lines = Arc::new(Mutex::new(VecDeque::new()));
+        let shared = Arc::clone(&last_lines);
+        let (ending, ended) = channel();
+        let thread = std::thread::Builder::new().name("output".to_owned()).spawn(crate::logging::inherit(
+            move || {
+                // Dropped when the thread ends. `last_lines` waits for that.
+                let _ending = ending;
+                let mut chunk = vec![0; 64 * 1024];
+                let mut lines = LineSplitter::new(MAX_LINE);
+                // A secret may span two chunks, so log whole lines if there are secrets.
+                let has_secrets = secrets::exist();
+                loop {
+                    let count = match pipe.read(&mut chunk) {
+                        Ok(0) => break,
+                        Ok(count) => count,
+                        Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                        Err(_) => break,
+                    };
+                    if !has_secrets {
+                        file.write(&chunk[..count]);
+                    }
+                    lines.feed(&chunk[..count], |complete| {
+                        if has_secrets {
+                            file.write_redacted(complete);
+                        }
+                        take(complete, &shared);
+                    });
+                }
+                if has_secrets && !lines.partial.is_empty() {
+                    file.write_redacted(&[&lines.partial]);
+                }
+                // The next process appends to the same file.
+                if file.is_in_line {
+                    file.write(b"\n");
+                }
+                if takes_partial_line {
+                    lines.end(|rest| take(rest, &shared));
+                }
+            },
+        ))?;
+        Ok(PipeReader { thread, ended, last_lines })
+    }
+
+    /// The last lines. Waits for the end of the pipe, but no longer than `timeout`.
+    pub(crate) fn last_lines(&self, timeout: Duration) -> Vec<String> {
+        // Nothing is ever sent. The channel only closes.
+        let (Ok(()) | Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected)) =
+            self.ended.recv_timeout(timeout);
+        self.last_lines.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+    }
+
+    /// The thread, which ends with the pipe.
+    pub(crate) fn into_thread(self) -> JoinHandle<()> {
+        self.thread
+    }
+}
+
+/// Splits a stream into lines. Only the beginning of a line that is too long is kept.
+#[derive(Debug)]
+pub(crate) struct LineSplitter {
+    /// The beginning of a line that is not complete.
+    partial: Vec<u8>,
+    /// How many bytes of a line are kept.
+    limit: usize,
+}
+
+impl LineSplitter {
+    /// A splitter that keeps this many bytes of each line.
+    pub(crate) fn new(limit: usize) -> LineSplitter {
+        LineSplitter { partial: Vec::new(), limit }
+    }
+
+    /// Passes the lines that `bytes` complete to `take`, without line ends and empty lines.
+    pub(crate) fn feed(&mut self, bytes: &[u8], mut take: impl FnMut(&[&[u8]])) {
+        let Some(last) = bytes.iter().rposition(|byte| *byte == b'\n') else {
+            return self.append(bytes);
+        };
+        let (complete, rest) = (&bytes[..last], &bytes[last + 1..]);
+        let mut lines = complete.split(|byte| *byte == b'\n');
+        let first = lines.next().unwrap_or_default();
+        self.append(first);
+        let partial = std::mem::take(&mut self.partial);
+        let all: Vec<&[u8]> =
+            std::iter::once(&partial[..]).chain(lines).filter(|line| !line.is_empty()).collect();
+        take(&all);
+        self.append(rest);
+    }
+
+    /// Passes a last line without a line end to `take`.
+    pub(crate) fn end(&mut self, mut take: impl FnMut(&[&[u8]])) {
+        if !self.partial.is_empty() {
+            take(&[&std::mem::take(&mut self.partial)]);
+        }
+    }
+
+    fn append(&mut self, bytes: &[u8]) {
+        let room = self.limit.saturating_sub(self.partial.len());
+        self.partial.extend_from_slice(&bytes[..bytes.len().min(room)]);
+    }
+}
+
+/// A line of a log file without its time.
+pub(crate) fn without_time(line: &str) -> &str {
+    let is_time = |stamp: &str| stamp.trim_start().parse::<f64>().is_ok();
+    let parts = line.strip_prefix('[').and_then(|rest| rest.split_once("] "));
+    parts.filter(|(stamp, _)| is_time(stamp)).map_or(line, |(_, text)| text)
+}
+
+/// A log file with a maximum size.
+#[derive(Debug)]
+pub(crate) struct LogFile {
+    file: File,
+    room: u64,
+    full: bool,
+    clock: Option<Clock>,
+    /// Whether the last line has a time and no end yet.
+    is_in_line: bool,
+}
+
+impl LogFile {
+    pub(crate) fn append(path: &Path, clock: Option<Clock>) -> io::Result<LogFile> {
+        let file = File::options().append(true).create(true).open(path)?;
+        let room = MAX_LOG.saturating_sub(file.metadata()?.len());
+        Ok(LogFile { file, room, full: false, clock, is_in_line: false })
+    }
+
+    fn write_redacted(&mut self, lines: &[&[u8]]) {
+        self.write((secrets::redact(&String::from_utf8_lossy(&lines.join(&b'\n'))) + "\n").as_bytes());
+    }
+
+    pub(crate) fn write(&mut self, bytes: &[u8]) {
+        let Some(clock) = self.clock.filter(|_| !self.full) else { return self.write_raw(bytes) };
+        let (stamp, mut stamped) = (format!("[{:11.6}] ", clock.now().as_secs_f64()), Vec::new());
+        for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+            if !self.is_in_line {
+                stamped.extend_from_slice(stamp.as_bytes());
+            }
+            stamped.extend_from_slice(line);
+            self.is_in_line = !line.ends_with(b"\n");
+        }
+        self.write_raw(&stamped);
+    }
+
+    fn write_raw(&mut self, bytes: &[u8]) {
+        if self.full {
+            return;
+        }
+        let fits = bytes.len().min(usize::try_from(self.room).unwrap_or(usize::MAX));
+        self.room -= fits as u64;
+        let mut written = self.file.write_all(&bytes[..fits]);
+        if fits < bytes.len() {
+            self.full = true;
+            written =
+                written.and_then(|()| writeln!(self.file, "\n[cut here: the log has its maximum size]"));
+        }
+        // A full disk must not stop the run. The harness still receives every line.
+        if let Err(error) = written {
+            tracing::warn!("writing the output of a process: {error}");
+            self.full = true;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn split(chunks: &[&[u8]]) -> Vec<String> {
+        let mut found = Vec::new();
+        let mut lines = LineSplitter::new(MAX_LINE);
+        let mut take = |some: &[&[u8]]| {
+            found.extend(some.iter().map(|line| String::from_utf8_lossy(line).into_owned()));
+        };
+        for chunk in chunks {
+            lines.feed(chunk, &mut take);
+        }
+        lines.end(&mut take);
+        found
+    }
+
+    #[test]
+    fn lines_do_not_depend_on_the_chunks() {
+        assert_eq!(split(&[b"one\ntwo\n", b"thr", b"ee\n\nfo", b"ur"]), ["one", "two", "three", "four"]);
+        assert_eq!(split(&[b"\n", b"a", b"\n"]), ["a"]);
+        let long = vec![b'x'; MAX_LINE];
+        let found = split(&[&long, &long, b"\nnext\n"]);
+        assert_eq!((found[0].len(), found[1].as_str()), (MAX_LINE, "next"));
+    }
+
+    #[test]
+    fn a_line_that_a_kill_cut_off_is_not_invalid_output() {
+        let dir = tempfile::tempdir().unwrap();
+        let (notices, mut received) = tokio::sync::mpsc::channel(4);
+        let pipe = io::Cursor::new("hello\n{\"at\":51");
+        let reader = PipeReader::stdout(pipe, &dir.path().join("stdout.log"), NodeId(1), 1, notices).unwrap();
+        reader.into_thread().join().unwrap();
+        let first = received.try_recv().unwrap();
+        assert!(matches!(first, Notice::Output { line: OutputLine::Invalid(line), .. } if line == "hello"));
+        assert!(received.try_recv().is_err());
+    }
+
+    #[test]
+    fn the_last_lines_are_complete_when_the_pipe_has_ended() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("stderr.log");
+        let lines: Vec<String> = (0..30).map(|number| format!("line {number}")).collect();
+        let text = lines.join("\n");
+        let chunks = io::Cursor::new(text[..10].to_owned()).chain(io::Cursor::new(text[10..].to_owned()));
+        let reader = PipeReader::stderr(chunks, &log, Clock::starting_now()).unwrap();
+        let last = reader.last_lines(Duration::from_mins(1));
+        assert_eq!((last.len(), last[LAST_LINES - 1].as_str()), (LAST_LINES, "line 29"));
+        reader.into_thread().join().unwrap();
+        let logged = std::fs::read_to_string(&log).unwrap();
+        assert!(logged.ends_with('\n') && logged.lines().all(|line| line.starts_with('[')), "{logged}");
+        assert_eq!(logged.lines().map(without_time).collect::<Vec<_>>(), lines);
+    }
+}

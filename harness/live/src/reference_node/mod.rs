@@ -1,0 +1,103 @@
+//! A node of a reference system as a process: the driver of one state machine.
+//!
+//! One thread owns the state machine, its timers, its sockets and the effects that wait. A second thread
+//! writes the log. An effect that follows a record waits in a [`Gate`](rashomon_core::Gate) until that record
+//! is durable.
+//!
+//! The driver does not trust its input. Datagrams and lines of clients have a maximum size, and invalid ones
+//! are dropped or answered with an error. A problem of its own, such as a full disk, a damaged log or a
+//! message that is too large for a frame, ends the process with an error. A node that cannot keep its
+//! promises must not continue.
+
+mod config;
+mod console;
+mod disk;
+mod driver;
+mod peers;
+mod server;
+pub(crate) mod wal;
+
+use std::io;
+use std::path::Path;
+
+use rashomon_core::{AnySystem, BootError};
+use thiserror::Error;
+
+pub(crate) use config::{NodeConfig, Peer, VERSION};
+
+pub use wal::WalError;
+
+/// Why a node process ended by itself.
+#[derive(Debug, Error)]
+pub enum NodeError {
+    /// The configuration is invalid.
+    #[error("config: {0}")]
+    Config(String),
+    /// The harness that spawned the process has ended.
+    #[error("the harness, process {0}, is not the parent of this process any more")]
+    Orphan(i32),
+    /// The state machine did not start.
+    #[error("boot: {0}")]
+    Boot(#[from] BootError),
+    /// The log cannot be used.
+    #[error(transparent)]
+    Log(#[from] WalError),
+    /// A record of the log has a valid checksum but is not a record of this system.
+    #[error("record {number} of the log cannot be read: {reason}")]
+    Record {
+        /// Its position, from 0.
+        number: usize,
+        /// What is wrong.
+        reason: String,
+    },
+    /// The state machine made an invalid reply.
+    #[error("{0}")]
+    Reply(String),
+    /// A message or a record cannot be written as JSON.
+    #[error("{what} cannot be written as JSON: {reason}")]
+    Encode {
+        /// The kind of value.
+        what: &'static str,
+        /// The encoder's error message.
+        reason: String,
+    },
+    /// A message does not fit into a frame.
+    #[error("a message of {bytes} bytes to {to} is too large for a frame of 8 KiB: it begins {beginning}")]
+    TooLarge {
+        /// The size of its JSON.
+        bytes: usize,
+        /// The receiver.
+        to: rashomon_core::NodeId,
+        /// Its first bytes.
+        beginning: String,
+    },
+    /// A system call failed.
+    #[error("{context}: {source}")]
+    Io {
+        /// What the process was doing.
+        context: &'static str,
+        /// The error.
+        source: io::Error,
+    },
+}
+
+/// Adds context to an I/O error.
+pub(crate) fn doing(context: &'static str) -> impl FnOnce(io::Error) -> NodeError {
+    move |source| NodeError::Io { context, source }
+}
+
+/// Runs a node of a system until its standard input ends. This is everything that a node process does.
+///
+/// Call it first of all and from the main thread. It asks the kernel to kill the process when the harness
+/// ends.
+pub fn run(system: &AnySystem, config: &Path) -> Result<(), NodeError> {
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
+        .map_err(|error| doing("asking for a signal when the harness ends")(error.into()))?;
+    let config = NodeConfig::read(config)?;
+    // If the harness ended before the request above, the signal never comes.
+    let parent = rustix::process::getppid().map_or(0, rustix::process::Pid::as_raw_pid);
+    if parent != config.parent {
+        return Err(NodeError::Orphan(config.parent));
+    }
+    driver::Driver::start(system, config)?.run()
+}
