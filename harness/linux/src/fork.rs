@@ -51,6 +51,7 @@ pub fn try_in_child(attempt: impl FnOnce() -> io::Result<()> + UnwindSafe) -> io
 /// Enters a new user namespace with this `uid_map` and `gid_map`. Only a process outside it may write them.
 #[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
 pub fn enter_mapped_user_namespace(maps: &[String; 2]) -> io::Result<()> {
+    await_single_thread()?;
     let (own, (mut reader, mut writer)) = (std::process::id(), io::pipe()?);
     // SAFETY: This process has one thread, so the child inherits no lock that another thread holds.
     let child = unsafe { libc::fork() };

@@ -67,11 +67,14 @@ pub type Limit = (u32, u64, u64);
 /// Sets a limit, or as much of it as this process may.
 #[expect(unsafe_code, reason = "rustix cannot name a resource by its number")]
 pub fn set_limit((resource, soft, hard): Limit) -> io::Result<()> {
+    let set = |hard: u64| {
+        let limit = libc::rlimit { rlim_cur: soft.min(hard), rlim_max: hard };
+        // SAFETY: The kernel reads one `rlimit`, which outlives the call.
+        unsafe { libc::setrlimit(resource as _, &raw const limit) == 0 }
+    };
     let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: Each call accesses one `rlimit` that outlives it.
-    let set = |soft: u64, hard: u64| unsafe { libc::setrlimit(resource as _, &libc::rlimit { rlim_cur: soft.min(hard), rlim_max: hard }) } == 0;
-    // SAFETY: As above.
-    let is_set = set(soft, hard)
-        || unsafe { libc::getrlimit(resource as _, &raw mut old) } == 0 && set(soft, old.rlim_max.min(hard));
+    // SAFETY: The kernel writes one `rlimit`, which outlives the call.
+    let is_set = set(hard)
+        || unsafe { libc::getrlimit(resource as _, &raw mut old) } == 0 && set(old.rlim_max.min(hard));
     if is_set { Ok(()) } else { Err(io::Error::last_os_error()) }
 }

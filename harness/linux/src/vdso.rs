@@ -33,29 +33,29 @@ mod code {
 
     unsafe extern "C" {
         #[link_name = "rashomon_vdso_begin"]
-        static BEGIN: u8;
+        static BEGIN: [u8; 0];
         #[link_name = "rashomon_vdso_clock_gettime"]
-        static CLOCK_GETTIME: u8;
+        static CLOCK_GETTIME: [u8; 0];
         #[link_name = "rashomon_vdso_gettimeofday"]
-        static GETTIMEOFDAY: u8;
+        static GETTIMEOFDAY: [u8; 0];
         #[link_name = "rashomon_vdso_time"]
-        static TIME: u8;
+        static TIME: [u8; 0];
         #[link_name = "rashomon_vdso_parameters"]
-        static PARAMETERS: u8;
+        static PARAMETERS: [u8; 0];
         #[link_name = "rashomon_vdso_end"]
-        static END: u8;
+        static END: [u8; 0];
     }
 
     /// The code with its parameters.
     pub(super) fn bytes() -> &'static [u8] {
         let (begin, length) = (&raw const BEGIN, (&raw const END).addr() - (&raw const BEGIN).addr());
         // SAFETY: the assembler placed both symbols around one read-only range of initialised bytes.
-        unsafe { std::slice::from_raw_parts(begin, length) }
+        unsafe { std::slice::from_raw_parts(begin.cast(), length) }
     }
 
     /// The functions of the vDSO that are replaced, and where the code for each begins.
     pub(super) fn functions() -> [(&'static str, usize); 3] {
-        let offset = |symbol: *const u8| symbol.addr() - (&raw const BEGIN).addr();
+        let offset = |symbol: *const [u8; 0]| symbol.addr() - (&raw const BEGIN).addr();
         [
             ("__vdso_clock_gettime", offset(&raw const CLOCK_GETTIME)),
             ("__vdso_gettimeofday", offset(&raw const GETTIMEOFDAY)),

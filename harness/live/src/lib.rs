@@ -1,4 +1,4 @@
-//! The live world: every node is a process of its own, on this machine and without privileges.
+//! The live world: every node is a process of its own on this machine.
 //!
 //! [`LiveWorld`] is the harness's side. It starts the nodes, forwards their messages through one
 //! [`Switch`](rashomon_core::switch::Switch), runs the clients, and carries out the faults that the nemesis

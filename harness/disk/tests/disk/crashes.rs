@@ -47,8 +47,8 @@ pub(crate) fn each_way_to_sync_keeps_data_and_nothing_else_does() {
         })
     };
     assert!(!mapped(&|_| {}));
-    // SAFETY: The slice is a mapping.
     assert!(mapped(&|all| assert_eq!(
+        // SAFETY: The slice is a mapping.
         unsafe { libc::msync(all.as_mut_ptr().cast(), all.len(), libc::MS_SYNC) },
         0
     )));
