@@ -31,6 +31,7 @@ use clap::error::ErrorKind;
 use command_line::{Arguments, Command};
 use commands::maelstrom::flags::MaelstromCommand;
 use exit::{CommandError, Exit, fail};
+use rashomon_live::Subprocess;
 
 pub use rashomon_run::registry::{Extensions, ExternalChecker};
 pub use rashomon_workloads::{Request, RequestExample, Workload, WorkloadInfo};
@@ -39,6 +40,10 @@ pub use rashomon_workloads::{Request, RequestExample, Workload, WorkloadInfo};
 ///
 /// It must be the first thing that `main` does: a run starts the same binary again for each node.
 pub fn main_with(extensions: Extensions) -> ExitCode {
+    if let Some(subprocess) = Subprocess::requested() {
+        let run = || subprocess.run().map_or_else(|error| fail(Exit::Harness, &error), |()| Exit::Valid);
+        return std::panic::catch_unwind(run).unwrap_or(Exit::Harness).into();
+    }
     if let Err(error) = rashomon_run::registry::extend(with_builtin(extensions)) {
         return fail(Exit::Usage, &error).into();
     }

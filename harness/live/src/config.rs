@@ -48,7 +48,8 @@ pub struct Config {
     pub fabric: FabricKind,
     /// Whether every packet is written to `packets.pcapng`, with its fate. That needs the `tun` fabric.
     pub keep_packets: bool,
-    /// The program that runs a node as `PROGRAM node SYSTEM --config FILE`.
+    /// The program that runs a node as `PROGRAM node SYSTEM --config FILE`, and each
+    /// [`Subprocess`](crate::Subprocess).
     pub executable: PathBuf,
     /// How long a node may take to start, or to answer an order.
     pub ready_timeout: Duration,

@@ -3,7 +3,7 @@
 //! [`LiveWorld`] is the harness's side. It starts the nodes, forwards their messages through one
 //! [`Switch`](rashomon_core::switch::Switch), runs the clients, and carries out the faults that the nemesis
 //! injects. [`reference_node::run`] is the side of a node process. It drives one state machine with a write-ahead log,
-//! UDP to the other nodes and TCP to clients.
+//! UDP to the other nodes and TCP to clients. [`Subprocess`] lists all other kinds of process.
 //!
 //! # Invariants
 //!
@@ -22,12 +22,13 @@ mod clients;
 mod net;
 mod process;
 
+mod subprocess;
 pub mod reference_node;
 #[macro_use]
-pub mod supervisor;
+mod supervisor;
 pub mod command;
 pub mod container;
-pub mod disk;
+mod disk;
 
 mod clock;
 mod error;
@@ -44,6 +45,6 @@ pub use net::tun::{Access, MachineCounters, acquire as acquire_tun, check as che
 pub use process::control::NodeCounters;
 pub use process::log_watch::{LogFindings, LogMatches};
 pub use process::sdk::{FalseAssertion, SdkFindings};
+pub use subprocess::Subprocess;
 pub use supervisor::{check_clocks, check_slow_disks};
-pub use world::redactor;
 pub use world::{LiveWorld, Network};

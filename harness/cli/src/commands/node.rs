@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use rashomon_live::reference_node;
 use rashomon_run::registry;
 
 use crate::exit::{Exit, fail};
@@ -18,7 +19,7 @@ pub(crate) struct NodeArguments {
 }
 
 pub(crate) fn run(arguments: &NodeArguments) -> Exit {
-    match registry::run_node(&arguments.system, &arguments.config) {
+    match registry::system(&arguments.system).map(|system| reference_node::run(&system, &arguments.config)) {
         Ok(Ok(())) => Exit::Valid,
         Ok(Err(error)) => fail(Exit::Harness, &error),
         Err(error) => fail(Exit::Usage, &error),

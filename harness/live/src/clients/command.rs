@@ -24,7 +24,8 @@ use crate::logging::OrLog;
 use crate::process::machine::Machine;
 use crate::process::output::PipeReader;
 use crate::process::{piped, pipes};
-use crate::supervisor::{PIPES, PipedProgram};
+use crate::subprocess::Subprocess;
+use crate::supervisor::PipedProgram;
 
 /// Maximum number of late processes per node. At the limit, requests wait instead of starting a new process.
 const MAX_LATE: usize = 4;
@@ -40,7 +41,7 @@ const LAST_OUTPUT: Duration = Duration::from_secs(1);
 pub(crate) struct ClientEnvironment<'a> {
     /// The machine that spawns the processes.
     pub(crate) machine: &'a Arc<Machine>,
-    /// The program that runs their supervisors as `PROGRAM node program-pipes --config FILE`.
+    /// The program that runs their supervisors.
     pub(crate) executable: &'a Path,
     /// The node's folder, for their files.
     pub(crate) dir: &'a Path,
@@ -81,10 +82,11 @@ impl CommandClient {
         let ClientEnvironment { machine, executable, dir, clock, .. } = environment;
         let parent = machine.harness_pid();
         let program = serde_json::to_string(&PipedProgram { parent, command, detaches: false })?;
-        let supervisor = [&*executable.to_string_lossy(), "node", PIPES, "--config", "-"].map(str::to_owned);
+        let words = [executable.into()].into_iter().chain(Subprocess::Pipes(None).arguments());
+        let supervisor = words.map(|word| word.to_string_lossy().into_owned()).collect();
         Ok(CommandClient {
             program,
-            ..CommandClient::new(supervisor.to_vec(), Arc::clone(machine), dir.join("client.log"), clock)
+            ..CommandClient::new(supervisor, Arc::clone(machine), dir.join("client.log"), clock)
         })
     }
 

@@ -8,8 +8,9 @@ use rashomon_system_file::{Program, local_command};
 use serde::{Deserialize, Serialize};
 
 use super::user::Account;
-use crate::container::enter::{CONTAINER, Entry};
+use crate::container::enter::Entry;
 use crate::process::sdk;
+use crate::subprocess::Subprocess;
 
 /// Environment variable that passes a command to a supervisor. A file could expose the command's secrets.
 pub(crate) const PROGRAM_VARIABLE: &str = "RASHOMON_PROGRAM";
@@ -58,7 +59,7 @@ impl CommandLine {
         if self.container.is_some() {
             let (mut command, line) = (Command::new("/proc/self/exe"), serde_json::json!(self).to_string());
             command
-                .args(["node", CONTAINER, "--config", "-"])
+                .args(Subprocess::Container.arguments())
                 .env(PROGRAM_VARIABLE, line)
                 .env_remove(sdk::VARIABLE);
             privileges::keep_capabilities(&mut command);

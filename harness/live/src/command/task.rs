@@ -19,7 +19,8 @@ use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::logging::OrLog;
-use crate::supervisor::{PIPES, PipedProgram};
+use crate::subprocess::Subprocess;
+use crate::supervisor::PipedProgram;
 
 /// Maximum size of a command's output in bytes.
 const MAX_OUTPUT: u64 = 64 << 20;
@@ -156,7 +157,7 @@ impl Task {
         };
         self.line.prepare_supervisor(&mut command);
         let program = serde_json::to_string(&PipedProgram { parent, command: self.line.clone(), detaches })?;
-        command.args(["node", PIPES, "--config", "-"]).env(PROGRAM_VARIABLE, program).process_group(0);
+        command.args(Subprocess::Pipes(None).arguments()).env(PROGRAM_VARIABLE, program).process_group(0);
         let child = command.stdin(stdin).stdout(stdout).stderr(stderr.0.try_clone()?).spawn();
         Ok(TaskProcess {
             child: child.map_err(|error| io::Error::other(format!("cannot be run: {error}")))?,

@@ -16,9 +16,10 @@ use rashomon_system_file::{Description, Engine};
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
-use super::unpack::{EXPORTER, Export};
+use super::unpack::Export;
 use crate::command::line::PROGRAM_VARIABLE;
 use crate::net::tun;
+use crate::subprocess::Subprocess;
 
 /// The folder of an entry that is being written or removed.
 pub(super) const PARTIAL: &str = "partial";
@@ -86,7 +87,7 @@ pub fn files(engine: &Engine, name: &str, image: &Description) -> io::Result<(Pa
             Export { engine: engine.clone(), image, entry: entry.clone(), ids, parent: std::process::id() };
         let mut exporter = Command::new("/proc/self/exe");
         exporter
-            .args(["node", EXPORTER, "--config", "-"])
+            .args(Subprocess::Exporter.arguments())
             .env(PROGRAM_VARIABLE, serde_json::to_string(&export)?);
         // In a process group of its own, it can clean up after Ctrl-C.
         let output = exporter.process_group(0).stdin(Stdio::null()).stderr(Stdio::inherit()).output()?;

@@ -24,8 +24,6 @@ use serde::{Deserialize, Serialize};
 use crate::command::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::process::sdk;
 
-/// The system name that selects this process: `PROGRAM node program-container --config -`.
-pub const CONTAINER: &str = "program-container";
 /// The file in a container to which an SDK writes.
 pub(super) const SDK_FILE: &str = "/rashomon/sdk.jsonl";
 
@@ -48,7 +46,7 @@ pub(crate) struct Entry {
 }
 
 /// The entry point of the process. Like a shell, it exits with status 127 if the command cannot be run.
-pub fn run() -> ! {
+pub(crate) fn run() -> ! {
     let line = serde_json::from_str(&std::env::var(PROGRAM_VARIABLE).unwrap_or_default());
     let Err(error) = line.map_err(io::Error::from).and_then(|line| execute(&line));
     log!("{error}");

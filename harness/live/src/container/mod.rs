@@ -15,9 +15,9 @@
 //! These guard against accidents. They are no sandbox for untrusted code.
 
 pub mod cache;
-pub mod unpack;
+pub(crate) mod unpack;
 
 pub(crate) mod command;
 
 pub(crate) mod root;
-pub mod enter;
+pub(crate) mod enter;

@@ -19,9 +19,6 @@ use super::cache::{self, CachedImage};
 use crate::command::line::PROGRAM_VARIABLE;
 use crate::disk::damage::{open_below, open_folder};
 
-/// The system name that selects the exporter: `PROGRAM node program-exporter --config -`.
-pub const EXPORTER: &str = "program-exporter";
-
 /// The task of an exporter.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Export {
@@ -35,7 +32,7 @@ pub(super) struct Export {
 }
 
 /// The entry point of the exporter. It prints the reason for a failure on standard output.
-pub fn run() {
+pub(crate) fn run() {
     let export = serde_json::from_str::<Export>(&std::env::var(PROGRAM_VARIABLE).unwrap_or_default());
     if let Err(error) = export.map_err(io::Error::from).and_then(Export::run) {
         // The harness may have ended.

@@ -30,11 +30,9 @@ use rustix::mount::{
 
 use crate::process::machine::Machine;
 use crate::reference_node::{NodeError, doing};
+use crate::subprocess::Subprocess;
 use ext4::Ext4;
 pub use kind::{DiskKind, check_fuse};
-
-/// The system name that selects the server of a disk: `PROGRAM node program-disk --config FOLDER`.
-pub const DISK_SERVER: &str = "program-disk";
 
 /// The variable that gives the server all secrets.
 const SECRETS: &str = "RASHOMON_SECRETS";
@@ -43,7 +41,7 @@ const SECRETS: &str = "RASHOMON_SECRETS";
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The entry point of the process that serves a disk.
-pub fn serve_disk(folder: &Path) -> Result<(), NodeError> {
+pub(crate) fn serve(folder: &Path) -> Result<(), NodeError> {
     secrets::import(&std::env::var(SECRETS).unwrap_or_default())
         .map_err(io::Error::other)
         .and_then(|()| rashomon_disk::serve(folder, secrets::redact))
@@ -78,7 +76,7 @@ impl FileSystem {
     ) -> io::Result<FileSystem> {
         let Some(rules) = kind.rules() else { return Ext4::create(folder).map(FileSystem::Ext4) };
         let mut command = Command::new(executable);
-        command.args(["node", DISK_SERVER, "--config"]).arg(folder).env(SECRETS, secrets::export());
+        command.args(Subprocess::Disk(folder.to_owned()).arguments()).env(SECRETS, secrets::export());
         Server::start(command, rules, on_hold).map(FileSystem::Fuse)
     }
 }

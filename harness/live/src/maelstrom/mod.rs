@@ -43,8 +43,7 @@ pub struct Shown {
 pub struct MaelstromConfig {
     /// The program that runs a node, and its arguments.
     pub command: Vec<String>,
-    /// The harness executable, which supervises the node program as
-    /// `PROGRAM node program-pipes --config FILE`.
+    /// The harness executable, which supervises the node program.
     pub executable: PathBuf,
     /// The nodes, in order.
     pub nodes: Vec<NodeId>,

@@ -1,6 +1,6 @@
 //! A program, which reads messages from its standard input and writes them to its standard output.
 //!
-//! It runs below a [supervisor](crate::supervisor), which ends everything that the program has
+//! It runs below a supervisor, which ends everything that the program has
 //! started, also when the harness is killed.
 
 use std::io::{self, Read, Write};
@@ -21,7 +21,8 @@ use crate::command::line::CommandLine;
 use crate::process::log_watch::LogWatch;
 use crate::process::output::{LineSplitter, PipeReader};
 use crate::process::{piped, pipes};
-use crate::supervisor::{PIPES, PipedProgram};
+use crate::subprocess::Subprocess;
+use crate::supervisor::PipedProgram;
 
 /// Maximum message size in bytes.
 const MAX_MESSAGE: usize = 64 * 1024 * 1024;
@@ -69,7 +70,7 @@ impl Process {
         let path = dir.join("config.json");
         std::fs::write(&path, serde_json::to_vec_pretty(&program)?)?;
         let mut command = piped(&config.executable);
-        command.args(["node", PIPES, "--config"]).arg(path);
+        command.args(Subprocess::Pipes(Some(path)).arguments());
         let mut host = command.spawn()?;
         let (stdin, stdout, stderr) = pipes(&mut host);
         ioctl_fionbio(&stdin, true)?;

@@ -28,6 +28,7 @@ use rustix::process::{Pid, Signal, pidfd_send_signal};
 use crate::clock::Clock;
 use crate::command::line::PROGRAM_VARIABLE;
 use crate::logging::OrLog;
+use crate::subprocess::Subprocess;
 use crate::supervisor::{SUPERVISOR_PREFIX, SupervisedProgram};
 use control::Order;
 use log_watch::LogWatch;
@@ -121,10 +122,13 @@ impl NodeProcess {
             }
         };
         let mut command = piped(executable);
-        command.arg("node").arg(system).arg("--config").arg(dir.join("config.json"));
+        let config = dir.join("config.json");
         if let Some(SupervisedProgram { command: line, .. }) = program {
+            command.args(Subprocess::Supervisor(config).arguments());
             command.env(PROGRAM_VARIABLE, serde_json::to_string(line)?);
             line.prepare_supervisor(&mut command);
+        } else {
+            command.args(["node", system, "--config"]).arg(config);
         }
         let exit = notices.clone();
         // The world may have ended meanwhile.

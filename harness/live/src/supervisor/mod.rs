@@ -91,12 +91,6 @@ pub(crate) struct SupervisedProgram {
     pub(crate) stdio: Option<SocketAddrV4>,
 }
 
-/// The system name that selects the supervisor: `PROGRAM node program-supervisor --config FILE`.
-pub const SUPERVISOR: &str = "program-supervisor";
-/// The name of a supervisor that leaves standard input and output to the program:
-/// `PROGRAM node program-pipes --config FILE`.
-pub const PIPES: &str = "program-pipes";
-
 /// Advice for an entrypoint that fails in a container with a single user id.
 const ONLY_ROOT: &str = "this user has no subordinate ids, so `chown` and changing the user fail in a container. If the \
     program needs them, set the role's `user` to the user that it changes to, or see `rashomon doctor`";
@@ -115,13 +109,12 @@ pub(crate) struct PipedProgram {
     pub(crate) detaches: bool,
 }
 
-/// Runs a program with inherited standard streams until the program or the harness ends. If `config` is `-`,
+/// Runs a program with inherited standard streams until the program or the harness ends. Without a file,
 /// the configuration comes from the environment.
-pub fn run_piped(config: &Path) -> Result<Infallible, NodeError> {
-    let text = if config == "-" {
-        std::env::var(PROGRAM_VARIABLE).unwrap_or_default().into_bytes()
-    } else {
-        std::fs::read(config).map_err(doing("reading the configuration"))?
+pub(crate) fn run_piped(config: Option<&Path>) -> Result<Infallible, NodeError> {
+    let text = match config {
+        Some(config) => std::fs::read(config).map_err(doing("reading the configuration"))?,
+        None => std::env::var(PROGRAM_VARIABLE).unwrap_or_default().into_bytes(),
     };
     let PipedProgram { parent, command, detaches } =
         serde_json::from_slice(&text).map_err(|error| NodeError::Config(error.to_string()))?;
@@ -156,7 +149,7 @@ fn open_parent(parent: i32) -> Result<OwnedFd, NodeError> {
 
 /// Runs the program of a node until it ends or standard input ends. This is everything that a supervisor
 /// does.
-pub fn run(config: &Path) -> Result<Infallible, NodeError> {
+pub(crate) fn run(config: &Path) -> Result<Infallible, NodeError> {
     let output = config.with_file_name("stderr.log");
     let config = NodeConfig::read(config)?;
     let mut first = String::new();

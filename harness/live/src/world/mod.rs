@@ -8,7 +8,7 @@ mod evidence;
 mod faults;
 mod node;
 mod processes;
-pub mod redactor;
+pub(crate) mod redactor;
 mod usage;
 
 mod commands;

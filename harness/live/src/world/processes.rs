@@ -18,7 +18,7 @@ use crate::process::control::{Order, Report};
 use crate::process::notice::{Notice, OutputLine};
 use crate::process::{NodeProcess, StartRequest};
 use crate::reference_node::{NodeConfig, Peer, VERSION};
-use crate::supervisor::{SUPERVISOR, SupervisedProgram};
+use crate::supervisor::SupervisedProgram;
 
 /// The pause before a program that has exited is started again.
 pub(super) const RESTART_DELAY: Duration = Duration::from_millis(200);
@@ -75,7 +75,7 @@ impl LiveWorld {
             .map_err(doing(format!("writing {}", path.display())))?;
         let launch = StartRequest {
             executable: &self.config.executable,
-            system: self.config.program.as_deref().map_or(self.config.system.as_str(), |_| SUPERVISOR),
+            system: &self.config.system,
             node,
             incarnation: state.startup.incarnation(),
             dir: &state.dir,

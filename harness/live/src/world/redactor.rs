@@ -21,9 +21,8 @@ use crate::command::context::NodeCommands;
 use crate::disk::damage::{open_below, open_folder};
 use crate::logging::OrLog;
 use crate::reference_node::{NodeError, doing};
+use crate::subprocess::Subprocess;
 
-/// The system name that selects the redactor: `PROGRAM node program-redactor --config -`.
-pub const REDACTOR: &str = "program-redactor";
 /// The folder beside a node's data in which a copy of that data stays until its secrets are masked.
 pub(crate) const UNMASKED_COPY: &str = "data.copy";
 /// How long a supervisor may take to end after the harness.
@@ -44,7 +43,7 @@ impl Redactor {
         let nodes: Vec<NodeFiles> = contexts.map(NodeFiles::of).collect();
         let mut command = Command::new(executable);
         // A signal to the process group of the harness must not reach the redactor.
-        command.args(["node", REDACTOR, "--config", "-"]).process_group(0);
+        command.args(Subprocess::Redactor.arguments()).process_group(0);
         let process = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
         let stdin = process.stdin.as_ref().expect("it has a pipe");
         serde_json::to_writer(stdin, &(secrets::export(), &nodes))?;
@@ -61,7 +60,7 @@ impl Drop for Redactor {
 }
 
 /// The entry point of the redactor process.
-pub fn run() -> Result<(), NodeError> {
+pub(crate) fn run() -> Result<(), NodeError> {
     let input = io::read_to_string(io::stdin()).map_err(doing("waiting for the harness"))?;
     let (secrets, nodes): (String, Vec<NodeFiles>) =
         serde_json::from_str(&input).map_err(|error| NodeError::Config(error.to_string()))?;

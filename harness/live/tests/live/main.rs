@@ -29,27 +29,19 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Trial};
-use rashomon_live::disk::{DISK_SERVER, serve_disk};
-use rashomon_live::supervisor::{self, PIPES, SUPERVISOR};
-use rashomon_live::{DiskKind, FabricKind};
+use rashomon_live::{DiskKind, FabricKind, Subprocess};
 
 /// The name of a test, a function that panics if it fails, and the checks of its requirements.
 type Test = (&'static str, fn(), &'static [fn() -> Result<(), String>]);
 
 fn main() -> ExitCode {
+    if let Some(subprocess) = Subprocess::requested() {
+        let result = subprocess.run().inspect_err(|error| eprintln!("{error}"));
+        return result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words.as_slice() {
-        ["node", SUPERVISOR, "--config", config] => {
-            let Err(error) = supervisor::run(Path::new(config));
-            eprintln!("{error}");
-            ExitCode::FAILURE
-        }
-        ["node", PIPES, "--config", config] => {
-            let Err(error) = supervisor::run_piped(Path::new(config));
-            eprintln!("{error}");
-            ExitCode::FAILURE
-        }
         ["node", system, "--config", config] => run_node(system, Path::new(config)),
         ["program-harness", dir] => programs::run_harness(Path::new(dir)),
         ["client-harness", dir] => client_programs::run_harness(Path::new(dir)),
@@ -78,7 +70,6 @@ fn run_node(system: &str, config: &Path) -> ExitCode {
                 }
             }
         }
-        DISK_SERVER => serve_disk(config).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS),
         "exits" => {
             eprintln!("the disk is missing");
             ExitCode::from(3)

@@ -5,16 +5,12 @@
 
 mod programs;
 
-use std::path::Path;
 use std::sync::OnceLock;
 
 use rashomon_checkers::Checker;
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::RegisterError;
 use rashomon_core::{AnySystem, System};
-use rashomon_live::disk::{DISK_SERVER, serve_disk};
-use rashomon_live::reference_node::{self, NodeError};
-use rashomon_live::{container, redactor, supervisor};
 use rashomon_workloads::WorkloadInfo;
 
 pub use rashomon_checkers::registry::ExternalChecker;
@@ -138,23 +134,6 @@ pub fn system(name: &str) -> Result<AnySystem, UnknownSystem> {
 /// The names of all systems: external programs that Rashomon knows come last.
 pub fn names() -> Vec<&'static str> {
     systems().iter().map(|entry| entry.info.name).chain(programs::names()).collect()
-}
-
-/// Runs a node process of this system, or one that hosts a program. The outer error says that there is no
-/// such system.
-pub fn run_node(system: &str, config: &Path) -> Result<Result<(), NodeError>, UnknownSystem> {
-    Ok(match system {
-        supervisor::SUPERVISOR => supervisor::run(config).map(|never| match never {}),
-        supervisor::PIPES => supervisor::run_piped(config).map(|never| match never {}),
-        DISK_SERVER => serve_disk(config),
-        redactor::REDACTOR => redactor::run(),
-        container::enter::CONTAINER => container::enter::run(),
-        container::unpack::EXPORTER => {
-            container::unpack::run();
-            Ok(())
-        }
-        name => reference_node::run(&self::system(name)?, config),
-    })
 }
 
 #[cfg(test)]
