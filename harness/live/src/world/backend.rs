@@ -2,29 +2,55 @@
 //! has.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use rashomon_core::{NodeId, WorldError};
-use rashomon_system_file::{BackendCapabilities, Launch};
+use rashomon_core::{Link, NodeId, WorldError};
+use rashomon_system_file::{BackendCapabilities, Launch, NodeContext, Role};
 
-use super::node::ProcessState;
+use super::node::{NodeState, ProcessState};
 use super::{LiveWorld, doing};
+use crate::clock::Clock;
 use crate::command::task::{Processes, Task};
+use crate::config::Config;
 use crate::logging::OrLog;
+use crate::net::address::Addresses;
 use crate::net::fabric::FabricKind;
 use crate::process::control::Order;
+use crate::process::notice::Notices;
+use crate::process::{NodeProcess, StartRequest};
+use crate::reference_node::{NodeConfig, Peer, VERSION};
+use crate::supervisor::SupervisedProgram;
 
-/// Starts nodes, signals them, and executes commands at them.
+/// Starts nodes, signals them, and executes commands at them. A backend can change only the state of one node.
 pub(super) trait NodeBackend {
     fn capabilities(&self) -> BackendCapabilities;
 
-    /// Starts the next incarnation of a node, without waiting until it is ready.
-    fn start(&self, world: &mut LiveWorld, node: NodeId) -> Result<(), WorldError>;
+    /// Starts the next incarnation of a node whose files are prepared, without waiting until it is ready.
+    fn start(&self, state: &mut NodeState, context: StartContext<'_>) -> Result<(), WorldError>;
 
-    /// Sends a signal to the main process of a program. Only called for supervised nodes.
-    fn signal(&self, world: &mut LiveWorld, node: NodeId, signal: i32);
+    /// Sends a signal to the main process of a program, as the order `id`. Only called for supervised nodes.
+    fn signal(&self, state: &mut NodeState, id: u64, signal: i32);
 
     /// Makes a task execute at the node when it is run.
-    fn execute_at(&self, world: &LiveWorld, node: NodeId, task: &mut Task);
+    fn execute_at(&self, state: &NodeState, fabric: FabricKind, task: &mut Task);
+}
+
+/// What a backend knows about the run when it starts a node.
+pub(super) struct StartContext<'a> {
+    config: &'a Config,
+    nodes: &'a [NodeId],
+    addresses: &'a Addresses,
+    clock: Clock,
+    /// Receives the output and the exit of the node.
+    notices: &'a Notices,
+    /// The node's role in a program; `None` for a reference system.
+    role: Option<&'a Role>,
+    /// The program for the node's supervisor, if it has one.
+    supervised: Option<SupervisedProgram>,
+    /// How long a local process may take to get ready.
+    timeout: Duration,
+    /// The number of the last order to any node.
+    last_order: u64,
 }
 
 impl LiveWorld {
@@ -37,13 +63,38 @@ impl LiveWorld {
 
     /// Starts a node. The node reports readiness later.
     pub(super) fn launch(&mut self, node: NodeId) -> Result<(), WorldError> {
-        tracing::info!("{node} starts, incarnation {}", self.states[&node].startup.incarnation() + 1);
-        self.backend(node).start(self, node)
+        let incarnation = self.states[&node].startup.incarnation() + 1;
+        tracing::info!("{node} starts, incarnation {incarnation}");
+        self.copy_after_crash(node).or_log(format_args!("copying the files of {node}"));
+        let supervised = self.supervised(node)?;
+        // A container may have volumes on the disks of other nodes.
+        self.mount_container(node).map_err(doing(format!("preparing the container of {node}")))?;
+        let (backend, program) = (self.backend(node), self.states[&node].program.clone());
+        let role =
+            |program| NodeContext { program, addresses: &self.ips, run: &self.config.dir, node }.role();
+        let context = StartContext {
+            config: &self.config,
+            nodes: &self.nodes,
+            addresses: self.fabric.addresses(),
+            clock: self.clock,
+            notices: &self.notices_sender,
+            role: program.as_deref().map(role),
+            supervised,
+            timeout: if incarnation == 1 { self.start_timeout(node) } else { self.restart_timeout },
+            last_order: self.next_order - 1,
+        };
+        backend.start(self.states.get_mut(&node).expect("every node has a state"), context)?;
+        // The checks of a supervised node start when its supervisor has prepared its folder.
+        if !backend.capabilities().supervised {
+            self.start_checks(node);
+        }
+        Ok(())
     }
 
     pub(super) fn signal(&mut self, node: NodeId, signal: i32) {
         tracing::info!("sending signal {signal} to {node}");
-        self.backend(node).signal(self, node, signal);
+        let id = self.new_order_id();
+        self.backend(node).signal(self.state_mut(node), id, signal);
     }
 }
 
@@ -56,19 +107,69 @@ impl NodeBackend for LocalProcess {
         BackendCapabilities::LOCAL
     }
 
-    fn start(&self, world: &mut LiveWorld, node: NodeId) -> Result<(), WorldError> {
-        world.copy_after_crash(node).or_log(format_args!("copying the files of {node}"));
-        let program = world.supervised(node)?;
-        world.mount_container(node).map_err(doing(format!("preparing the container of {node}")))?;
-        world.spawn(node, program.as_ref())
+    fn start(&self, state: &mut NodeState, context: StartContext<'_>) -> Result<(), WorldError> {
+        let StartContext {
+            config, nodes, addresses, clock, notices, supervised, timeout, last_order, ..
+        } = context;
+        let (node, now) = (state.node, clock.now());
+        let link = |from, to| Link { from, to };
+        let others = nodes.iter().filter(|other| **other != node);
+        let peers = others.map(|peer| Peer {
+            node: *peer,
+            address: addresses.send_address(link(node, *peer)),
+            listen: addresses.receive_address(link(*peer, node)),
+        });
+        state.startup.next_incarnation();
+        // The configuration includes the disk and clock settings of all earlier orders.
+        state.orders.configure(last_order);
+        let node_config = NodeConfig {
+            version: VERSION,
+            run: config.run,
+            me: node,
+            nodes: nodes.to_vec(),
+            incarnation: state.startup.incarnation(),
+            parent: state.machine.harness_pid(),
+            clock,
+            seed: config.seed,
+            clients: addresses.client_address(node),
+            peers: peers.collect(),
+            bugs: config.bugs.clone(),
+            options: config.options.clone(),
+            log: state.dir.join("wal"),
+            disk_delay: state.syncs.delay(),
+            slowdown: state.throttle.factor(),
+            wall: state.orders.wall_clock(),
+            syncs_fail: state.syncs.are_failing(),
+        };
+        let path = state.dir.join("config.json");
+        serde_json::to_vec_pretty(&node_config)
+            .map_err(std::io::Error::from)
+            .and_then(|text| std::fs::write(&path, text))
+            .map_err(doing(format!("writing {}", path.display())))?;
+        let launch = StartRequest {
+            executable: &config.executable,
+            system: &config.system,
+            node,
+            incarnation: state.startup.incarnation(),
+            dir: &state.dir,
+            program: supervised.as_ref(),
+            disk: state.storage.control(),
+            watch: &state.watch,
+            clock,
+        };
+        let process = NodeProcess::launch(&state.machine, &launch, notices.clone())
+            .map_err(doing(format!("spawning {node}")))?;
+        state.process = ProcessState::Running(process);
+        state.startup.begin(now, now + timeout);
+        Ok(())
     }
 
-    fn signal(&self, world: &mut LiveWorld, node: NodeId, signal: i32) {
-        world.order(node, |id| Order::Signal { id, signal });
+    fn signal(&self, state: &mut NodeState, id: u64, signal: i32) {
+        state.order(id, &Order::Signal { id, signal });
     }
 
-    fn execute_at(&self, world: &LiveWorld, node: NodeId, task: &mut Task) {
-        task.processes = match (&world.states[&node].process, world.config.fabric) {
+    fn execute_at(&self, state: &NodeState, fabric: FabricKind, task: &mut Task) {
+        task.processes = match (&state.process, fabric) {
             (_, FabricKind::Loopback) => Processes::Harness,
             (ProcessState::Running(process), FabricKind::Tun) => Processes::Node(Arc::clone(&process.pidfd)),
             (_, FabricKind::Tun) => Processes::Isolated,
@@ -84,26 +185,22 @@ impl NodeBackend for ExistingHost {
         BackendCapabilities::HOSTS
     }
 
-    fn start(&self, world: &mut LiveWorld, node: NodeId) -> Result<(), WorldError> {
-        let role = world.context(node).expect("only programs have hosts").role();
-        let now = world.clock.now();
-        let (is_ready, deadline) = (role.ready.is_none(), now + role.timeout);
-        let state = world.state_mut(node);
+    fn start(&self, state: &mut NodeState, context: StartContext<'_>) -> Result<(), WorldError> {
+        let (role, now) = (context.role.expect("only programs have hosts"), context.clock.now());
         state.process = ProcessState::External;
         state.startup.next_incarnation();
-        state.startup.begin(now, deadline);
-        if is_ready {
+        state.startup.begin(now, now + role.timeout);
+        if role.ready.is_none() {
             state.startup.mark_ready(now);
         }
-        world.start_checks(node);
         Ok(())
     }
 
-    fn signal(&self, _: &mut LiveWorld, node: NodeId, _: i32) {
-        unreachable!("{node} is not supervised, so no fault signals it");
+    fn signal(&self, state: &mut NodeState, _: u64, _: i32) {
+        unreachable!("{} is not supervised, so no fault signals it", state.node);
     }
 
-    fn execute_at(&self, _: &LiveWorld, _: NodeId, task: &mut Task) {
+    fn execute_at(&self, _: &NodeState, _: FabricKind, task: &mut Task) {
         task.processes = Processes::External;
     }
 }

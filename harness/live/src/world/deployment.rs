@@ -49,7 +49,7 @@ impl LiveWorld {
     /// A command at a node.
     pub(super) fn task(&self, context: NodeContext<'_>, command: &CommandTemplate) -> Task {
         let mut task = Task::new(context.command(command), &command.place, &self.config.executable);
-        self.backend(context.node).execute_at(self, context.node, &mut task);
+        self.backend(context.node).execute_at(&self.states[&context.node], self.config.fabric, &mut task);
         task
     }
 
@@ -79,13 +79,11 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// The program for the node's next supervisor; `None` for a reference system.
+    /// The program for the node's next supervisor; `None` for a reference system and for a host.
     pub(super) fn supervised(&mut self, node: NodeId) -> Result<Option<SupervisedProgram>, WorldError> {
         let (Some(context), state) = (self.context(node), &self.states[&node]) else { return Ok(None) };
-        if state.startup.incarnation() > 0
-            && !state.storage.is_prepared()
-            && context.process().is_some_and(|process| !process.init.is_empty())
-        {
+        let Some(process) = context.process() else { return Ok(None) };
+        if state.startup.incarnation() > 0 && !state.storage.is_prepared() && !process.init.is_empty() {
             // A fault may have interrupted `init`.
             self.empty_folder(node)?;
         }

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Event, Link, NodeId, Outcome, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
+    AnyProbe, Event, NodeId, Outcome, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
 };
 use rashomon_disk::Control;
 use rashomon_system_file::{NodeContext, Restart, describe, fatal_signal};
@@ -16,9 +16,6 @@ use super::{LiveWorld, doing};
 use crate::logging::OrLog;
 use crate::process::control::{Order, Report};
 use crate::process::notice::{Notice, OutputLine};
-use crate::process::{NodeProcess, StartRequest};
-use crate::reference_node::{NodeConfig, Peer, VERSION};
-use crate::supervisor::SupervisedProgram;
 
 /// The pause before a program that has exited is started again.
 pub(super) const RESTART_DELAY: Duration = Duration::from_millis(200);
@@ -26,69 +23,6 @@ pub(super) const RESTART_DELAY: Duration = Duration::from_millis(200);
 impl LiveWorld {
     pub(super) fn state_mut(&mut self, node: NodeId) -> &mut NodeState {
         self.states.get_mut(&node).expect("every node has a state")
-    }
-
-    /// Starts a node's process. The node reports readiness later.
-    pub(super) fn spawn(
-        &mut self,
-        node: NodeId,
-        program: Option<&SupervisedProgram>,
-    ) -> Result<(), WorldError> {
-        let now = self.clock.now();
-        let is_first = self.states[&node].startup.incarnation() == 0;
-        let ready_by = now + if is_first { self.start_timeout(node) } else { self.restart_timeout };
-        let link = |from, to| Link { from, to };
-        let others = self.nodes.iter().filter(|other| **other != node);
-        let addresses = self.fabric.addresses();
-        let peers = others.map(|peer| Peer {
-            node: *peer,
-            address: addresses.send_address(link(node, *peer)),
-            listen: addresses.receive_address(link(*peer, node)),
-        });
-        let state = self.states.get_mut(&node).expect("every node has a state");
-        state.startup.next_incarnation();
-        // The configuration includes the disk and clock settings of all earlier orders.
-        state.orders.configure(self.next_order - 1);
-        let config = NodeConfig {
-            version: VERSION,
-            run: self.config.run,
-            me: node,
-            nodes: self.nodes.clone(),
-            incarnation: state.startup.incarnation(),
-            parent: state.machine.harness_pid(),
-            clock: self.clock,
-            seed: self.config.seed,
-            clients: addresses.client_address(node),
-            peers: peers.collect(),
-            bugs: self.config.bugs.clone(),
-            options: self.config.options.clone(),
-            log: state.dir.join("wal"),
-            disk_delay: state.syncs.delay(),
-            slowdown: state.throttle.factor(),
-            wall: state.orders.wall_clock(),
-            syncs_fail: state.syncs.are_failing(),
-        };
-        let path = state.dir.join("config.json");
-        serde_json::to_vec_pretty(&config)
-            .map_err(std::io::Error::from)
-            .and_then(|text| std::fs::write(&path, text))
-            .map_err(doing(format!("writing {}", path.display())))?;
-        let launch = StartRequest {
-            executable: &self.config.executable,
-            system: &self.config.system,
-            node,
-            incarnation: state.startup.incarnation(),
-            dir: &state.dir,
-            program,
-            disk: state.storage.control(),
-            watch: &state.watch,
-            clock: self.clock,
-        };
-        let process = NodeProcess::launch(&state.machine, &launch, self.notices_sender.clone())
-            .map_err(doing(format!("spawning {node}")))?;
-        state.process = ProcessState::Running(process);
-        state.startup.begin(now, ready_by);
-        Ok(())
     }
 
     /// Starts the nodes, and waits until all are ready.
@@ -132,7 +66,7 @@ impl LiveWorld {
     }
 
     /// How long a node may take to get ready at its first start.
-    fn start_timeout(&self, node: NodeId) -> Duration {
+    pub(super) fn start_timeout(&self, node: NodeId) -> Duration {
         self.context(node)
             .filter(|context| context.program.roles.len() > 1)
             .map_or(self.config.ready_timeout, |context| context.role().timeout)
@@ -425,18 +359,13 @@ impl LiveWorld {
 
     /// Sends an order to a node's process, if there is one.
     pub(super) fn order(&mut self, node: NodeId, order: impl FnOnce(u64) -> Order) {
-        let id = self.next_order;
+        let id = self.new_order_id();
+        self.state_mut(node).order(id, &order(id));
+    }
+
+    pub(super) fn new_order_id(&mut self) -> u64 {
         self.next_order += 1;
-        let state = self.state_mut(node);
-        // A broken pipe belongs to a process that has just ended.
-        if state.process().is_some_and(|process| {
-            process
-                .order(&order(id))
-                .inspect_err(|error| tracing::warn!("sending an order to {node}: {error}"))
-                .is_ok()
-        }) {
-            state.orders.record_sent(id);
-        }
+        self.next_order - 1
     }
 
     /// Waits until the processes of these nodes have carried out their orders. Returns the nodes that timed

@@ -17,6 +17,7 @@ use super::evidence::Evidence;
 use super::job::Job;
 use super::operational::Stopping;
 use crate::process::NodeProcess;
+use crate::process::control::Order;
 use crate::process::log_watch::LogWatch;
 use crate::process::machine::Machine;
 use membership::Membership;
@@ -112,6 +113,16 @@ impl NodeState {
             | ProcessState::Crashed(_)
             | ProcessState::Exited(_)
             | ProcessState::External => None,
+        }
+    }
+
+    /// Sends the order with this number to its process, if there is one.
+    pub(super) fn order(&mut self, id: u64, order: &Order) {
+        match self.process().map(|process| process.order(order)) {
+            Some(Ok(())) => self.orders.record_sent(id),
+            // A broken pipe belongs to a process that has just ended.
+            Some(Err(error)) => tracing::warn!("sending an order to {}: {error}", self.node),
+            None => {}
         }
     }
 
