@@ -6,6 +6,8 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::rpc::Body;
 use rashomon_core::{NodeId, Outcome, Time, Value};
 
+use crate::nemesis::Write;
+
 /// The field of a reply that a process sends back with its next request for the same key.
 const CONTEXT: &str = "context";
 /// Maximum number of keys for which a process keeps a context. Workloads use far fewer at a time.
@@ -30,7 +32,15 @@ pub(crate) struct Open {
     /// The node that was asked first.
     pub(crate) first: NodeId,
     pub(crate) invoked: Time,
+    pub(crate) is_read: bool,
     pub(crate) is_recorded: bool,
+}
+
+impl Open {
+    pub(crate) fn as_write(&self) -> Write<'_> {
+        let key = self.invocation.key.as_deref().unwrap_or_default();
+        Write { key, invoked: self.invoked, first: self.first }
+    }
 }
 
 /// A client thread. It runs one process at a time.
@@ -69,9 +79,14 @@ impl ClientPool {
         &self.free
     }
 
-    /// Sets the threads that the workload may use, and returns the previous ones.
-    pub(crate) fn replace_free(&mut self, free: Vec<usize>) -> Vec<usize> {
-        std::mem::replace(&mut self.free, free)
+    /// Lets the workload use only these threads, and returns the others that were free.
+    pub(crate) fn pause_except(&mut self, threads: &[usize]) -> Vec<usize> {
+        self.free.extract_if(.., |free| !threads.contains(free)).collect()
+    }
+
+    pub(crate) fn resume(&mut self, paused: Vec<usize>) {
+        self.free.extend(paused);
+        self.free.sort_unstable();
     }
 
     /// The node that a thread prefers.

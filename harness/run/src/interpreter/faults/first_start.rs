@@ -6,147 +6,84 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Cause, Cluster, FaultId, NodeId, Rng, Target, Time, WorldError};
-use rashomon_results::Ended;
+use rashomon_core::{Cause, Cluster, CrashPoint, Disruption, FaultId, NodeId, Rng, Roles, Target, Time};
 
-use crate::interpreter::{Failure, Halt, Interpreter, InterpreterError, Step};
-use crate::nemesis::{Attempt, FaultCommand, Moment, planned};
+use super::breakpoints::seen_instead_of;
+use crate::interpreter::record::reporter::Reporter;
+use crate::nemesis::{Attempt, FaultScheduler, Moment, planned};
+use crate::plan::Plan;
 
 /// A search begins no further first start after this time, or after a quarter of the time limit.
 /// The time is doubled while most of these points have had no crash.
 const SEARCH_TIME: Duration = Duration::from_secs(4);
-/// Polling interval while nodes start.
-const POLL: Duration = Duration::from_millis(10);
 
-impl Interpreter<'_> {
-    /// Injects the crashes of the first start, sets the cluster up, and waits until it serves.
-    pub(crate) fn start_service(&mut self) -> Step {
-        if !self.plan.crashes_in_first_start() {
-            return self.await_first_write();
-        }
-        let has_crashed = self.crash_first_starts()?;
-        let begun = self.world.now();
-        let reason = match self.set_up_and_write() {
-            Err(Halt::Error(InterpreterError::NoService(reason))) if has_crashed => reason,
-            other => return other,
-        };
-        let waited = self.world.now().since(begun);
-        // The system file may be wrong. The crash is the cause only if the cluster serves without it.
-        self.repeat_first_start()?;
-        self.set_up_and_write()?;
-        let text = format!("the system does not serve after a crash in its first start\n{reason}");
-        Err(Failure::liveness("slow-recovery", waited, &text).into())
-    }
+/// One crash, in a first start of its own.
+pub(crate) struct Crash {
+    pub(crate) id: Option<FaultId>,
+    pub(crate) attempt: Attempt,
+    /// The point, if the plan names it.
+    named: Option<CrashPoint>,
+}
 
-    fn set_up_and_write(&mut self) -> Step {
-        let result = self.world.set_up(self.interrupted);
-        self.check_interruption()?;
-        result.map_err(|error| match error {
-            WorldError::Node { .. } => InterpreterError::NoService(error.to_string()),
-            other => other.into(),
-        })?;
-        self.await_first_write()
-    }
+/// Chooses the crashes: first those of the plan, and then those of the search.
+pub(crate) struct FirstStarts<'a> {
+    plan: &'a Plan,
+    cluster: Cluster<'a>,
+    rng: Rng,
+    /// The number of the plan's crashes so far.
+    planned: usize,
+    /// When the search ends, once it has begun.
+    end: Option<Time>,
+}
 
-    /// Returns whether the last first start had a crash.
-    fn crash_first_starts(&mut self) -> Step<bool> {
-        let rng = &mut self.plan.seed.split("first-start").rng();
-        let (nodes, roles) = (&self.nodes.clone(), &self.faults.roles.clone());
+impl<'a> FirstStarts<'a> {
+    pub(crate) fn new(plan: &'a Plan, nodes: &'a [NodeId], roles: &'a Roles) -> FirstStarts<'a> {
         let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
-        let program = self.plan.system.kind.program();
-        self.world.set_recovery_timeout(self.first_start_timeout());
-        self.collect_crash_points()?;
-        let mut has_crashed = false;
-        for (id, fault, point) in self.plan.nemesis.first_start_crashes() {
-            has_crashed =
-                self.crash_first_start(id, &planned(fault, &point, &cluster, rng), &cluster, rng)?;
-            if !has_crashed {
-                let text = format!("vacuous: no node reached {point}{}", self.seen_instead_of(&point));
-                self.problem(Cause::Vacuous, &text);
-            }
-        }
-        let is_new =
-            self.faults.scheduler.crash_search().is_some_and(|search| search.is_new_to_first_start());
-        let end = self.world.now() + (SEARCH_TIME * if is_new { 2 } else { 1 }).min(self.plan.time_limit / 4);
-        while self.world.now() < end
-            && let Some(search) = self.faults.scheduler.crash_search()
-            && let Some(mut attempt) = search.choose(Moment::FirstStart, &cluster, rng)
+        FirstStarts { plan, cluster, rng: plan.seed.split("first-start").rng(), planned: 0, end: None }
+    }
+
+    pub(crate) fn next(&mut self, now: Time, scheduler: &mut FaultScheduler) -> Option<Crash> {
+        if let Some((id, fault, point)) =
+            self.plan.nemesis.first_start_crashes().into_iter().nth(self.planned)
         {
-            if program.is_some_and(crate::registry::Program::has_start_order) {
-                // A role may need the roles before it for its first start.
-                attempt.fault = attempt.fault.at(Target::Source);
-            }
-            has_crashed = self.crash_first_start(None, &attempt, &cluster, rng)?;
-            if let Some(search) = self.faults.scheduler.crash_search().filter(|_| !has_crashed) {
-                search.miss(&attempt, Duration::ZERO);
-            }
+            self.planned += 1;
+            let attempt = planned(fault, &point, &self.cluster, &mut self.rng);
+            return Some(Crash { id, attempt, named: Some(point) });
         }
-        Ok(has_crashed)
+        let search = scheduler.crash_search()?;
+        let time = SEARCH_TIME * if search.is_new_to_first_start() { 2 } else { 1 };
+        if now >= *self.end.get_or_insert(now + time.min(self.plan.time_limit / 4)) {
+            return None;
+        }
+        let mut attempt = search.choose(Moment::FirstStart, &self.cluster, &mut self.rng)?;
+        if self.plan.system.kind.program().is_some_and(crate::registry::Program::has_start_order) {
+            // A role may need the roles before it for its first start.
+            attempt.fault = attempt.fault.at(Target::Source);
+        }
+        Some(Crash { id: None, attempt, named: None })
     }
 
-    /// After a crash, a node may have to do all the work of a first start.
-    fn first_start_timeout(&self) -> Duration {
-        let start = self.plan.system.kind.program().map(|program| program.start_timeout);
-        self.recovery.timeout().max(start.unwrap_or_default())
-    }
-
-    /// Returns false if the nodes got ready without reaching a point.
-    fn crash_first_start(
+    /// Draws the nodes of a crash whose point `source` has reached.
+    pub(crate) fn resolve(
         &mut self,
-        id: Option<FaultId>,
-        attempt: &Attempt,
-        cluster: &Cluster<'_>,
-        rng: &mut Rng,
-    ) -> Step<bool> {
-        self.set_breakpoints(vec![attempt.breakpoint.clone()])?;
-        let source = self.repeat_first_start()?;
-        let (running, fault) = (&self.world.running(), attempt.fault.clone());
-        let disruption =
-            source.and_then(|_| fault.resolve(&Cluster { running, source, ..cluster.clone() }, rng));
-        let Some(disruption) = disruption else {
-            self.set_breakpoints(Vec::new())?;
-            return self.await_start().map(|_| false);
-        };
-        let id = id.unwrap_or_else(|| self.faults.scheduler.take_id());
-        self.carry_out(FaultCommand::Inject { id, fault, disruption })?;
-        self.set_breakpoints(Vec::new())?;
-        self.carry_out(FaultCommand::Heal { id })?;
-        // The warm-up has its own timeout, and observes the cluster as if no fault had come before.
-        self.faults.forget_disturbance();
-        self.await_start().map(|_| true)
+        crash: &Crash,
+        source: NodeId,
+        running: &[NodeId],
+    ) -> Option<Disruption> {
+        let cluster = Cluster { running, source: Some(source), ..self.cluster.clone() };
+        crash.attempt.fault.resolve(&cluster, &mut self.rng)
     }
+}
 
-    /// Starts the cluster from empty folders. A failure before any crash says nothing about the program,
-    /// which may keep state in other places.
-    fn repeat_first_start(&mut self) -> Step<Option<NodeId>> {
-        self.wait(Time::ZERO)?;
-        self.check_nodes()?;
-        self.first_start = self.world.now();
-        self.world.repeat_first_start().map_err(|error| match error {
-            WorldError::Node { .. } => InterpreterError::NoService(format!(
-                "the program started once, but not again from an empty data folder. If it keeps state outside \
-                 of {{dir}}, move that state, or use `--disk ext4`, which has no crash points: {error}"
-            )),
-            other => other.into(),
-        })?;
-        self.await_start()
-    }
-
-    /// Waits until all nodes are ready, or returns the node that has reached a breakpoint. The world ends a
-    /// node that is late.
-    fn await_start(&mut self) -> Step<Option<NodeId>> {
-        loop {
-            self.check_interruption()?;
-            self.wait(self.world.now() + POLL)?;
-            self.check_nodes()?;
-            let reached = self.faults.breakpoints.reached.as_ref().map(|(node, _)| *node);
-            if reached.is_some() || self.world.ready().len() == self.nodes.len() {
-                return Ok(reached);
-            }
+impl Crash {
+    /// Records that the nodes got ready without reaching the point.
+    pub(crate) fn miss(&self, scheduler: &mut FaultScheduler, reporter: &mut Reporter<'_>) {
+        if let Some(point) = &self.named {
+            let text =
+                format!("vacuous: no node reached {point}{}", seen_instead_of(&reporter.record, point));
+            reporter.problem(Cause::Vacuous, &text);
+        } else if let Some(search) = scheduler.crash_search() {
+            search.miss(&self.attempt, Duration::ZERO);
         }
-    }
-
-    fn check_nodes(&self) -> Step {
-        if self.crashed.is_empty() { Ok(()) } else { Err(Halt::Ended(Ended::Crashed)) }
     }
 }

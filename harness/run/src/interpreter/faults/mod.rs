@@ -1,7 +1,7 @@
 //! Carries out the nemesis's commands, and records what the faults did.
 
-mod breakpoints;
-mod first_start;
+pub(super) mod breakpoints;
+pub(super) mod first_start;
 mod membership;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,15 +9,16 @@ use std::time::Duration;
 
 use rashomon_core::{
     AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, Impact, Kind, Link, NodeId, Op,
-    Outcome, Process, Roles, Skew, SyncBegins, Time, Value, World,
+    Outcome, Process, Roles, Skew, Time, Value, World,
 };
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption};
 
-use super::{InterpreterError, Record, Sink};
+use super::record::reporter::Reporter;
+use super::{Fallible, Record, Sink};
 use crate::System;
-use crate::nemesis::{FaultCommand, FaultScheduler};
+use crate::nemesis::{ClosedLoop, FaultCommand, FaultScheduler};
 use crate::plan::{is_first_start, takes_point};
-use crate::progress::{Event, Observer};
+use crate::progress::Event;
 use crate::verdict::InjectedFault;
 use breakpoints::Breakpoints;
 use membership::Membership;
@@ -26,7 +27,7 @@ use membership::Membership;
 const ENDING_POLL: Duration = Duration::from_millis(20);
 
 /// The nemesis, the active faults, and the state of the cluster.
-pub struct Faults {
+pub(crate) struct Faults {
     pub(super) scheduler: FaultScheduler,
     /// When a fault last began or ended.
     pub(super) changed: Time,
@@ -35,9 +36,9 @@ pub struct Faults {
     stopped: bool,
     /// How often a node was started again.
     pub(super) restarts: u64,
-    nodes: Vec<NodeId>,
+    pub(super) nodes: Vec<NodeId>,
     /// All nodes as a set, to describe partitions as groups.
-    pub(super) all: BTreeSet<NodeId>,
+    all: BTreeSet<NodeId>,
     /// See [`SystemInfo::leads`](rashomon_core::SystemInfo::leads).
     leads: Option<fn(&AnyProbe) -> Option<u64>>,
     pub(super) roles: Roles,
@@ -51,11 +52,11 @@ pub struct Faults {
     pub(super) active: BTreeMap<FaultId, Disruption>,
     /// The highest fault id so far.
     last_id: Option<FaultId>,
-    membership: Membership,
+    pub(super) membership: Membership,
     /// The latest arrival time of a request that a fault delayed.
     late_until: Option<Time>,
-    /// The latest arrival time of any message that a fault delayed.
-    last_arrival: Time,
+    /// The latest arrival time of any message that a fault delayed. The fault has an effect until then.
+    pub(super) last_arrival: Time,
     /// The faults that are due to be healed, but still in progress, and when to ask again.
     ending: (Vec<FaultId>, Time),
 }
@@ -101,7 +102,7 @@ impl Faults {
     }
 
     /// Lets the nemesis begin.
-    pub(crate) fn start(&mut self, now: Time) {
+    pub(super) fn start(&mut self, now: Time) {
         self.scheduler.start(now);
         self.stopped = false;
     }
@@ -161,11 +162,6 @@ impl Faults {
         (self.changed, self.disturbed) = (Time::ZERO, None);
     }
 
-    /// The kind of an active fault.
-    pub(super) fn kind(&self, id: FaultId) -> Option<rashomon_core::FaultKind> {
-        self.active.get(&id).map(Disruption::kind)
-    }
-
     /// Completes the intent of a crash whose node waits at a crash point, and counts the crash.
     fn record_point(&mut self, entry: &mut ScheduleEntry, disruption: &Disruption, record: &mut Record) {
         let (kind, reached) = (disruption.kind(), &mut self.breakpoints.reached);
@@ -181,25 +177,25 @@ impl Faults {
         entry.point = Some(point);
     }
 
+    /// Whether a closed loop has injected its last fault.
+    pub(super) fn has_none_left(&self) -> bool {
+        self.scheduler.closed_loop().is_some_and(ClosedLoop::is_done)
+    }
+
     /// Whether the nemesis has not begun, or has ended.
     pub(super) fn is_stopped(&self) -> bool {
         self.stopped
     }
 
     /// Stops the nemesis.
-    pub(crate) fn stop(&mut self) {
+    pub(super) fn stop(&mut self) {
         self.stopped = true;
     }
 
     /// Lets random faults begin again, after all were healed. Returns false if the plan has none.
-    pub(crate) fn resume(&mut self, now: Time) -> bool {
+    pub(super) fn resume(&mut self, now: Time) -> bool {
         self.stopped = !self.scheduler.resume(now, self.unused_id());
         !self.stopped
-    }
-
-    /// Replaces the scheduler, and returns the previous scheduler.
-    pub(crate) fn replace(&mut self, scheduler: FaultScheduler) -> FaultScheduler {
-        std::mem::replace(&mut self.scheduler, scheduler)
     }
 
     pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
@@ -210,17 +206,8 @@ impl Faults {
         self.scheduler.observe(now, node, probe);
     }
 
-    /// Whether a fault may wait for a sync.
-    pub(super) fn triggers_on_syncs(&self) -> bool {
-        self.scheduler.triggers_on_syncs()
-    }
-
-    pub(super) fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins) {
-        self.scheduler.observe_sync(now, node, sync);
-    }
-
     /// The number of leader changes; `None` for a system without leaders.
-    pub(crate) fn leader_changes(&self) -> Option<u64> {
+    pub(super) fn leader_changes(&self) -> Option<u64> {
         (self.leads.is_some() || !self.terms.is_empty()).then(|| (self.terms.len() as u64).saturating_sub(1))
     }
 
@@ -232,22 +219,13 @@ impl Faults {
         term
     }
 
-    /// Whether a partition or a pause puts two nodes on different sides.
-    pub(super) fn separate(&self, from: NodeId, to: NodeId) -> bool {
-        self.active.values().any(|disruption| match disruption {
-            Disruption::Links { links, rule, .. } => rule.cut && links.contains(&Link { from, to }),
-            Disruption::Pause { nodes } => nodes.contains(&from) != nodes.contains(&to),
-            _ => false,
-        })
-    }
-
     /// The leader of the latest term among `nodes`.
-    pub(crate) fn leader(&self, nodes: &[NodeId]) -> Option<NodeId> {
+    pub(super) fn leader(&self, nodes: &[NodeId]) -> Option<NodeId> {
         nodes.iter().filter_map(|node| Some((self.leaders.get(node)?, *node))).max().map(|(_, node)| node)
     }
 
     /// A fault id that the run has not used.
-    pub(crate) fn unused_id(&self) -> FaultId {
+    pub(super) fn unused_id(&self) -> FaultId {
         FaultId(self.last_id.map_or(0, |id| id.0.wrapping_add(1)))
     }
 
@@ -275,35 +253,21 @@ impl Faults {
                 self.ending.0.push(id);
                 None
             }
-            FaultCommand::Inject { id, fault, disruption: Disruption::Operational { kind, mut nodes } } => {
-                for active in
-                    self.active.values().filter(|active| active.kind() == kind && !kind.damages_files())
-                {
-                    nodes.retain(|node| !active.nodes().contains(node));
-                }
-                Some(if nodes.is_empty() {
-                    FaultCommand::Skip { id, fault }
-                } else {
-                    FaultCommand::Inject { id, fault, disruption: Disruption::Operational { kind, nodes } }
-                })
-            }
+            FaultCommand::Inject { id, fault, disruption } => Some(match self.narrow(disruption) {
+                Some(disruption) => FaultCommand::Inject { id, fault, disruption },
+                None => FaultCommand::Skip { id, fault },
+            }),
             other => Some(other),
         }
     }
 
-    /// The error of the last membership change, if it got no answer.
-    pub(super) fn membership_error(&self) -> Option<&str> {
-        self.membership.error.as_deref()
-    }
-
-    /// When the next membership change is due.
-    pub(super) fn change_due(&self) -> Option<Time> {
-        self.membership.next_due()
-    }
-
-    /// Requests the membership change that is due.
-    pub(super) fn administer(&mut self, world: &mut dyn World) {
-        self.membership.act(world);
+    /// Leaves out the nodes that already have this operational fault. `None` if no node is left.
+    pub(super) fn narrow(&self, disruption: Disruption) -> Option<Disruption> {
+        let Disruption::Operational { kind, mut nodes } = disruption else { return Some(disruption) };
+        for active in self.active.values().filter(|active| active.kind() == kind && !kind.damages_files()) {
+            nodes.retain(|node| !active.nodes().contains(node));
+        }
+        (!nodes.is_empty()).then_some(Disruption::Operational { kind, nodes })
     }
 
     /// Handles the end of a call. Returns false if a client made it.
@@ -315,20 +279,10 @@ impl Faults {
         is_change
     }
 
-    /// Whether the membership matches the target of the active faults.
-    pub(super) fn membership_is_settled(&self) -> bool {
-        self.membership.is_settled()
-    }
-
     /// If requests to leave may have been delayed, marks their nodes to be added again and returns the latest
     /// arrival time.
     pub(super) fn expect_late_changes(&mut self) -> Option<Time> {
         self.late_until.take().filter(|_| self.membership.forget_answers())
-    }
-
-    /// When the last message delayed by a healed fault arrives. The fault has an effect until then.
-    pub(super) fn last_arrival(&self) -> Time {
-        self.last_arrival
     }
 
     /// The longest message delay of the active faults, on the links that `counts` selects.
@@ -341,7 +295,7 @@ impl Faults {
     }
 
     /// The active faults.
-    pub(crate) fn active(&self) -> Vec<FaultId> {
+    pub(super) fn active(&self) -> Vec<FaultId> {
         self.active.keys().copied().collect()
     }
 
@@ -358,9 +312,8 @@ impl Faults {
         order: FaultCommand,
         world: &mut dyn World,
         sink: &mut dyn Sink,
-        observer: &mut dyn Observer,
-        record: &mut Record,
-    ) -> Result<Vec<Op>, InterpreterError> {
+        Reporter { observer, record, .. }: &mut Reporter<'_>,
+    ) -> Fallible<Vec<Op>> {
         let (FaultCommand::Skip { id, .. } | FaultCommand::Inject { id, .. } | FaultCommand::Heal { id }) =
             order;
         self.last_id = self.last_id.max(Some(id));
@@ -444,6 +397,15 @@ impl Faults {
             }
         }
     }
+}
+
+/// Whether a partition or a pause puts two nodes on different sides.
+pub(super) fn separate(active: &BTreeMap<FaultId, Disruption>, from: NodeId, to: NodeId) -> bool {
+    active.values().any(|disruption| match disruption {
+        Disruption::Links { links, rule, .. } => rule.cut && links.contains(&Link { from, to }),
+        Disruption::Pause { nodes } => nodes.contains(&from) != nodes.contains(&to),
+        _ => false,
+    })
 }
 
 /// The number of processes that a healed fault has ended and started again.

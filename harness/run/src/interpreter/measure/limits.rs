@@ -2,52 +2,52 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Class, Verdict};
+use rashomon_core::{Class, Verdict, World};
 use rashomon_results::measurement::{Measurement, Metric, Observations, Reading, Recovery};
 
-use crate::interpreter::{Failure, Interpreter, InterpreterError};
+use crate::interpreter::record::reporter::Reporter;
+use crate::interpreter::{Failure, Fallible};
 use crate::verdict::Deadline;
 
-impl Interpreter<'_> {
-    pub(crate) fn check_limits(
-        &mut self,
-        seen: &Observations,
-        measurement: &Measurement,
-    ) -> Result<(), InterpreterError> {
-        for (name, metric, limit) in self.plan.measure.unwrap_or_default().limits() {
-            let undecided =
-                |reason: String| Verdict { class: Class::Liveness, ..Verdict::vacuous(name, &reason) };
-            let Some(reading) = measurement.readings.get(&metric).copied() else {
-                self.record.checks.push(undecided(format!("the run had no {} to measure", metric.label())));
-                continue;
-            };
-            let (found, allowed) =
-                (format!("{} {}", metric.label(), metric.show(reading)), metric.show(Reading::time(limit)));
-            // A recovery that the next fault cut short is in time if service returned despite that fault.
-            let is_in_time = |recovery: &Recovery| recovery.served_after.is_some_and(|time| time <= limit);
-            if reading.value > Reading::time(limit).value {
-                let text = format!("{found}, above the limit of {allowed}");
-                let deadline =
-                    Deadline::Limit { measured: Duration::from_secs_f64(reading.value / 1e3), limit };
-                self.halted(
-                    name,
-                    Failure::late("limit-exceeded", deadline, self.world.now().since(seen.start), &text)
-                        .into(),
-                )?;
-            } else if !reading.lower_bound {
-                self.conclude(name, Ok(format!("{found}, within the limit of {allowed}")))?;
-            } else if metric == Metric::Recovery && seen.recoveries().iter().all(is_in_time) {
-                self.conclude(
-                    name,
-                    Ok(format!("service returned within {allowed} of each fault, despite later ones")),
-                )?;
-            } else {
-                self.record.checks.push(undecided(format!(
-                    "{found} may be above the limit of {allowed}: the next fault or the end of the run came first. \
-                     Try a longer --nemesis-interval or --time-limit"
-                )));
-            }
+pub(crate) fn check(
+    reporter: &mut Reporter<'_>,
+    world: &dyn World,
+    seen: &Observations,
+    measurement: &Measurement,
+) -> Fallible {
+    for (name, metric, limit) in reporter.plan.measure.unwrap_or_default().limits() {
+        let undecided =
+            |reason: String| Verdict { class: Class::Liveness, ..Verdict::vacuous(name, &reason) };
+        let Some(reading) = measurement.readings.get(&metric).copied() else {
+            reporter.record.checks.push(undecided(format!("the run had no {} to measure", metric.label())));
+            continue;
+        };
+        let (found, allowed) =
+            (format!("{} {}", metric.label(), metric.show(reading)), metric.show(Reading::time(limit)));
+        // A recovery that the next fault cut short is in time if service returned despite that fault.
+        let is_in_time = |recovery: &Recovery| recovery.served_after.is_some_and(|time| time <= limit);
+        if reading.value > Reading::time(limit).value {
+            let text = format!("{found}, above the limit of {allowed}");
+            let deadline = Deadline::Limit { measured: Duration::from_secs_f64(reading.value / 1e3), limit };
+            reporter.halted(
+                world,
+                name,
+                Failure::late("limit-exceeded", deadline, world.now().since(seen.start), &text).into(),
+            )?;
+        } else if !reading.lower_bound {
+            reporter.conclude(world, name, Ok(format!("{found}, within the limit of {allowed}")))?;
+        } else if metric == Metric::Recovery && seen.recoveries().iter().all(is_in_time) {
+            reporter.conclude(
+                world,
+                name,
+                Ok(format!("service returned within {allowed} of each fault, despite later ones")),
+            )?;
+        } else {
+            reporter.record.checks.push(undecided(format!(
+                "{found} may be above the limit of {allowed}: the next fault or the end of the run came first. \
+                 Try a longer --nemesis-interval or --time-limit"
+            )));
         }
-        Ok(())
     }
+    Ok(())
 }

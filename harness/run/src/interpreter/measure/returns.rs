@@ -8,10 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::rpc::Body;
-use rashomon_core::{Call, Fallback, NodeId, Outcome, Time, World};
+use rashomon_core::{Call, Fallback, NodeId, Outcome, Roles, Time, World};
 use rashomon_results::measurement::NodeReturn;
 
-use crate::interpreter::{ClientPool, Router};
+use crate::interpreter::clients::pool::ClientPool;
+use crate::interpreter::health::Baseline;
+use crate::interpreter::serving;
 
 /// The pause between two extra reads at a node.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -60,7 +62,13 @@ impl Returns {
     }
 
     /// Checks the nodes whose return the workload would not show.
-    pub(crate) fn poll(&mut self, world: &mut dyn World, router: &Router, pool: &mut ClientPool) {
+    pub(crate) fn poll(
+        &mut self,
+        world: &mut dyn World,
+        roles: &Roles,
+        baseline: &Baseline,
+        pool: &mut ClientPool,
+    ) {
         let now = world.now();
         let all_execute =
             self.referred * 10 < self.executed && self.servers.len() >= world.nodes().len().min(2);
@@ -68,8 +76,8 @@ impl Returns {
             if all_execute && self.servers.contains(&node) || !world.ready().contains(&node) {
                 continue;
             }
-            let nodes = self.read.as_ref().map(|read| router.serving(read)).unwrap_or_default();
-            let fallback = router.fallback(node);
+            let nodes = self.read.as_ref().map(|read| serving(roles, read)).unwrap_or_default();
+            let fallback = baseline.fallback(node);
             let Some(read) =
                 self.read.as_ref().filter(|_| nodes.contains(&node) && fallback != Fallback::Always)
             else {

@@ -1,11 +1,9 @@
-//! The probes of reference systems, and the events of systems that are known only from outside. Both trigger
-//! faults.
+//! The events of systems that are known only from outside. They trigger faults, as probes do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{AnyProbe, Cause, NodeId, ProbeKind, ProbeRecord, StateView, Time};
+use rashomon_core::{AnyProbe, ProbeRecord, StateView};
 
-use crate::interpreter::Interpreter;
 use crate::plan::ProbeMatch;
 
 /// Maximum number of field names kept per event.
@@ -18,13 +16,13 @@ const MAX_SHOWN: usize = 80;
 pub(crate) struct SeenEvents(BTreeMap<String, BTreeSet<String>>);
 
 impl SeenEvents {
-    fn add(&mut self, event: &ProbeRecord) {
+    pub(crate) fn add(&mut self, event: &ProbeRecord) {
         let fields = self.0.entry(event.probe.clone()).or_default();
         fields.extend(event.fields.keys().take(MAX_FIELDS - fields.len()).cloned());
     }
 
     /// Describes the events that occurred instead of `on`, for the end of a message.
-    fn describe(&self, on: &ProbeMatch) -> String {
+    pub(crate) fn describe(&self, on: &ProbeMatch) -> String {
         let (what, names): (_, Vec<String>) = match self.0.get(&on.probe) {
             Some(fields) => (
                 "it came with other values or at other nodes, and has the fields",
@@ -47,55 +45,9 @@ pub(crate) fn event_view() -> StateView<AnyProbe> {
     })
 }
 
-impl Interpreter<'_> {
-    /// Passes a probe to the nemesis, the views and the invariants.
-    pub(crate) fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
-        let now = self.world.now();
-        self.faults.observe(now, node, probe);
-        if let Some(meter) = &mut self.meter {
-            meter.count_leaders(at, self.faults.leader_changes());
-        }
-        if let Some(trigger) = &mut self.scenario.trigger {
-            trigger.observe(node, probe);
-        }
-        self.history.sink().probe(at, node, probe);
-        for violation in self.invariants.observe(at, node, probe, &mut self.record) {
-            self.record.is_unsafe = true;
-            self.violation(at, violation);
-        }
-    }
-
-    /// Passes an event to the nemesis and the timeline. Other probes are hidden in a black box.
-    pub(crate) fn observe_event(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
-        let Some(event) = probe.as_event() else { return };
-        self.history.sink().probe(at, node, probe);
-        // A warm-up event would trigger its fault at an unrelated moment. Only leader events stay relevant.
-        if self.faults.is_stopped() && event.probe != ProbeKind::LEADER.name {
-            return;
-        }
-        self.faults.observe(self.world.now(), node, probe);
-        // An inferred leader is noticed too late to time its election.
-        if let Some(meter) = self.meter.as_mut().filter(|_| self.plan.system.leads.is_some()) {
-            meter.count_leaders(at, self.faults.leader_changes());
-        }
-        self.events.add(event);
-    }
-
-    /// Reports the steps of the plan that never fired.
-    pub(crate) fn report_unfired_steps(&mut self) {
-        for step in self.faults.scheduler.unfired(
-            self.plan.time_limit,
-            |on| self.events.describe(on),
-            |point| self.seen_instead_of(point),
-        ) {
-            self.problem(Cause::Vacuous, &format!("vacuous: {step}"));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use rashomon_core::LaneState;
+    use rashomon_core::{LaneState, NodeId, ProbeKind, Time};
 
     use super::*;
 

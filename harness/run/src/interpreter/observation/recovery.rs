@@ -7,20 +7,19 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{Cause, Op, Time};
+use rashomon_core::{Cause, Time, World};
 
-use crate::interpreter::record::failure::RECOVERY_CHECK;
-use crate::interpreter::{Failure, Interpreter, Open};
+use crate::interpreter::faults::Faults;
+use crate::interpreter::record::failure::{RECOVERY_CHECK, timeout_key};
+use crate::interpreter::record::reporter::Reporter;
+use crate::interpreter::{Completed, Failure};
 
-/// The default timeout is at least this multiple of the time that the first start took.
-const FIRST_STARTS: u32 = 2;
 /// Minimum number of failures of one operation, if other reads or writes succeed.
 const MIN_FAILURES: u32 = 10;
 
 /// The progress of the current recovery.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveryWatch {
-    timeout: Duration,
     /// The position of the first slow recovery among the observations.
     reported: Option<usize>,
     /// When the last slow recovery was reported.
@@ -41,17 +40,6 @@ struct Progress {
     failures: u32,
     /// When the current recovery began.
     since: Time,
-}
-
-impl RecoveryWatch {
-    pub(crate) fn new(timeout: Duration) -> RecoveryWatch {
-        RecoveryWatch { timeout, ..RecoveryWatch::default() }
-    }
-
-    /// How long the system may take to recover.
-    pub(crate) fn timeout(&self) -> Duration {
-        self.timeout
-    }
 }
 
 impl Progress {
@@ -77,76 +65,72 @@ impl Progress {
     }
 }
 
-impl Interpreter<'_> {
-    /// Lengthens a default recovery timeout for a program that was slow to start.
-    pub(crate) fn adapt_recovery_timeout(&mut self) {
-        if self.plan.system.recovery.is_adaptive {
-            let first_start = self.record.totals.first_ok.unwrap_or(self.world.now()).since(self.first_start);
-            self.recovery.timeout =
-                self.recovery.timeout.max(Duration::from_secs((first_start * FIRST_STARTS).as_secs()));
-            self.faults.scheduler.set_recovery_timeout(self.recovery.timeout);
+impl RecoveryWatch {
+    /// Describes a slow recovery if this operation is the first to show one.
+    pub(crate) fn observe(
+        &mut self,
+        completed: &Completed,
+        timeout: Duration,
+        faults: &Faults,
+        reporter: &Reporter<'_>,
+    ) -> Option<String> {
+        let Completed { open, op, is_write, answered, .. } = completed;
+        let (since, succeeded) = (faults.calm_since().unwrap_or(Time::MAX), answered.is_some());
+        let (all, kind) = if *is_write { (&mut self.writes, "write") } else { (&mut self.reads, "read") };
+        let all_are_late = all.is_late(since, timeout, open.invoked..op.time, succeeded);
+        // The rules of a custom workload may forbid one of its operations for good.
+        let own = self.by_operation.entry(op.f.clone()).or_default();
+        let is_late = own.is_late(since, timeout, open.invoked..op.time, succeeded)
+            && own.failures >= MIN_FAILURES
+            && crate::custom::of(reporter.plan).is_none();
+        // After a known slow recovery, another one counts if the system has served clients in between.
+        let is_another = self.reported_at < since && own.succeeded > Some(self.reported_at);
+        let is_new = self.reported.is_none() || is_another && !reporter.known.is_empty();
+        ((all_are_late || is_late) && is_new && reporter.record.crashed.is_empty()).then(|| {
+            let (key, what) = (timeout_key(reporter.plan), if all_are_late { kind } else { &op.f });
+            format!(
+                "the system did not recover within {timeout:?}{key}: no {what} succeeded from the last fault at {since} until {}",
+                op.time
+            )
+        })
+    }
+
+    /// Reports the slow recovery that an operation has shown at this time.
+    pub(crate) fn report(
+        &mut self,
+        text: &str,
+        at: Time,
+        faults: &Faults,
+        reporter: &mut Reporter<'_>,
+        world: &dyn World,
+    ) {
+        if let Some(fault) = faults.active_mild_fault() {
+            let reason = text.lines().next().unwrap_or_default();
+            self.under_fault
+                .get_or_insert_with(|| format!("inconclusive: `{fault}` was still active, and {reason}"));
+            return;
         }
-        self.world.set_recovery_timeout(self.recovery.timeout);
+        (self.reported_at, self.reported) = (at, Some(reporter.record.observations.len()));
+        let waited = at.since(faults.calm_since().unwrap_or(Time::MAX));
+        reporter.report(world, RECOVERY_CHECK, Failure::liveness("slow-recovery", waited, text));
     }
 
     /// Completes the record about recoveries when the run has ended.
-    pub(crate) fn end_recovery_watch(&mut self) {
-        if let Some(text) = self.recovery.under_fault.take() {
-            self.problem(Cause::Inconclusive, &text);
+    pub(crate) fn finish(self, timeout: Duration, faults: &Faults, reporter: &mut Reporter<'_>) {
+        if let Some(text) = self.under_fault {
+            reporter.problem(Cause::Inconclusive, &text);
         }
-        if let Some(position) = self.recovery.reported {
+        if let Some(position) = self.reported {
             // If the system never recovered, the report should say that first.
-            self.record.observations[position..].rotate_left(1);
+            reporter.record.observations[position..].rotate_left(1);
         }
-        if !self.record.has_failed
-            && self.faults.scheduler.closed_loop().is_some_and(|closed| closed.reached.gave_up)
+        if !reporter.record.has_failed
+            && faults.scheduler.closed_loop().is_some_and(|closed| closed.reached.gave_up)
         {
-            let text = format!(
-                "inconclusive: the faults ended early, since no recovery was seen within {:?}{}",
-                self.recovery.timeout,
-                self.timeout_key()
-            );
-            self.problem(Cause::Inconclusive, &text);
-        }
-    }
-
-    /// Names the setting for the recovery timeout, for the end of a message.
-    pub(crate) fn timeout_key(&self) -> &'static str {
-        if self.plan.system.kind.is_program() { " (`recovery-timeout`)" } else { "" }
-    }
-
-    /// Reports a slow recovery if this operation is the first to show one.
-    pub(crate) fn watch_recovery(&mut self, open: &Open, op: &Op, is_write: bool, succeeded: bool) {
-        let (since, timeout) = (self.faults.calm_since().unwrap_or(Time::MAX), self.recovery.timeout);
-        let (all, kind) =
-            if is_write { (&mut self.recovery.writes, "write") } else { (&mut self.recovery.reads, "read") };
-        let all_are_late = all.is_late(since, timeout, open.invoked..op.time, succeeded);
-        // The rules of a custom workload may forbid one of its operations for good.
-        let own = self.recovery.by_operation.entry(op.f.clone()).or_default();
-        let is_late = own.is_late(since, timeout, open.invoked..op.time, succeeded)
-            && own.failures >= MIN_FAILURES
-            && crate::custom::of(self.plan).is_none();
-        // After a known slow recovery, another one counts if the system has served clients in between.
-        let is_another = self.recovery.reported_at < since && own.succeeded > Some(self.recovery.reported_at);
-        let is_new = self.recovery.reported.is_none() || is_another && !self.known.is_empty();
-        if (all_are_late || is_late) && is_new && self.crashed.is_empty() {
-            let text = format!(
-                "the system did not recover within {timeout:?}{}: no {} succeeded from the last fault at {since} until {}{}",
-                self.timeout_key(),
-                if all_are_late { kind } else { &op.f },
-                op.time,
-                self.evidence(&open.invocation, op)
-            );
-            if let Some(fault) = self.faults.active_mild_fault() {
-                let reason = text.lines().next().unwrap_or_default();
-                self.recovery
-                    .under_fault
-                    .get_or_insert_with(|| format!("inconclusive: `{fault}` was still active, and {reason}"));
-                return;
-            }
-            self.recovery.reported_at = op.time;
-            self.recovery.reported = Some(self.record.observations.len());
-            self.report(RECOVERY_CHECK, Failure::liveness("slow-recovery", op.time.since(since), &text));
+            let within = format!("{timeout:?}{}", timeout_key(reporter.plan));
+            let text =
+                format!("inconclusive: the faults ended early, since no recovery was seen within {within}");
+            reporter.problem(Cause::Inconclusive, &text);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The record of a run, and the sinks for its events.
 
 pub(super) mod failure;
-mod known;
+pub(super) mod reporter;
 pub(super) mod starvation;
 pub(super) mod state;
 
@@ -103,6 +103,8 @@ impl Sink for Files {
 pub struct Record {
     /// The exits of programs and the missed deadlines.
     pub(crate) observations: Vec<Observation>,
+    /// The nodes that have crashed. They stay down.
+    pub(crate) crashed: BTreeSet<NodeId>,
     /// Whether one of the observations rules out a valid verdict.
     pub(crate) has_failed: bool,
     /// Maximum number of anomalies in each of the `checks`.
@@ -172,6 +174,7 @@ impl Record {
             assertions: Vec::new(),
             probes: 0,
             observations: Vec::new(),
+            crashed: BTreeSet::new(),
             has_failed: false,
             max_anomalies: MAX_KEPT,
             faults: Vec::new(),
@@ -207,6 +210,17 @@ impl Record {
             Kind::Info => totals.info += 1,
         }
         self.errors.add(op);
+    }
+
+    /// Counts an operation that has ended between the warm-up and the time limit.
+    pub(super) fn count_work(&mut self, op: &Op, is_write: bool, is_answered: bool) {
+        self.operations.count(is_answered);
+        if is_write {
+            self.writes.count(is_answered);
+            if !self.write_operations.contains(&op.f) {
+                self.write_operations.push(op.f.clone());
+            }
+        }
     }
 
     /// Adds a violation to the verdict of a check. Returns whether it is the first.

@@ -4,6 +4,7 @@
 //! each with an extreme value in one field. The system may accept or refuse them. Their effect is unknown, so
 //! neither checkers nor invariants see them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -11,7 +12,8 @@ use rand::seq::SliceRandom;
 use rashomon_core::rpc::Body;
 use rashomon_core::{Class, Rng, Scenario, Value};
 
-use crate::interpreter::{Failure, Halt, Interpreter, Invariants, Step};
+use crate::interpreter::health::await_answers;
+use crate::interpreter::{Failure, Halt, Interpreter, Report, Step, serving};
 
 /// The number of bad requests in one run.
 const REQUESTS: usize = 40;
@@ -20,26 +22,26 @@ const TOO_MANY: usize = 10_000;
 /// Timeout for a request near the size limits, such as a write of a thousand chunks.
 const LONGEST_WORK: Duration = Duration::from_mins(1);
 
-pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
-    run.invariants = Invariants::default();
-    let mut requests: Vec<Body> = run.scenario.last_requests.values().flat_map(variants).collect();
+pub(super) fn run(run: &mut Interpreter<'_>, last_requests: &BTreeMap<String, Body>, rng: &mut Rng) -> Step {
+    let mut requests: Vec<Body> = last_requests.values().flat_map(variants).collect();
     requests.shuffle(rng);
     for body in requests.into_iter().take(REQUESTS) {
         // Some requests go to nodes of any role.
-        let mut nodes = if rng.random_ratio(1, 5) { run.nodes.clone() } else { run.router.serving(&body) };
+        let mut nodes =
+            if rng.random_ratio(1, 5) { run.nodes().to_vec() } else { serving(run.roles(), &body) };
         nodes.shuffle(rng);
         run.request(nodes, body.clone())?;
-        if !run.crashed.is_empty() {
+        if !run.record().crashed.is_empty() {
             let text = format!(
                 "a node crashed after a bad request\nrequest: {:.200}",
                 Value::Object(body).to_string()
             );
             let crash = Failure::new(Class::Crash, "crash", &text).anomaly;
-            run.record.add_anomaly(Scenario::BadRequests.name(), Class::Crash, crash);
+            run.report(Report::Crash(Scenario::BadRequests.name(), crash));
             return Err(Halt::Reported);
         }
     }
-    run.await_answers(LONGEST_WORK)
+    await_answers(run, LONGEST_WORK)
 }
 
 /// Copies of a request, each with an extreme value in one field.

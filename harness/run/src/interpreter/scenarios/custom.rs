@@ -2,16 +2,18 @@
 
 use rashomon_core::{CustomScenario, Rng, ScenarioStep};
 
-use crate::interpreter::{Interpreter, RECOVERY, Step};
+use super::faults::{await_repair, expect_refusal, kill, remove};
+use crate::interpreter::health::{RECOVERY, await_answers};
+use crate::interpreter::{Interpreter, Step};
 
 pub(super) fn run(run: &mut Interpreter<'_>, scenario: &CustomScenario, rng: &mut Rng) -> Step {
-    run.await_repair()?;
-    for step in (scenario.steps)(&run.nodes, rng) {
+    await_repair(run)?;
+    for step in (scenario.steps)(run.nodes(), rng) {
         match step {
-            ScenarioStep::Kill(nodes) => drop(run.kill(nodes)?),
-            ScenarioStep::Remove(nodes) => run.remove(&nodes)?,
-            ScenarioStep::Refuse(request) => run.expect_refusal(request)?,
+            ScenarioStep::Kill(nodes) => drop(kill(run, nodes)?),
+            ScenarioStep::Remove(nodes) => remove(run, &nodes)?,
+            ScenarioStep::Refuse(request) => expect_refusal(run, request)?,
         }
     }
-    run.await_answers(RECOVERY)
+    await_answers(run, RECOVERY)
 }

@@ -5,18 +5,19 @@
 use rand::RngExt;
 use rashomon_core::Rng;
 
-use super::faults::LONGEST_GAP;
+use super::faults::{LONGEST_GAP, await_repair, kill, remove};
+use super::service::await_service;
 use crate::interpreter::{Interpreter, Step};
 use crate::nemesis::up_to;
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
-    run.await_repair()?;
-    let node = run.nodes[rng.random_range(1..run.nodes.len())];
-    let kill = run.kill(vec![node])?;
-    run.run_clients(up_to(LONGEST_GAP, rng))?;
-    run.remove(&[node])?;
-    run.drain()?;
-    run.heal_one(kill)?;
-    run.run_clients(LONGEST_GAP)?;
-    run.await_service(&format!("the removed {node} returned"))
+    await_repair(run)?;
+    let node = run.nodes()[rng.random_range(1..run.nodes().len())];
+    let id = kill(run, vec![node])?;
+    run.run_clients(up_to(LONGEST_GAP, rng), &mut ())?;
+    remove(run, &[node])?;
+    run.drain(&mut ())?;
+    run.heal(id)?;
+    run.run_clients(LONGEST_GAP, &mut ())?;
+    await_service(run, &format!("the removed {node} returned"))
 }

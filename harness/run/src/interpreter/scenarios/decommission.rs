@@ -10,24 +10,26 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::{NodeId, Rng};
 
-use super::faults::LONGEST_GAP;
-use crate::interpreter::{Interpreter, Step, after};
+use super::faults::{LONGEST_GAP, await_repair, kill, remove, restart, restart_others};
+use super::service::await_service;
+use crate::interpreter::health::{after, check_recovery, final_reads};
+use crate::interpreter::{Interpreter, Step};
 use crate::nemesis::up_to;
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
-    run.await_repair()?;
-    let count = rng.random_range(1..run.nodes.len());
-    let mut removed: Vec<NodeId> = run.nodes.sample(rng, count).copied().collect();
+    await_repair(run)?;
+    let count = rng.random_range(1..run.nodes().len());
+    let mut removed: Vec<NodeId> = run.nodes().sample(rng, count).copied().collect();
     removed.sort_unstable();
-    run.remove(&removed)?;
+    remove(run, &removed)?;
     if rng.random_bool(0.5) {
-        run.restart(removed.clone())?;
+        restart(run, removed.clone())?;
     }
-    run.run_clients(run.plan.system.settle + up_to(LONGEST_GAP, rng))?;
-    run.kill(removed.clone())?;
-    run.restart_others(&removed, rng)?;
-    run.await_service(&after(&removed))?;
-    run.idle(run.plan.system.settle)?;
-    run.final_reads(&removed)?;
-    run.check_recovery(Duration::ZERO, &removed)
+    run.run_clients(run.plan().system.settle + up_to(LONGEST_GAP, rng), &mut ())?;
+    kill(run, removed.clone())?;
+    restart_others(run, &removed, rng)?;
+    await_service(run, &after(&removed))?;
+    run.wait(run.plan().system.settle)?;
+    final_reads(run, &removed)?;
+    check_recovery(run, Duration::ZERO, &removed)
 }

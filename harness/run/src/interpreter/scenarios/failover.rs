@@ -6,21 +6,24 @@
 use rand::seq::SliceRandom;
 use rashomon_core::{Cause, Rng, Tolerance};
 
-use crate::interpreter::{Halt, Interpreter, Step};
+use super::faults::{await_repair, kill};
+use crate::interpreter::health::final_reads;
+use crate::interpreter::{Halt, Interpreter, Report, Step};
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
-    run.await_repair()?;
+    await_repair(run)?;
     let mut killed = Vec::new();
-    for Tolerance { mut nodes, failures } in run.plan.tolerances() {
-        let leader = run.faults.leader(&nodes);
+    for Tolerance { mut nodes, failures } in run.plan().tolerances() {
+        let leader = run.leader(&nodes);
         nodes.shuffle(rng);
         nodes.sort_by_key(|node| Some(*node) != leader);
         killed.extend(nodes.into_iter().take(failures));
     }
     killed.sort_unstable();
-    run.kill(killed.clone())?;
-    if run.final_reads(&killed)? == 0 {
-        run.problem(Cause::Vacuous, "vacuous: a failover needs final reads, and the workload has none");
+    kill(run, killed.clone())?;
+    if final_reads(run, &killed)? == 0 {
+        let text = "vacuous: a failover needs final reads, and the workload has none";
+        run.report(Report::Problem(Cause::Vacuous, text.to_owned()));
         return Err(Halt::Reported);
     }
     Ok(())

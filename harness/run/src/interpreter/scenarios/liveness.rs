@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use rashomon_core::NodeId;
-
+use super::service::{expect_service, grace};
 use crate::interpreter::{Interpreter, Step};
 
 /// How long the system must serve the clients.
 const CHECKED: Duration = Duration::from_secs(5);
 
-pub(super) fn run(run: &mut Interpreter<'_>, must_serve: &[NodeId]) -> Step {
-    let grace = run.grace();
-    run.run_clients(run.calm_from().since(run.world.now()) + grace)?;
-    run.expect_service(CHECKED, must_serve, &format!("more than {grace:?} after all faults were healed"))
+pub(super) fn run(run: &mut Interpreter<'_>, at_every_node: bool) -> Step {
+    let must_serve = if at_every_node { run.nodes().to_vec() } else { Vec::new() };
+    let grace = grace(run);
+    run.run_clients(run.calm_from().since(run.now()) + grace, &mut ())?;
+    expect_service(run, CHECKED, &must_serve, &format!("more than {grace:?} after all faults were healed"))
 }

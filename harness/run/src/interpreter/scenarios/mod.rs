@@ -24,28 +24,27 @@ mod repeated_faults;
 mod shrink_and_grow;
 mod slow;
 
-use rashomon_core::{Cause, Rng, Scenario, Validity, unknown};
-use rashomon_results::Ended;
+use std::collections::BTreeMap;
 
+use rashomon_core::rpc::Body;
+use rashomon_core::{Scenario, unknown};
+
+use super::{Interpreter, Step};
 use crate::System;
-use crate::interpreter::{Halt, Interpreter, Step};
 use crate::plan::{Plan, PlanFile};
-use crate::progress::{Event, Phase};
-pub(crate) use failover_under_load::Trigger;
-pub(crate) use service::Service;
 
 /// When a scenario runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Stage {
+pub(super) enum Stage {
     /// For scenarios that write, since nothing may change after the final reads.
     BeforeFinalReads,
     /// For read-only scenarios, whose restarts could repair damage that the final reads should find.
     AfterFinalReads,
-    /// For scenarios that leave the system in an unknown state.
+    /// For scenarios that leave the system in an unknown state. Invariants are no longer checked.
     Last,
 }
 
-fn stage(scenario: Scenario) -> Stage {
+pub(super) fn stage(scenario: Scenario) -> Stage {
     match scenario {
         Scenario::Failover | Scenario::ShrinkAndGrow | Scenario::Quiescence => Stage::AfterFinalReads,
         Scenario::BadRequests => Stage::Last,
@@ -131,79 +130,32 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
     Ok(scenarios)
 }
 
-/// The observers that scenarios attach to a run.
-#[derive(Default)]
-pub(crate) struct ScenarioState {
-    /// Observes whether clients are served.
-    pub(crate) service: Option<Service>,
-    /// The event that the next kill of a failover waits for.
-    pub(crate) trigger: Option<Trigger>,
-    /// The last request of each operation, if the run has scenarios.
-    pub(crate) last_requests: std::collections::BTreeMap<String, rashomon_core::rpc::Body>,
+/// What a scenario may need to know about the run so far.
+pub(super) struct Context {
+    /// The last request of each operation.
+    pub(super) last_requests: BTreeMap<String, Body>,
+    pub(super) has_recovery_invariants: bool,
 }
 
-/// Runs the scenarios of the plan that belong to this stage. None runs after a check has failed, or the run
-/// has ended early.
-pub(crate) fn run(run: &mut Interpreter<'_>, now: Stage) -> Step {
-    for scenario in run.plan.scenarios.iter().copied().filter(|scenario| stage(*scenario) == now) {
-        let (name, record) = (scenario.name(), &run.record);
-        let has_passed =
-            !record.has_failed && record.checks.iter().all(|check| check.valid == Validity::Valid);
-        let may_be_known = !run.known.is_empty() && run.crashed.is_empty() && !run.observer.has_violation();
-        if record.ended == Ended::TimeLimit && (has_passed || may_be_known) {
-            run.observer.event(&Event::Phase(Phase::Scenario(name)));
-            run_one(run, scenario)?;
-        }
-        if run.record.ended == Ended::Complete {
-            run.problem(
-                Cause::Vacuous,
-                &format!("vacuous: the workload ended before the scenario {name} did"),
-            );
-        }
-    }
-    Ok(())
-}
-
-fn run_one(run: &mut Interpreter<'_>, scenario: Scenario) -> Step {
-    let (coverage, violations) = (run.record.coverage.clone(), run.record.violations.len());
-    let result = steps(run, scenario, &mut run.plan.seed.split(scenario.name()).rng());
-    // An invariant violated during the scenario is reported with the other invariants.
-    let summary = if run.record.violations.len() > violations {
-        Err(Halt::Reported)
-    } else {
-        Ok(scenario.summary().to_owned())
-    };
-    run.conclude(scenario.name(), result.and(summary))?;
-    run.faults.stop();
-    run.scenario.trigger = None;
-    run.scenario.service = None;
-    run.router.avoid_none();
-    run.drain()?;
-    let healed = run.heal();
-    // The coverage table counts only the faults of the plan.
-    if !matches!(scenario, Scenario::RepeatedFaults) {
-        run.record.coverage = coverage;
-    }
-    healed
-}
-
-fn steps(run: &mut Interpreter<'_>, scenario: Scenario, rng: &mut Rng) -> Step {
+/// Runs the steps of a scenario. The caller heals the faults that they leave.
+pub(super) fn run(run: &mut Interpreter<'_>, scenario: Scenario, context: &Context) -> Step {
+    let rng = &mut run.plan().seed.split(scenario.name()).rng();
     match scenario {
-        Scenario::RepeatedFaults => repeated_faults::run(run, rng),
+        Scenario::RepeatedFaults => repeated_faults::run(run, context.has_recovery_invariants, rng),
         Scenario::FailoverUnderLoad => failover_under_load::run(run, rng),
         Scenario::InboundPartition => inbound_partition::run(run, rng),
         Scenario::DeadNodeRemoval => dead_node_removal::run(run, rng),
         Scenario::Custom(scenario) => custom::run(run, scenario, rng),
         Scenario::Outage => outage::run(run, rng),
-        Scenario::Liveness => liveness::run(run, &[]),
-        Scenario::EveryNodeServes => liveness::run(run, &run.nodes.clone()),
+        Scenario::Liveness => liveness::run(run, false),
+        Scenario::EveryNodeServes => liveness::run(run, true),
         Scenario::SlowNetwork(delay) => slow::network(run, delay, rng),
         Scenario::SlowDisks(sync) => slow::disks(run, sync, rng),
         Scenario::Decommission => decommission::run(run, rng),
         Scenario::Failover => failover::run(run, rng),
         Scenario::ShrinkAndGrow => shrink_and_grow::run(run, rng),
         Scenario::Quiescence => quiescence::run(run, &[]),
-        Scenario::BadRequests => bad_requests::run(run, rng),
+        Scenario::BadRequests => bad_requests::run(run, &context.last_requests, rng),
     }
 }
 

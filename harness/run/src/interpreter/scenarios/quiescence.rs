@@ -6,20 +6,21 @@ use std::time::Duration;
 
 use rashomon_core::NodeId;
 
-use crate::interpreter::{Failure, Interpreter, RECOVERY, Step, TICK, after};
+use crate::interpreter::health::{RECOVERY, after};
+use crate::interpreter::{Failure, Interpreter, Step, TICK};
 
 /// How long nothing must happen: longer than the timeouts of a system.
 const QUIET: Duration = Duration::from_secs(3);
 
 pub(super) fn run(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step {
-    let activity = |run: &Interpreter<'_>| (run.faults.leader_changes(), run.world.records_written());
+    let activity = |run: &Interpreter<'_>| (run.leader_changes(), run.world().records_written());
     let end = run.calm_from() + RECOVERY;
-    let (mut last, mut since) = (activity(run), run.world.now());
-    while run.world.now().since(since) < QUIET {
-        run.idle(TICK)?;
+    let (mut last, mut since) = (activity(run), run.now());
+    while run.now().since(since) < QUIET {
+        run.wait(TICK)?;
         let before = std::mem::replace(&mut last, activity(run));
         if last != before {
-            since = run.world.now();
+            since = run.now();
         }
         if since >= end {
             let what = if last.0 == before.0 { "a node wrote to its disk" } else { "the leader changed" };

@@ -9,7 +9,9 @@ use std::time::Duration;
 use rashomon_core::Rng;
 
 use super::faults::LONGEST_FAULTS;
-use crate::interpreter::{Interpreter, RECOVERY, Step, after};
+use super::service::await_service;
+use crate::interpreter::health::{RECOVERY, after, await_answers, check_recovery};
+use crate::interpreter::{Interpreter, Load, Step};
 use crate::nemesis::up_to;
 
 /// How often faults are repeated.
@@ -17,33 +19,32 @@ const ROUNDS: usize = 8;
 /// The time after which recovery is checked once more.
 const SECOND_LOOK: Duration = Duration::from_secs(1);
 
-pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
+pub(super) fn run(run: &mut Interpreter<'_>, has_invariants: bool, rng: &mut Rng) -> Step {
     for round in 0..=ROUNDS {
-        expect_recovery(run)?;
-        if round == ROUNDS || !run.record.violations.is_empty() || !run.faults.resume(run.world.now()) {
+        expect_recovery(run, has_invariants)?;
+        let faults = |run: &mut Interpreter<'_>| {
+            let load = Load { threads: (round % 4 == 3).then(Vec::new), ..Load::default() };
+            run.with_load(load, |run| run.run_clients(up_to(LONGEST_FAULTS, rng), &mut ()))?;
+            run.drain(&mut ())?;
+            run.heal_all()
+        };
+        if round == ROUNDS || !run.record().violations.is_empty() || !run.with_nemesis(None, faults)? {
             break;
         }
-        let waiting = if round % 4 == 3 { run.pool.replace_free(Vec::new()) } else { Vec::new() };
-        let result = run.run_clients(up_to(LONGEST_FAULTS, rng));
-        run.pool.replace_free([run.pool.free(), &waiting].concat());
-        result?;
-        run.drain()?;
-        run.heal()?;
-        run.faults.stop();
     }
     Ok(())
 }
 
-fn expect_recovery(run: &mut Interpreter<'_>) -> Step {
-    if run.invariants.about_recovery().is_empty() {
+fn expect_recovery(run: &mut Interpreter<'_>, has_invariants: bool) -> Step {
+    if !has_invariants {
         // Without recovery invariants, only clients can show that the system has recovered.
-        return run.await_service(&after(&[]));
+        return await_service(run, &after(&[]));
     }
-    run.check_recovery(run.plan.system.settle, &[])?;
-    if run.record.violations.is_empty() {
+    check_recovery(run, run.plan().system.settle, &[])?;
+    if run.record().violations.is_empty() {
         // Some invariants hold by chance at first, for example while there is no leader.
-        run.idle(SECOND_LOOK)?;
-        run.check_recovery(Duration::ZERO, &[])?;
+        run.wait(SECOND_LOOK)?;
+        check_recovery(run, Duration::ZERO, &[])?;
     }
-    run.await_answers(RECOVERY)
+    await_answers(run, RECOVERY)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_core::{Cause, Kind, NodeId, Op, Time};
 
-use crate::interpreter::{Failure, Halt, Interpreter, Step};
+use crate::interpreter::{Completed, Failure, Halt, Interpreter, Report, Step, Watcher};
 use crate::verdict::Deadline;
 
 /// The time that a system gets to recover while clients continue, in addition to its settle time.
@@ -19,7 +19,7 @@ const MAX_REFUSED: u32 = 30;
 const MAX_BYPASSED: u32 = 15;
 
 /// The outcomes of the operations that began during the check.
-pub(crate) struct Service {
+struct Service {
     since: Time,
     /// An operation that fails after this long has timed out.
     timeout: Duration,
@@ -47,7 +47,7 @@ impl Service {
     }
 
     /// Counts the completion of an operation, for which the node `first` was asked first.
-    pub(crate) fn observe(&mut self, invoked: Time, first: NodeId, is_read: bool, op: &Op) {
+    fn observe(&mut self, invoked: Time, first: NodeId, is_read: bool, op: &Op) {
         if invoked < self.since {
             return;
         }
@@ -81,54 +81,63 @@ impl Service {
     }
 }
 
-impl Interpreter<'_> {
-    pub(super) fn grace(&self) -> Duration {
-        GRACE + self.plan.system.settle
+impl Watcher for Service {
+    fn completed(&mut self, Completed { open, op, .. }: &Completed) {
+        self.observe(open.invoked, open.first, open.is_read, op);
     }
+}
 
-    /// Lets the clients continue until they were served for a while. `after` says what has happened.
-    pub(super) fn await_service(&mut self, after: &str) -> Step {
-        self.await_service_for(SERVED, self.grace(), after)
-    }
+pub(super) fn grace(run: &Interpreter<'_>) -> Duration {
+    GRACE + run.plan().system.settle
+}
 
-    /// Runs the clients until they have been served for `duration`. Service must begin within `grace`.
-    pub(super) fn await_service_for(&mut self, duration: Duration, grace: Duration, after: &str) -> Step {
-        let recovered = self.calm_from() + grace;
-        loop {
-            let is_last = self.world.now() >= recovered;
-            match self.expect_service(duration, &[], &format!("more than {grace:?} after {after}")) {
-                Err(Halt::Failed(_)) if !is_last => {}
-                result => return result,
-            }
+/// Lets the clients continue until they were served for a while. `after` says what has happened.
+pub(super) fn await_service(run: &mut Interpreter<'_>, after: &str) -> Step {
+    await_service_for(run, SERVED, grace(run), after)
+}
+
+/// Runs the clients until they have been served for `duration`. Service must begin within `grace`.
+pub(super) fn await_service_for(
+    run: &mut Interpreter<'_>,
+    duration: Duration,
+    grace: Duration,
+    after: &str,
+) -> Step {
+    let recovered = run.calm_from() + grace;
+    loop {
+        let is_last = run.now() >= recovered;
+        match expect_service(run, duration, &[], &format!("more than {grace:?} after {after}")) {
+            Err(Halt::Failed(_)) if !is_last => {}
+            result => return result,
         }
     }
+}
 
-    /// Runs the clients for this long. The system must serve them, and so must each node of `must_serve`.
-    pub(super) fn expect_service(&mut self, duration: Duration, must_serve: &[NodeId], when: &str) -> Step {
-        let (since, leader_changes) = (self.world.now(), self.faults.leader_changes());
-        self.scenario.service = Some(Service::new(since, self.world.call_limit() / 2, must_serve));
-        self.run_clients(duration)?;
-        self.drain()?;
-        let service = self.scenario.service.take().expect("it was set above");
-        if service.refused.is_empty() {
-            self.problem(Cause::Vacuous, "vacuous: no operation began during a scenario");
-            return Err(Halt::Reported);
+/// Runs the clients for this long. The system must serve them, and so must each node of `must_serve`.
+pub(super) fn expect_service(
+    run: &mut Interpreter<'_>,
+    duration: Duration,
+    must_serve: &[NodeId],
+    when: &str,
+) -> Step {
+    let (since, leader_changes) = (run.now(), run.leader_changes());
+    let mut service = Service::new(since, run.world().call_limit() / 2, must_serve);
+    run.run_clients(duration, &mut service)?;
+    run.drain(&mut service)?;
+    if service.refused.is_empty() {
+        let text = "vacuous: no operation began during a scenario";
+        run.report(Report::Problem(Cause::Vacuous, text.to_owned()));
+        return Err(Halt::Reported);
+    }
+    let (name, problem) = match service.problem() {
+        Some(problem) => ("not-served", problem),
+        None if run.leader_changes() != leader_changes => {
+            ("unstable-leader", "the leader changed".to_owned())
         }
-        let (name, problem) = match service.problem() {
-            Some(problem) => ("not-served", problem),
-            None if self.faults.leader_changes() != leader_changes => {
-                ("unstable-leader", "the leader changed".to_owned())
-            }
-            None => return Ok(()),
-        };
-        Err(Failure::late(
-            name,
-            Deadline::Operation,
-            self.world.now().since(since),
-            &format!("{problem}, {when}"),
-        )
+        None => return Ok(()),
+    };
+    Err(Failure::late(name, Deadline::Operation, run.now().since(since), &format!("{problem}, {when}"))
         .into())
-    }
 }
 
 #[cfg(test)]

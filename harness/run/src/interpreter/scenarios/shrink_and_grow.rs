@@ -8,24 +8,26 @@ use std::time::Duration;
 use rand::seq::SliceRandom;
 use rashomon_core::{MembershipChange, NodeId, Rng};
 
+use super::faults::{expect_refusal, restart, shrink};
 use super::service::SERVED;
+use crate::interpreter::health::{check_recovery, final_reads};
 use crate::interpreter::{Clients, Interpreter, Step};
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
-    let mut nodes = run.nodes.clone();
+    let mut nodes = run.nodes().to_vec();
     nodes.shuffle(rng);
-    run.shrink((1..=nodes.len()).rev().map(|members| nodes[..members].to_vec()).collect())?;
+    shrink(run, (1..=nodes.len()).rev().map(|members| nodes[..members].to_vec()).collect())?;
     run.await_membership("reduced to one node", Clients::Wait)?;
-    run.restart(run.nodes.clone())?;
-    run.idle(run.plan.system.settle + SERVED)?;
-    run.expect_refusal(MembershipChange::Remove(nodes[0]).body())?;
-    run.expect_refusal(MembershipChange::Add(NodeId(run.plan.nodes + 1)).body())?;
+    restart(run, run.nodes().to_vec())?;
+    run.wait(run.plan().system.settle + SERVED)?;
+    expect_refusal(run, MembershipChange::Remove(nodes[0]).body())?;
+    expect_refusal(run, MembershipChange::Add(NodeId(run.plan().nodes + 1)).body())?;
     // A workload that allows failover also allows final reads under a changed membership.
-    if run.plan.can_fail_over() {
-        run.final_reads(&[])?;
+    if run.plan().can_fail_over() {
+        final_reads(run, &[])?;
     }
-    run.heal()?;
-    run.idle(run.plan.system.settle)?;
-    run.final_reads(&[])?;
-    run.check_recovery(Duration::ZERO, &[])
+    run.heal_all()?;
+    run.wait(run.plan().system.settle)?;
+    final_reads(run, &[])?;
+    check_recovery(run, Duration::ZERO, &[])
 }

@@ -11,8 +11,9 @@ use rand::seq::IndexedRandom;
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{Disruption, Fault, FaultKind, Link, Rng, Target};
 
-use super::service::SERVED;
-use crate::interpreter::{Interpreter, Step};
+use super::faults::{await_repair, restart};
+use super::service::{SERVED, await_service_for, grace};
+use crate::interpreter::{Interpreter, Load, Step};
 
 /// The time to recover from a restart with slow links or disks. A new leader may need a round trip for each
 /// part of a long log.
@@ -21,9 +22,9 @@ const SLOW_RECOVERY: Duration = Duration::from_mins(1);
 const TIMEOUT_FACTOR: u32 = 5;
 
 pub(super) fn network(run: &mut Interpreter<'_>, delay: Duration, rng: &mut Rng) -> Step {
-    let by = run.plan.system.delay_with(delay, &run.plan.options, run.plan.nodes);
-    let (links, rule) = (Link::all(&run.nodes).collect(), LinkRule { delay: by, ..LinkRule::default() });
-    run.await_repair()?;
+    let by = run.plan().system.delay_with(delay, &run.plan().options, run.plan().nodes);
+    let (links, rule) = (Link::all(run.nodes()).collect(), LinkRule { delay: by, ..LinkRule::default() });
+    await_repair(run)?;
     run.inject(
         Fault::Delay { target: Target::All, by },
         Disruption::Links { kind: FaultKind::Delay, links, rule },
@@ -32,11 +33,11 @@ pub(super) fn network(run: &mut Interpreter<'_>, delay: Duration, rng: &mut Rng)
 }
 
 pub(super) fn disks(run: &mut Interpreter<'_>, sync: Duration, rng: &mut Rng) -> Step {
-    let by = run.plan.system.delay_with(sync, &run.plan.options, run.plan.nodes);
-    run.await_repair()?;
+    let by = run.plan().system.delay_with(sync, &run.plan().options, run.plan().nodes);
+    await_repair(run)?;
     run.inject(
         Fault::SlowDisk { target: Target::All },
-        Disruption::SlowDisk { nodes: run.nodes.clone(), at_least: by, at_most: by },
+        Disruption::SlowDisk { nodes: run.nodes().to_vec(), at_least: by, at_most: by },
     )?;
     serve_one_client(run, TIMEOUT_FACTOR, &format!("all syncs were delayed by {by:?}"), rng)
 }
@@ -46,17 +47,15 @@ pub(super) fn disks(run: &mut Interpreter<'_>, sync: Duration, rng: &mut Rng) ->
 /// Half of the time all nodes restart first, so that they must also elect a leader and recover under the
 /// fault.
 fn serve_one_client(run: &mut Interpreter<'_>, factor: u32, after: &str, rng: &mut Rng) -> Step {
-    let mut grace = run.grace();
-    if run.plan.system.durable && rng.random_bool(0.5) {
-        run.restart(run.nodes.clone())?;
+    let mut grace = grace(run);
+    if run.plan().system.durable && rng.random_bool(0.5) {
+        restart(run, run.nodes().to_vec())?;
         grace = SLOW_RECOVERY;
     }
-    let one = run.pool.free().choose(rng).into_iter().copied().collect();
-    let all = run.pool.replace_free(one);
-    run.world.scale_timeouts(factor);
-    let result = run.await_service_for(SERVED * factor, grace, after);
-    run.drain()?;
-    run.world.scale_timeouts(1);
-    run.pool.replace_free(all);
-    result
+    let threads = Some(run.idle_clients().choose(rng).into_iter().copied().collect());
+    run.with_load(Load { threads, timeouts: Some(factor), ..Load::default() }, |run| {
+        let result = await_service_for(run, SERVED * factor, grace, after);
+        run.drain(&mut ())?;
+        result
+    })
 }

@@ -20,7 +20,7 @@ const AT_ONCE: usize = 2;
 
 /// The wanted and the known members of the cluster.
 #[derive(Debug)]
-pub(super) struct Membership {
+pub(crate) struct Membership {
     nodes: Vec<NodeId>,
     /// The steps of the active faults. The latest fault wins; without faults every node is a member.
     wanted: BTreeMap<FaultId, WantedSteps>,
@@ -35,7 +35,7 @@ pub(super) struct Membership {
     next_try: Time,
     calls: u64,
     /// The error of the last change, if its outcome is unknown.
-    pub(super) error: Option<String>,
+    pub(crate) error: Option<String>,
 }
 
 /// The sequence of target memberships of one fault.
@@ -121,17 +121,17 @@ impl Membership {
     }
 
     /// Whether the membership is as wanted and no request is open.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         self.open.is_empty() && self.pending.is_none()
     }
 
     /// When the next request is due.
-    pub(super) fn next_due(&self) -> Option<Time> {
+    pub(crate) fn next_due(&self) -> Option<Time> {
         (self.open.len() < AT_ONCE && self.pending.is_some()).then_some(self.next_try)
     }
 
     /// Sends a request that is due.
-    pub(super) fn act(&mut self, world: &mut dyn World) {
+    pub(crate) fn act(&mut self, world: &mut dyn World) {
         if self.next_due().is_none_or(|due| due > world.now()) {
             return;
         }

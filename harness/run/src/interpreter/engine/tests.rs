@@ -4,16 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rashomon_core::generator::Keys;
-use rashomon_core::{Counter, Disruption, FaultId, Impact, Value};
-use rashomon_results::ScheduleEntry;
+use rashomon_core::{
+    Call, Cause, Counter, Disruption, Event as WorldEvent, FaultId, Impact, Kind, Op, Outcome, Problem,
+    Value, WorldError,
+};
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
+use rashomon_results::{Ended, ScheduleEntry, StoreError};
 use rashomon_systems::raft;
 use rashomon_workloads::Register;
 
 use super::*;
+use crate::interpreter::{Record, health};
 use crate::plan::Faults as FaultFlags;
 use crate::progress::NoObserver;
-use rashomon_core::Kind;
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -171,6 +174,25 @@ fn anomalies(record: &Record) -> Vec<String> {
         .flat_map(|check| check.anomalies)
         .map(|anomaly| anomaly.name)
         .collect()
+}
+
+#[test]
+fn clients_go_on_as_before_after_a_health_check() {
+    let (plan, interrupted) = (plan(CALM), AtomicBool::new(false));
+    let (mut world, mut workload) = (FakeWorld::new(|_, call| Some((MS, reply(call)))), Register::new());
+    let (sink, observer) = (&mut Memory::default(), &mut NoObserver);
+    let mut run = Interpreter::new(&mut world, &mut workload, &plan, vec![], sink, observer, &interrupted);
+    run.workload.set_mean(MS * 5);
+    for _ in 0..2 {
+        let before = run.record().totals.ok;
+        assert!(run.run_clients(MS * 1000, &mut ()).is_ok() && run.drain(&mut ()).is_ok());
+        assert!((150..250).contains(&(run.record().totals.ok - before)));
+        let summary = health::check(&mut run, Some(&Load::default()), |_| Ok(())).ok();
+        assert!(summary.unwrap().ends_with("and a new write"));
+    }
+    let recorded = run.record().totals.ok;
+    drop(run);
+    assert_eq!(recorded, world.calls.len() as u64, "every request is in the history");
 }
 
 #[test]

@@ -1,0 +1,174 @@
+//! Turns an invocation into a request, and passes its completion to the parts that observe operations.
+
+use rashomon_core::generator::{Generator, Invocation};
+use rashomon_core::{AnyProbe, Call, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Value};
+use rashomon_results::measurement::stall;
+
+use super::Interpreter;
+use crate::interpreter::clients::pool::Open;
+use crate::interpreter::clients::router::route;
+use crate::interpreter::faults::separate;
+use crate::interpreter::health::{evidence, request_line};
+use crate::interpreter::{Completed, Failure, Fallible, clients, serving};
+
+impl Interpreter<'_> {
+    pub(super) fn call(&mut self, thread: usize, invocation: Invocation, fallback: Fallback) -> Fallible {
+        let mut request = self.workload.inner().request(&invocation);
+        let (process, sequence) = self.pool.prepare(thread, &invocation, &mut request.body);
+        if !self.plan.scenarios.is_empty() {
+            self.last_requests.insert(invocation.f.to_string(), request.body.clone());
+        }
+        let is_pinned = self.workload.inner().is_pinned(&invocation);
+        let (roles, home) = (&self.faults.roles, self.pool.home(thread));
+        let mut nodes = route(roles, &self.load.avoided, home, invocation.node, is_pinned, &request.body);
+        let reserved = self.observation.is_reader(thread);
+        let first = nodes[0];
+        if self.is_by_hand
+            || self.plan.both_sides && ((thread / self.nodes.len()).is_multiple_of(2) || reserved)
+        {
+            // This client stays on its side of a partition.
+            nodes.retain(|node| *node == first || !separate(&self.faults.active, first, *node));
+        }
+        let op = clients::op(self.world.now(), Kind::Invoke, process, &invocation, first);
+        let is_recorded = !self.load.is_unrecorded;
+        let op = if is_recorded { self.write(op)? } else { op };
+        self.workload.update(thread, &op);
+        if let Some(meter) = self.meter.as_mut().filter(|_| thread < self.pool.concurrency()) {
+            meter.sent(process, op.time, self.workload.inner().is_write(&invocation));
+        }
+        if let Some((size, _)) = self.plan.value_size() {
+            size.encode(&mut request.body);
+        }
+        let (read_only, body) = (request.read_only, request.body);
+        let open = Open { thread, invocation, first, invoked: op.time, is_read: read_only, is_recorded };
+        if self.last_ok.is_some()
+            && self.plan.nemesis.closed_loop().is_some()
+            && self.workload.inner().is_write(&open.invocation)
+        {
+            self.faults.scheduler.observe_write(open.as_write());
+        }
+        self.pool.begin(process, open);
+        self.world.call(Call { process, sequence, nodes, read_only, body, fallback, reserved });
+        Ok(())
+    }
+
+    pub(super) fn complete(&mut self, process: u64, mut outcome: Outcome) -> Fallible<Completed> {
+        let open = self.pool.end(process, &outcome);
+        let reply = match &outcome {
+            Outcome::Ok(_, reply) if self.is_by_hand => Some(reply.clone()),
+            _ => None,
+        };
+        let anomaly =
+            if clients::decode_values(self.plan, &mut outcome) { "malformed-reply" } else { "damaged-value" };
+        let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
+        // A custom workload may forbid all further writes, so a refused write counts as a success in the
+        // final check.
+        let is_refused = is_mismatch && self.load.is_unrecorded && crate::custom::of(self.plan).is_some();
+        let is_success = matches!(outcome, Outcome::Ok(..)) || is_refused;
+        let answered =
+            if let Outcome::Ok(node, _) | Outcome::Mismatch(node, _) = outcome { Some(node) } else { None };
+        let (op, malformed) =
+            clients::completion_of(self.workload(), self.world.now(), process, &open, outcome);
+        let op = if open.is_recorded { self.write(op)? } else { op };
+        if self.load.is_unrecorded && op.kind == Kind::Fail {
+            // An object may be full, so the write at the end must also try new keys. Indeterminate operations
+            // retire a key.
+            self.workload.update(open.thread, &Op { kind: Kind::Info, ..op.clone() });
+        } else {
+            self.workload.update(open.thread, &op);
+        }
+        if let Some(reason) = &malformed {
+            self.report_reply(anomaly, &open, &op, reason);
+        }
+        let (is_write, is_malformed) =
+            (self.workload.inner().is_write(&open.invocation), malformed.is_some());
+        let completed = Completed { open, op, answered, reply, is_write, is_success, is_malformed };
+        self.observe_completion(&completed)?;
+        if let Some(meter) = &mut self.meter {
+            meter.observe_node(&completed, &**self.workload.inner(), self.world.now());
+            if is_mismatch && crate::custom::of(self.plan).is_some() {
+                // A refusal may be the only correct answer for the rest of the run, so it counts as service.
+                meter.ended(process, &Op { kind: Kind::Ok, ..completed.op.clone() }, false);
+            } else {
+                meter.ended(process, &completed.op, is_mismatch);
+            }
+        }
+        let Completed { open, op, .. } = &completed;
+        if let (Kind::Ok, Some(last)) = (op.kind, self.last_ok) {
+            self.last_ok = Some(op.time);
+            if op.time.since(last) <= stall(self.plan.rate) {
+                self.reporter.record.totals.served = self.reporter.record.totals.served + op.time.since(last);
+            }
+        }
+        if op.kind == Kind::Info {
+            // The operation may still take effect, so this process must not do anything else.
+            self.pool.retire(open.thread);
+            // A fault may end a process long after its injection, and a client notices that first.
+            if self.faults.active_crashes() > 0 {
+                self.workload.inner_mut().observe_crash();
+            }
+        }
+        // The final reads must not ask for a typed key that the system refuses.
+        if self.is_by_hand
+            && self.last_ok.is_some()
+            && open.thread < self.pool.concurrency()
+            && op.kind != Kind::Fail
+            && let Some(Value::String(key)) = self.workload.inner().request(&open.invocation).body.get("key")
+            && let Some(keys) = self.workload.inner_mut().keys()
+        {
+            keys.adopt(key);
+        }
+        Ok(completed)
+    }
+
+    fn observe_completion(&mut self, completed: &Completed) -> Fallible {
+        let &Completed { ref open, ref op, answered, is_write, is_success, .. } = completed;
+        let is_black_box = self.plan.system.kind.is_black_box();
+        if let Some(node) = answered.filter(|_| is_black_box && is_success && op.kind == Kind::Ok && is_write)
+        {
+            let ack = AnyProbe::event(ProbeKind::ACK.record().with("f", &*open.invocation.f));
+            self.observe_event(op.time, node, &ack);
+        }
+        self.baseline.writes.observe(completed);
+        // A compare-and-set that finds another value does not show that writes work.
+        // A person may well repeat a request that the system is right to refuse.
+        let timeout = self.baseline.recovery_timeout;
+        if is_black_box
+            && !self.is_by_hand
+            && (is_success || op.kind != Kind::Ok)
+            && let Some(reason) = self.recovery.observe(completed, timeout, &self.faults, &self.reporter)
+        {
+            let text = reason + &evidence(self, &open.invocation, op);
+            self.recovery.report(&text, op.time, &self.faults, &mut self.reporter, self.world);
+        }
+        if self.last_ok.is_none() {
+            return Ok(());
+        }
+        self.reporter.record.count_work(op, is_write, answered.is_some());
+        let (workload, call_limit) = (&mut **self.workload.inner_mut(), self.world.call_limit());
+        let writer =
+            self.observation.observe_op(completed, self.plan, &mut self.faults, workload, call_limit);
+        let Some(writer) = writer else { return Ok(()) };
+        let leader = self.observation.observe_write(open.first, writer, &self.faults);
+        self.set_leader(leader);
+        if self.plan.both_sides { self.read_back(&open.invocation, writer) } else { Ok(()) }
+    }
+
+    /// Lets the free readers of other nodes read what `writer` has acknowledged.
+    fn read_back(&mut self, write: &Invocation, writer: NodeId) -> Fallible {
+        let Some(read) = self.workload.inner().read_back(write) else { return Ok(()) };
+        let (now, nodes) =
+            (self.world.now(), serving(&self.faults.roles, &self.workload.inner().request(&read).body));
+        let readers =
+            self.observation.due_readers(now, &nodes, writer, self.plan, &self.faults, &mut self.pool);
+        readers.into_iter().try_for_each(|thread| self.call(thread, read.clone(), Fallback::Always))
+    }
+
+    fn report_reply(&mut self, anomaly: &str, open: &Open, op: &Op, reason: &str) {
+        let node = op.node.as_deref().unwrap_or_default();
+        let text = format!("{node} claimed that `{}` succeeded, but {reason}", op.f);
+        let mut failure = Failure::new(Class::MalformedReply, anomaly, &text);
+        failure.anomaly.evidence.insert(0, request_line(self, &open.invocation));
+        self.fail("replies", if open.is_recorded { failure.shown_by(op) } else { failure });
+    }
+}

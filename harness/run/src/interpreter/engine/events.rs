@@ -1,0 +1,239 @@
+//! Handles the events of the world, and carries out the nemesis's commands.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use rashomon_core::{
+    AnyProbe, Cause, Class, Cluster, Event as WorldEvent, NodeId, Op, ProbeKind, ProcessExit, Time,
+};
+use rashomon_results::Ended;
+
+use super::Interpreter;
+use crate::interpreter::record::failure::RECOVERY_CHECK;
+use crate::interpreter::{Completed, Failure, Fallible, Halt, Step, Watcher};
+use crate::nemesis::{ClosedLoop, FaultCommand};
+use crate::progress::Event;
+use crate::verdict::{Deadline, Symptom};
+
+impl Interpreter<'_> {
+    pub(super) fn check_interruption(&self) -> Step {
+        if self.interrupted.load(Ordering::Relaxed) { Err(Halt::Ended(Ended::Interrupted)) } else { Ok(()) }
+    }
+
+    /// Waits for an event, and handles it and all others that are available.
+    pub(super) fn handle_events(&mut self, until: Time, watcher: &mut dyn Watcher) -> Fallible {
+        let mut next = self.world.poll(until);
+        while let Some(event) = next {
+            self.handle_event(event, watcher)?;
+            // Available events are handled at once, unless a fault is due.
+            let now = self.world.now();
+            if self.faults.next_due().is_some_and(|due| due <= now) {
+                break;
+            }
+            next = self.world.poll(Time::ZERO);
+        }
+        self.tick()
+    }
+
+    /// Requests the membership change that is due, and waits for an event or for the next change.
+    pub(super) fn change_membership(&mut self, until: Time, watcher: &mut dyn Watcher) -> Fallible {
+        self.faults.membership.act(self.world);
+        // Faults that the nemesis still planned no longer matter here.
+        self.handle_events(self.faults.membership.next_due().map_or(until, |due| until.min(due)), watcher)
+    }
+
+    pub(super) fn tick(&mut self) -> Fallible {
+        let now = self.world.now();
+        if self.history.flush_if_due(now)? {
+            let leader = self.observation.observe_traffic(now, &self.faults, self.world);
+            self.set_leader(leader);
+            if let Some(monitor) = &self.reporter.monitor {
+                monitor.set_nodes(&self.world.process_ids());
+            }
+            self.reporter.observer.event(&Event::Tick(now));
+        }
+        Ok(())
+    }
+
+    /// Carries out the nemesis's commands.
+    pub(super) fn nemesis(&mut self, now: Time) -> Fallible {
+        if self.faults.next_due().is_none_or(|due| due > now) {
+            return Ok(());
+        }
+        if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_cycles) {
+            self.faults.collect_crash_points(self.plan, self.world, &mut self.reporter.record)?;
+        }
+        for command in self.faults.due(now, self.world) {
+            self.faults.release_disks_for(&command, self.world)?;
+            if let Some(command) = self.faults.admit(command, self.world) {
+                self.carry_out(command)?;
+            }
+        }
+        self.faults.membership.act(self.world);
+        self.faults.breakpoints.replace(self.faults.scheduler.breakpoints(), self.world)
+    }
+
+    pub(super) fn carry_out(&mut self, command: FaultCommand) -> Fallible {
+        let measured = self.meter.is_some().then(|| command.clone());
+        let crashes = self.faults.active_crashes();
+        let ops = self.faults.carry_out(command, self.world, self.history.sink(), &mut self.reporter)?;
+        if self.faults.active_crashes() != crashes {
+            self.workload.inner_mut().observe_crash();
+        }
+        if let (Some(meter), Some(command)) = (&mut self.meter, measured) {
+            let (nodes, leader) = (&self.nodes, self.faults.leader(&self.nodes));
+            let cluster = Cluster { nodes, roles: &self.faults.roles, running: nodes, leader, source: None };
+            meter.fault(&command, &ops, &cluster);
+        }
+        self.faults.breakpoints.since = self.world.now();
+        for op in ops {
+            self.write(op)?;
+        }
+        Ok(())
+    }
+
+    /// Records an event and assigns its index.
+    pub(super) fn write(&mut self, mut op: Op) -> Fallible<Op> {
+        self.history.append(&mut op)?;
+        self.reporter.record.count(&op);
+        self.reporter.observer.event(&Event::Op(&op));
+        Ok(op)
+    }
+
+    pub(super) fn handle_event(
+        &mut self,
+        event: WorldEvent,
+        watcher: &mut dyn Watcher,
+    ) -> Fallible<Option<Completed>> {
+        match event {
+            WorldEvent::Completion { process, outcome } => {
+                let now = self.world.now();
+                self.meter.iter_mut().for_each(|meter| meter.returns.completed(now, process, &outcome));
+                // An operation is no longer open if it outlasted the end of the run.
+                if !self.faults.completed(now, process, &outcome) && self.pool.is_open(process) {
+                    let completed = self.complete(process, outcome)?;
+                    watcher.completed(&completed);
+                    return Ok(Some(completed));
+                }
+            }
+            WorldEvent::Probe { at, node, probe } if self.plan.system.kind.is_black_box() => {
+                self.observe_event(at, node, &probe);
+            }
+            WorldEvent::Sync { node, .. } if self.plan.system.kind.is_reference_as_black_box() => {
+                self.observe_event(self.world.now(), node, &AnyProbe::event(ProbeKind::SYNC.record()));
+            }
+            // The assertion may be a known one. The verdict reads it from the node's output in any case.
+            WorldEvent::Assertion { .. } if !self.reporter.known.is_empty() => {}
+            WorldEvent::Assertion { node, report } => {
+                self.reporter.observer.event(&Event::Violation(&format!("{report} on {node}")));
+            }
+            WorldEvent::Probe { at, node, probe } => {
+                watcher.probe(node, &probe);
+                self.observe_probe(at, node, &probe);
+            }
+            WorldEvent::Sync { node, sync } => {
+                self.faults.scheduler.observe_sync(self.world.now(), node, sync);
+            }
+            WorldEvent::CrashPoint { node, point } => {
+                self.faults.observe_crash_point(node, *point, self.world)?;
+            }
+            WorldEvent::Crash { node, report } => {
+                self.reporter.record.crashed.insert(node);
+                self.fail("nodes", Failure::new(Class::Crash, "crash", &format!("{node} crashed: {report}")));
+            }
+            WorldEvent::NotReady { node, report } => {
+                let (timeout, text) =
+                    (self.baseline.recovery_timeout, format!("after a restart, {node} {report}"));
+                self.fail(
+                    RECOVERY_CHECK,
+                    Failure::late("not-ready", Deadline::Start(timeout), timeout, &text),
+                );
+                self.reporter.record.crashed.insert(node);
+            }
+            // This is no violation. But as after a crash, the system need not recover without this node.
+            WorldEvent::LostControl { node } => {
+                self.reporter.record.crashed.insert(node);
+                let text = format!("the harness lost control of the clock or disk of {node}, and ended it");
+                self.reporter.problem(Cause::Harness, &format!("{text}; see its log"));
+            }
+            WorldEvent::InvalidOutput { node, line } => {
+                let text = format!("{node} wrote invalid output: {line}");
+                self.fail("replies", Failure::new(Class::MalformedReply, "invalid-output", &text));
+            }
+            WorldEvent::Exit { exit, report } => self.report_exit(&exit, &report),
+            WorldEvent::NotStopped { timeout, report } => {
+                self.fail("stops", Failure::liveness("stop-timeout", timeout, &report));
+            }
+            WorldEvent::Overload { node } => {
+                let text = format!("{node} does not read its input fast enough, and so misses messages");
+                self.reporter.problem(Cause::Starved, &text);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Passes a probe to the nemesis, the views and the invariants.
+    fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
+        let now = self.world.now();
+        self.faults.observe(now, node, probe);
+        if let Some(meter) = &mut self.meter {
+            meter.count_leaders(at, self.faults.leader_changes());
+        }
+        self.history.sink().probe(at, node, probe);
+        for violation in self.invariants.observe(at, node, probe, &mut self.reporter.record) {
+            self.reporter.record.is_unsafe = true;
+            self.reporter.violation(at, violation);
+        }
+    }
+
+    /// Passes an event to the nemesis and the timeline. Other probes are hidden in a black box.
+    pub(super) fn observe_event(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
+        let Some(event) = probe.as_event() else { return };
+        self.history.sink().probe(at, node, probe);
+        // A warm-up event would trigger its fault at an unrelated moment. Only leader events stay relevant.
+        if self.faults.is_stopped() && event.probe != ProbeKind::LEADER.name {
+            return;
+        }
+        self.faults.observe(self.world.now(), node, probe);
+        // An inferred leader is noticed too late to time its election.
+        if let Some(meter) = self.meter.as_mut().filter(|_| self.plan.system.leads.is_some()) {
+            meter.count_leaders(at, self.faults.leader_changes());
+        }
+        self.events.add(event);
+    }
+
+    pub(super) fn set_leader(&mut self, leader: Option<NodeId>) {
+        if let Some(node) = leader {
+            let term = self.faults.set_leader(node);
+            self.observe_event(self.world.now(), node, &AnyProbe::leader(term));
+        }
+    }
+
+    fn report_exit(&mut self, exit: &ProcessExit, report: &str) {
+        self.workload.inner_mut().observe_crash();
+        let node = exit.node;
+        let mut anomaly = Failure::new(Class::Crash, "crash", &format!("{node} {report}")).anomaly;
+        anomaly.details.insert("time".to_owned(), exit.at.0.into());
+        anomaly.details.insert("started".to_owned(), exit.started.0.into());
+        anomaly.details.insert("node".to_owned(), node.to_string().into());
+        if !self.reporter.observe(self.world, "nodes", Symptom::Exit(exit.clone()), anomaly.clone()) {
+            self.reporter.record.crashed.insert(node);
+        } else if self.world.revive(node) {
+            // A fault that asks a node to stop counts the restart itself.
+            self.faults.restarts += u64::from(exit.stop_request.is_none());
+            if exit.has_damage && exit.stop_request.is_none() {
+                // The recovery begins when the files are restored.
+                self.faults.disturb(exit.at);
+            }
+        } else {
+            self.reporter.record.crashed.insert(node);
+            anomaly.because += ", and stays down: it has changed a damaged file, which cannot be restored";
+            let late = self.reporter.late(self.world, Deadline::Timeout(Duration::ZERO), Duration::ZERO);
+            self.reporter.observe(self.world, "nodes", Symptom::Late(late), anomaly);
+        }
+    }
+
+    pub(super) fn fail(&mut self, check: &str, failure: Failure) {
+        self.reporter.report(self.world, check, failure);
+    }
+}

@@ -1,0 +1,378 @@
+//! All that health checks, scenarios and the shell can do with a run: invoke, inject, heal, wait, report what
+//! they find, and read its state.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
+use rashomon_core::rpc::Body;
+use rashomon_core::{
+    AnyProbe, Call, Cause, Cluster, Disruption, Event, Fallback, Fault, FaultId, NodeId, Outcome, Roles,
+    Time, Violation, World, WorldError,
+};
+use rashomon_results::Ended;
+use rashomon_workloads::Workload;
+
+use super::Interpreter;
+use crate::interpreter::clients::mean_interval;
+use crate::interpreter::health::{Baseline, RECOVERY};
+use crate::interpreter::{Completed, Failure, Fallible, Halt, Load, Record, Report, Step, TICK};
+use crate::nemesis::{FaultCommand, FaultScheduler};
+use crate::plan::Plan;
+
+/// Sees what happens during a wait, and may end it. `()` sees nothing.
+pub(crate) trait Watcher {
+    fn completed(&mut self, _completed: &Completed) {}
+
+    fn probe(&mut self, _node: NodeId, _probe: &AnyProbe) {}
+
+    /// Whether the clients can stop. This is asked after invocations and events.
+    fn is_done(&self, _run: &Interpreter<'_>) -> bool {
+        false
+    }
+}
+
+impl Watcher for () {}
+
+/// A watcher that only waits for a condition.
+pub(crate) fn until(is_done: impl Fn(&Interpreter<'_>) -> bool) -> impl Watcher {
+    struct Until<F>(F);
+    impl<F: Fn(&Interpreter<'_>) -> bool> Watcher for Until<F> {
+        fn is_done(&self, run: &Interpreter<'_>) -> bool {
+            self.0(run)
+        }
+    }
+    Until(is_done)
+}
+
+/// What the clients do while the membership changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Clients {
+    Wait,
+    Continue,
+}
+
+impl<'a> Interpreter<'a> {
+    // Invoke.
+
+    /// Adds a client that the workload does not use, and returns its thread.
+    pub(crate) fn new_client(&mut self, home: NodeId) -> usize {
+        self.pool.add_thread(home)
+    }
+
+    /// Lets the workload accept, complete or refuse an operation that it did not generate.
+    pub(crate) fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        self.workload.inner_mut().adopt(thread, invocation)
+    }
+
+    /// Begins an operation on an idle client.
+    pub(crate) fn invoke(&mut self, thread: usize, invocation: Invocation, fallback: Fallback) -> Step {
+        Ok(self.call(thread, invocation, fallback)?)
+    }
+
+    /// Makes one call that is not an operation of the workload.
+    pub(crate) fn request(&mut self, nodes: Vec<NodeId>, body: Body) -> Fallible<Outcome> {
+        let own = self.pool.new_process();
+        self.world.call(Call::new(own, nodes, body));
+        loop {
+            match self.world.poll(self.world.now() + TICK) {
+                Some(Event::Completion { process, outcome }) if process == own => return Ok(outcome),
+                Some(event) => drop(self.handle_event(event, &mut ())?),
+                None => self.tick()?,
+            }
+        }
+    }
+
+    /// Runs `steps` with clients that differ from the plan's. Calls of this method cannot be nested.
+    pub(crate) fn with_load(&mut self, load: Load, steps: impl FnOnce(&mut Self) -> Step) -> Step {
+        load.interval.inspect(|interval| self.workload.set_mean(*interval));
+        load.timeouts.inspect(|factor| self.world.scale_timeouts(*factor));
+        let paused = load.threads.as_ref().map(|threads| self.pool.pause_except(threads));
+        self.load = load;
+        let result = steps(self);
+        let load = std::mem::take(&mut self.load);
+        load.interval.inspect(|_| self.workload.set_mean(mean_interval(self.plan)));
+        load.timeouts.inspect(|_| self.world.scale_timeouts(1));
+        self.pool.resume(paused.unwrap_or_default());
+        result
+    }
+
+    // Inject and heal.
+
+    /// Draws the nodes or links of a fault. `None` if it finds nothing to hit.
+    pub(crate) fn resolve(&mut self, fault: &Fault) -> Option<Disruption> {
+        let (nodes, roles, running) = (&self.nodes, &self.faults.roles, &self.world.running());
+        let leader = self.faults.leader(nodes).filter(|leader| running.contains(leader));
+        let cluster = Cluster { nodes, roles, running, leader, source: None };
+        self.faults.narrow(fault.resolve(&cluster, &mut self.rng)?)
+    }
+
+    /// Starts a fault, which stays active until it is healed. A shell numbers its faults from 1.
+    pub(crate) fn inject(&mut self, fault: Fault, disruption: Disruption) -> Step<FaultId> {
+        let id = self.faults.unused_id().max(FaultId(self.is_by_hand.into()));
+        self.carry_out(FaultCommand::Inject { id, fault, disruption })?;
+        Ok(id)
+    }
+
+    /// Runs `steps` while this nemesis, or else the plan's, injects random faults. Returns false, and skips
+    /// the steps, if it has none.
+    pub(crate) fn with_nemesis(
+        &mut self,
+        nemesis: Option<FaultScheduler>,
+        steps: impl FnOnce(&mut Self) -> Step,
+    ) -> Step<bool> {
+        let now = self.world.now();
+        let of_plan = nemesis.map(|mut nemesis| {
+            nemesis.start(now);
+            std::mem::replace(&mut self.faults.scheduler, nemesis)
+        });
+        let result = if self.faults.resume(now) { steps(self).map(|()| true) } else { Ok(false) };
+        self.faults.stop();
+        if let Some(of_plan) = of_plan {
+            self.faults.scheduler = of_plan;
+        }
+        result
+    }
+
+    /// Ends a fault. While the nemesis runs, a gradual fault, such as a rolling restart, may finish first.
+    pub(crate) fn heal(&mut self, id: FaultId) -> Step {
+        if self.faults.is_stopped() || self.faults.admit(FaultCommand::Heal { id }, self.world).is_some() {
+            self.carry_out(FaultCommand::Heal { id })?;
+        }
+        Ok(())
+    }
+
+    /// Heals every fault and verifies the healing.
+    pub(crate) fn heal_all(&mut self) -> Step {
+        let mut is_ending = false;
+        for id in self.faults.active() {
+            is_ending |= !self.world.prepare_heal(id);
+            self.carry_out(FaultCommand::Heal { id })?;
+        }
+        while let Err(error) = self.world.verify_healed() {
+            // A node that is down has an event with the reason. A program may be revived then.
+            let mut has_exit = false;
+            while let Some(event) = self.world.poll(Time::ZERO) {
+                has_exit |= matches!(event, Event::Exit { .. });
+                self.handle_event(event, &mut ())?;
+            }
+            if has_exit && self.reporter.record.crashed.is_empty() {
+                continue;
+            }
+            if let WorldError::Node { .. } = error {
+                return Err(Failure::liveness("not-ready", RECOVERY, &error.to_string()).into());
+            }
+            if self.reporter.record.crashed.is_empty() {
+                self.reporter.problem(Cause::Harness, &error.to_string());
+            }
+            return Err(Halt::Reported);
+        }
+        if is_ending {
+            self.faults.disturb(self.world.now());
+        }
+        self.await_membership("restored", Clients::Wait)?;
+        if let Some(arrived) = self.faults.expect_late_changes() {
+            self.wait(arrived.since(self.world.now()) + TICK)?;
+            self.await_membership("restored", Clients::Wait)?;
+        }
+        Ok(())
+    }
+
+    // Wait.
+
+    /// Leaves the system alone for a while.
+    pub(crate) fn wait(&mut self, duration: Duration) -> Step {
+        let end = self.world.now() + duration;
+        while self.world.now() < end {
+            self.check_interruption()?;
+            self.handle_events(end.min(self.world.now() + TICK), &mut ())?;
+        }
+        Ok(())
+    }
+
+    /// Runs the workload and the nemesis for `duration`, or until the watcher is done.
+    pub(crate) fn run_clients(&mut self, duration: Duration, watcher: &mut dyn Watcher) -> Step {
+        let end = self.world.now() + duration;
+        loop {
+            self.check_interruption()?;
+            if self.reporter.record.crashed.len() == self.nodes.len() {
+                return Err(Halt::Ended(Ended::Crashed));
+            }
+            if self.reporter.observer.has_violation() {
+                return Err(Halt::Ended(Ended::Violation));
+            }
+            let now = self.world.now();
+            if now >= end || watcher.is_done(self) {
+                return Ok(());
+            }
+            self.nemesis(now)?;
+            if let Some(meter) = &mut self.meter {
+                meter.returns.poll(self.world, &self.faults.roles, &self.baseline, &mut self.pool);
+            }
+            let mut wake = end.min(now + TICK);
+            while !self.pool.free().is_empty() {
+                let now = self.world.now();
+                if let Some(meter) = &mut self.meter {
+                    meter.due = self.workload.due();
+                }
+                let threads = self.pool.concurrency();
+                let mut context =
+                    GeneratorContext { now, free: self.pool.free(), threads, rng: &mut self.rng };
+                match self.workload.next(&mut context) {
+                    Next::Do(thread, invocation) => self.call(thread, invocation, Fallback::Always)?,
+                    Next::Wait(until) => {
+                        wake = wake.min(until.unwrap_or(Time::MAX));
+                        break;
+                    }
+                    Next::Done if self.pool.is_idle() => return Err(Halt::Ended(Ended::Complete)),
+                    Next::Done => break,
+                }
+                if watcher.is_done(self) {
+                    return Ok(());
+                }
+            }
+            let wake = self.faults.next_due().map_or(wake, |due| wake.min(due));
+            self.handle_events(wake, watcher)?;
+        }
+    }
+
+    /// Handles the next event before `until`, if there is one. Returns the operation that the event
+    /// completed.
+    pub(crate) fn next_completion(&mut self, until: Time) -> Step<Option<Completed>> {
+        self.nemesis(self.world.now())?;
+        self.check_interruption()?;
+        self.tick()?;
+        let Some(event) = self.world.poll(until.min(self.world.now() + TICK)) else { return Ok(None) };
+        Ok(self.handle_event(event, &mut ())?)
+    }
+
+    /// Waits for open operations for one deadline. The rest becomes `info`.
+    pub(crate) fn drain(&mut self, watcher: &mut dyn Watcher) -> Fallible {
+        let end = self.world.now() + self.world.call_limit() + TICK;
+        while !self.pool.is_idle() && self.world.now() < end {
+            // Membership changes continue as before the time limit, so that the schedule reproduces the run.
+            self.change_membership(end, watcher)?;
+        }
+        for process in self.pool.open_processes() {
+            let outcome = Outcome::Info("still open at the end of the run".to_owned());
+            watcher.completed(&self.complete(process, outcome)?);
+        }
+        Ok(())
+    }
+
+    /// Changes the membership until it matches the target of the active faults. Without faults, every node is
+    /// a member.
+    pub(crate) fn await_membership(&mut self, goal: &str, clients: Clients) -> Step {
+        let is_black_box = self.plan.system.kind.is_black_box();
+        let timeout =
+            if is_black_box { self.baseline.recovery_timeout } else { self.plan.system.deadline(RECOVERY) };
+        let end = self.calm_from() + timeout;
+        while !self.faults.membership.is_settled() {
+            self.check_interruption()?;
+            let now = self.world.now();
+            if now >= end {
+                let text = format!("the membership was not {goal} within {timeout:?}");
+                if is_black_box {
+                    // The mistake may be in the commands of the system file.
+                    let error = self.faults.membership.error.as_deref().unwrap_or("a command still runs");
+                    self.reporter.problem(Cause::Harness, &format!("{text}: {error}"));
+                    return Err(Halt::Reported);
+                }
+                return Err(Failure::liveness("stuck-membership", timeout, &text).into());
+            }
+            match clients {
+                Clients::Wait => self.change_membership(end.min(now + TICK), &mut ())?,
+                Clients::Continue => {
+                    self.faults.membership.act(self.world);
+                    self.run_clients(TICK / 2, &mut ())?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until each recovery invariant has held at some moment, and returns those that have not by `end`.
+    /// Nothing is checked after a crash, since the other nodes may depend on the crashed node.
+    pub(crate) fn await_invariants(&mut self, end: Time) -> Step<Vec<Violation>> {
+        let mut broken = self.invariants.about_recovery();
+        while self.reporter.record.crashed.is_empty() {
+            self.check_interruption()?;
+            let violations = self.invariants.check_recovery(&mut broken, &self.world.status());
+            let now = self.world.now();
+            if broken.is_empty() || now >= end {
+                return Ok(violations);
+            }
+            self.handle_events(end.min(now + TICK), &mut ())?;
+        }
+        Ok(Vec::new())
+    }
+
+    // Report and read.
+
+    /// Records something that does not end the caller's steps. A [`Failure`] is returned instead.
+    pub(crate) fn report(&mut self, report: Report) {
+        self.reporter.add(self.world.now(), report);
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        self.world.now()
+    }
+
+    pub(crate) fn plan(&self) -> &'a Plan {
+        self.plan
+    }
+
+    pub(crate) fn nodes(&self) -> &[NodeId] {
+        &self.nodes
+    }
+
+    pub(crate) fn roles(&self) -> &Roles {
+        &self.faults.roles
+    }
+
+    pub(crate) fn world(&self) -> &dyn World {
+        self.world
+    }
+
+    pub(crate) fn workload(&self) -> &dyn Workload {
+        &**self.workload.inner()
+    }
+
+    pub(crate) fn record(&self) -> &Record {
+        &self.reporter.record
+    }
+
+    pub(crate) fn baseline(&self) -> &Baseline {
+        &self.baseline
+    }
+
+    /// Whether no operation is open.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.pool.is_idle()
+    }
+
+    /// The threads of the workload that have no open operation.
+    pub(crate) fn idle_clients(&self) -> &[usize] {
+        self.pool.free()
+    }
+
+    pub(crate) fn active_faults(&self) -> &BTreeMap<FaultId, Disruption> {
+        &self.faults.active
+    }
+
+    /// The leader of the latest term among `nodes`.
+    pub(crate) fn leader(&self, nodes: &[NodeId]) -> Option<NodeId> {
+        self.faults.leader(nodes)
+    }
+
+    /// `None` for a system without leaders.
+    pub(crate) fn leader_changes(&self) -> Option<u64> {
+        self.faults.leader_changes()
+    }
+
+    /// When the last message delayed by a healed fault arrives, or now if later. Recovery deadlines start
+    /// then.
+    pub(crate) fn calm_from(&self) -> Time {
+        self.world.now().max(self.faults.last_arrival)
+    }
+}

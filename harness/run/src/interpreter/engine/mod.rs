@@ -1,0 +1,137 @@
+//! The [`Interpreter`]. Only the files of this folder see its fields.
+
+pub(super) mod interface;
+mod phases;
+mod calls;
+mod events;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use rashomon_core::generator::{Generator, Invocation, Stagger};
+use rashomon_core::rpc::Body;
+use rashomon_core::{AnyProbe, Invariant, NodeId, Rng, Roles, Time, World};
+use rashomon_system_file::KnownEntry;
+use rashomon_workloads::Workload;
+
+use super::clients::pool::ClientPool;
+use super::faults::Faults;
+use super::health::Baseline;
+use super::measure::Meter;
+use super::observation::ExternalView;
+use super::observation::events::SeenEvents;
+use super::observation::invariants::Invariants;
+use super::observation::recovery::RecoveryWatch;
+use super::record::HistoryLog;
+use super::record::reporter::Reporter;
+use super::{Load, Monitor, Sink};
+use crate::nemesis::{FaultScheduler, Timeouts};
+use crate::plan::Plan;
+use crate::progress::Observer;
+
+/// Runs one plan.
+pub struct Interpreter<'a> {
+    world: &'a mut dyn World,
+    plan: &'a Plan,
+    nodes: Vec<NodeId>,
+    interrupted: &'a AtomicBool,
+    history: HistoryLog<'a>,
+    reporter: Reporter<'a>,
+    /// The workload at the plan's rate, and its random numbers.
+    workload: Stagger<&'a mut dyn Workload, Invocation>,
+    rng: Rng,
+    pool: ClientPool,
+    load: Load,
+    faults: Faults,
+    invariants: Invariants,
+    baseline: Baseline,
+    recovery: RecoveryWatch,
+    observation: ExternalView,
+    events: SeenEvents,
+    /// Observes requests and faults, while the run is measured.
+    meter: Option<Meter>,
+    /// The last request of each operation, if the run has scenarios.
+    last_requests: BTreeMap<String, Body>,
+    /// When the last operation succeeded, while the workload runs under the plan's faults.
+    last_ok: Option<Time>,
+    /// Whether the workload has no new write for the end: it only repeats a list of operations, or it has
+    /// closed.
+    is_exhausted: bool,
+    /// Whether a shell supplies the operations and faults.
+    is_by_hand: bool,
+}
+
+impl<'a> Interpreter<'a> {
+    /// An interpreter for one run of `plan` in `world`.
+    pub fn new(
+        world: &'a mut dyn World,
+        workload: &'a mut dyn Workload,
+        plan: &'a Plan,
+        invariants: Vec<Invariant<AnyProbe>>,
+        sink: &'a mut dyn Sink,
+        observer: &'a mut dyn Observer,
+        interrupted: &'a AtomicBool,
+    ) -> Interpreter<'a> {
+        let nodes = world.nodes().to_vec();
+        let roles =
+            Roles::assign(&plan.system.roles, &nodes).expect("a plan has enough nodes for every role");
+        workload.set_nodes(&|request| roles.serving(request));
+        let timeouts = Timeouts {
+            run: plan.time_limit,
+            // A slow start says little about how long failure detection takes.
+            recovery: if plan.system.recovery.is_adaptive {
+                rashomon_core::Recovery::PROGRAM.timeout
+            } else {
+                plan.system.recovery.timeout
+            },
+            request: world.call_limit(),
+        };
+        let scheduler = FaultScheduler::observing(&plan.nemesis, timeouts, plan.seed.split("nemesis").rng());
+        Interpreter {
+            baseline: Baseline::new(plan, &roles),
+            faults: Faults::new(scheduler, nodes.clone(), &plan.system, roles),
+            pool: ClientPool::new((0..plan.concurrency as u64).zip(nodes.iter().copied().cycle())),
+            world,
+            plan,
+            nodes,
+            interrupted,
+            history: HistoryLog::new(sink),
+            reporter: Reporter::new(plan, observer),
+            workload: workload.stagger(Duration::ZERO),
+            rng: plan.seed.split("clients").rng(),
+            load: Load::default(),
+            invariants: Invariants::new(invariants, plan.system.controls),
+            recovery: RecoveryWatch::default(),
+            observation: ExternalView::new(plan),
+            events: SeenEvents::default(),
+            meter: None,
+            last_requests: BTreeMap::new(),
+            last_ok: None,
+            is_exhausted: false,
+            is_by_hand: false,
+        }
+    }
+
+    /// Replaces the plan's clients by these processes, each with the node that it prefers.
+    pub fn with_clients(mut self, clients: &[(u64, NodeId)]) -> Interpreter<'a> {
+        self.pool = ClientPool::new(clients.iter().copied());
+        self.is_exhausted = true;
+        self
+    }
+
+    /// Records the measured delay with each missed deadline. This is for runs in real time.
+    pub(crate) fn with_monitor(mut self, monitor: Option<Monitor>) -> Interpreter<'a> {
+        self.reporter.monitor = monitor;
+        self
+    }
+
+    /// Lets the run go on after a failure that one of these entries may describe.
+    pub(crate) fn with_known(mut self, known: &'a [KnownEntry]) -> Interpreter<'a> {
+        self.reporter.set_known(known);
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests;

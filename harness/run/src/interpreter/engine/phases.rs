@@ -1,0 +1,435 @@
+//! The phases of a run: the warm-up, the workload under faults, and the end.
+//!
+//! After the time limit, open operations have one more deadline to end; the rest becomes `info`. The
+//! interpreter heals every fault and verifies that. After the scenarios with clients and its settle time, the
+//! system must be healthy.
+
+use std::time::Duration;
+
+use rashomon_core::{Cause, CrashPoint, NodeId, Problem, Scenario, Time, Usage, Validity, WorldError};
+use rashomon_results::Ended;
+
+use super::Interpreter;
+use crate::interpreter::clients::mean_interval;
+use crate::interpreter::faults::breakpoints::seen_instead_of;
+use crate::interpreter::faults::first_start::FirstStarts;
+use crate::interpreter::measure::{CALM, MAX_WARM_UP, Meter, RECONNECT, limits};
+use crate::interpreter::observation::invariants::Invariants;
+use crate::interpreter::record::failure::RECOVERY_CHECK;
+use crate::interpreter::scenarios::{self, Context, Stage, stage};
+use crate::interpreter::{
+    Failure, Fallible, Halt, InterpreterError, Load, Record, Shell, Step, TICK, health, until,
+};
+use crate::nemesis::FaultCommand;
+use crate::plan::Measure;
+use crate::progress::{Event, Phase};
+use crate::verdict::Deadline;
+
+/// Polling interval while nodes start.
+const POLL: Duration = Duration::from_millis(10);
+
+impl Interpreter<'_> {
+    /// Runs the plan to its end. The record is complete up to a failure of the harness.
+    pub fn run(self) -> (Record, Option<InterpreterError>) {
+        self.run_with(None)
+    }
+
+    /// The same, with the commands of a shell in place of the plan's operations and faults, if there is one.
+    pub(crate) fn run_with(mut self, shell: Option<&mut Shell>) -> (Record, Option<InterpreterError>) {
+        self.is_by_hand = shell.is_some();
+        let failure = self.phases(shell).err();
+        let record = &mut self.reporter.record;
+        if let Some(error) = &failure {
+            let text = format!("the harness could not go on: {error}");
+            record.problems.push(Problem::new(Cause::Harness, text));
+            record.ended = Ended::Failed;
+        }
+        if record.ended == Ended::TimeLimit && self.faults.has_none_left() {
+            record.ended = Ended::FaultsDone;
+        }
+        record.totals.leader_changes = self.faults.leader_changes();
+        if record.totals.tested > Time::ZERO {
+            self.observation.report(&self.faults, &mut self.reporter);
+        }
+        self.faults.report_crash_points(&mut self.reporter.record);
+        self.recovery.finish(self.baseline.recovery_timeout, &self.faults, &mut self.reporter);
+        (self.reporter.record, failure)
+    }
+
+    fn phases(&mut self, shell: Option<&mut Shell>) -> Fallible {
+        if self.plan.system.kind.is_reference_as_black_box() {
+            self.world.report_events();
+        }
+        if let Err(halt) = self.warm_up().and_then(|()| self.run_workload(shell)) {
+            self.reporter.halted(self.world, RECOVERY_CHECK, halt)?;
+        }
+        self.faults.breakpoints.replace(Vec::new(), self.world)?;
+        self.reporter.observer.event(&Event::Phase(Phase::Draining));
+        self.drain(&mut ())?;
+        self.faults.stop();
+        let recovered = self.end();
+        self.reporter.conclude(self.world, RECOVERY_CHECK, recovered)?;
+        Ok(self.history.sink().flush()?)
+    }
+
+    fn warm_up(&mut self) -> Step {
+        let is_black_box = self.plan.system.kind.is_black_box();
+        if is_black_box {
+            self.reporter.observer.event(&Event::Phase(Phase::WarmingUp));
+        }
+        if self.is_by_hand {
+            self.observation.trust_one_write();
+            health::await_first_read(self)?;
+            self.baseline.writes.is_tried = true;
+        } else if is_black_box {
+            self.start_service()?;
+        }
+        if !is_black_box {
+            return Ok(());
+        }
+        if self.plan.system.recovery.is_adaptive {
+            self.baseline.adapt_timeout(self.reporter.record.totals.first_ok.unwrap_or(self.world.now()));
+            self.faults.scheduler.set_recovery_timeout(self.baseline.recovery_timeout);
+        }
+        self.world.set_recovery_timeout(self.baseline.recovery_timeout);
+        self.baseline.fallbacks = health::learn_fallbacks(self)?;
+        Ok(())
+    }
+
+    /// Injects the crashes of the first start, sets the cluster up, and waits until it serves.
+    fn start_service(&mut self) -> Step {
+        if !self.plan.crashes_in_first_start() {
+            return health::await_first_write(self);
+        }
+        let has_crashed = self.crash_first_starts()?;
+        let begun = self.world.now();
+        let reason = match self.set_up_and_write() {
+            Err(Halt::Error(InterpreterError::NoService(reason))) if has_crashed => reason,
+            other => return other,
+        };
+        let waited = self.world.now().since(begun);
+        // The system file may be wrong. The crash is the cause only if the cluster serves without it.
+        self.repeat_first_start()?;
+        self.set_up_and_write()?;
+        let text = format!("the system does not serve after a crash in its first start\n{reason}");
+        Err(Failure::liveness("slow-recovery", waited, &text).into())
+    }
+
+    fn set_up_and_write(&mut self) -> Step {
+        let result = self.world.set_up(self.interrupted);
+        self.check_interruption()?;
+        result.map_err(|error| match error {
+            WorldError::Node { .. } => InterpreterError::NoService(error.to_string()),
+            other => other.into(),
+        })?;
+        health::await_first_write(self)
+    }
+
+    /// Returns whether the last first start had a crash.
+    fn crash_first_starts(&mut self) -> Step<bool> {
+        let (nodes, roles) = (self.nodes.clone(), self.faults.roles.clone());
+        let (mut starts, mut has_crashed) = (FirstStarts::new(self.plan, &nodes, &roles), false);
+        // After a crash, a node may have to do all the work of a first start.
+        let start = self.plan.system.kind.program().map(|program| program.start_timeout);
+        self.world.set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
+        self.faults.collect_crash_points(self.plan, self.world, &mut self.reporter.record)?;
+        while let Some(crash) = starts.next(self.world.now(), &mut self.faults.scheduler) {
+            self.faults.breakpoints.replace(vec![crash.attempt.breakpoint.clone()], self.world)?;
+            let source = self.repeat_first_start()?;
+            let disruption = source.and_then(|source| starts.resolve(&crash, source, &self.world.running()));
+            has_crashed = disruption.is_some();
+            let Some(disruption) = disruption else {
+                self.faults.breakpoints.replace(Vec::new(), self.world)?;
+                self.await_start()?;
+                crash.miss(&mut self.faults.scheduler, &mut self.reporter);
+                continue;
+            };
+            let id = crash.id.unwrap_or_else(|| self.faults.scheduler.take_id());
+            self.carry_out(FaultCommand::Inject { id, fault: crash.attempt.fault, disruption })?;
+            self.faults.breakpoints.replace(Vec::new(), self.world)?;
+            self.carry_out(FaultCommand::Heal { id })?;
+            // The warm-up has its own timeout, and observes the cluster as if no fault had come before.
+            self.faults.forget_disturbance();
+            self.await_start()?;
+        }
+        Ok(has_crashed)
+    }
+
+    /// Starts the cluster from empty folders. A failure before any crash says nothing about the program,
+    /// which may keep state in other places.
+    fn repeat_first_start(&mut self) -> Step<Option<NodeId>> {
+        self.handle_events(Time::ZERO, &mut ())?;
+        self.check_nodes()?;
+        self.baseline.first_start = self.world.now();
+        self.world.repeat_first_start().map_err(|error| match error {
+            WorldError::Node { .. } => InterpreterError::NoService(format!(
+                "the program started once, but not again from an empty data folder. If it keeps state outside \
+                 of {{dir}}, move that state, or use `--disk ext4`, which has no crash points: {error}"
+            )),
+            other => other.into(),
+        })?;
+        self.await_start()
+    }
+
+    /// Waits until all nodes are ready, or returns the node that has reached a breakpoint. The world ends a
+    /// node that is late.
+    fn await_start(&mut self) -> Step<Option<NodeId>> {
+        loop {
+            self.check_interruption()?;
+            self.handle_events(self.world.now() + POLL, &mut ())?;
+            self.check_nodes()?;
+            let reached = self.faults.breakpoints.reached.as_ref().map(|(node, _)| *node);
+            if reached.is_some() || self.world.ready().len() == self.nodes.len() {
+                return Ok(reached);
+            }
+        }
+    }
+
+    fn check_nodes(&self) -> Step {
+        if self.reporter.record.crashed.is_empty() { Ok(()) } else { Err(Halt::Ended(Ended::Crashed)) }
+    }
+
+    /// Runs the workload under the faults of the plan.
+    fn run_workload(&mut self, shell: Option<&mut Shell>) -> Step {
+        let usage = self.prepare_measurement()?;
+        let start = self.world.now();
+        self.reporter.observer.event(&Event::Tick(start));
+        self.reporter.observer.event(&Event::Phase(Phase::Main));
+        self.faults.start(start);
+        if self.faults.scheduler.triggers_on_syncs() {
+            self.world.report_syncs();
+        }
+        self.workload.set_mean(mean_interval(self.plan));
+        (self.reporter.record.totals.start, self.last_ok) = (start, Some(start));
+        let result = match (shell, usage) {
+            (Some(shell), _) => {
+                self.world.scale_timeouts(Shell::timeouts(self.plan));
+                let interrupted = self.interrupted;
+                shell.run(self, interrupted)
+            }
+            (None, Some(usage)) => self.run_measured(start, usage),
+            (None, None) => self.run_to_time_limit(),
+        };
+        (self.reporter.record.totals.tested, self.last_ok) =
+            (Time::ZERO + self.world.now().since(start), None);
+        self.faults.collect_crash_points(self.plan, self.world, &mut self.reporter.record)?;
+        if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
+            let seen = |point: &CrashPoint| seen_instead_of(&self.reporter.record, point);
+            for step in
+                self.faults.scheduler.unfired(self.plan.time_limit, |on| self.events.describe(on), seen)
+            {
+                self.reporter.problem(Cause::Vacuous, &format!("vacuous: {step}"));
+            }
+        }
+        result
+    }
+
+    /// Runs the workload until the time limit. The waits for the crash points that a plan names do not count.
+    fn run_to_time_limit(&mut self) -> Step {
+        let mut added = Duration::ZERO;
+        self.run_clients(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;
+        loop {
+            let more = self.faults.scheduler.waited(self.world.now()).saturating_sub(added);
+            if more.is_zero() {
+                return Ok(());
+            }
+            added += more;
+            self.run_clients(more, &mut ())?;
+        }
+    }
+
+    /// Warms the system up, and returns its usage so far. `None` if the run is not measured: listed
+    /// operations have no rate.
+    fn prepare_measurement(&mut self) -> Step<Option<Usage>> {
+        let Some(measure) = self.plan.measure.filter(|_| !self.is_exhausted) else { return Ok(None) };
+        self.workload.set_mean(mean_interval(self.plan));
+        let warm = self
+            .run_clients(self.baseline.recovery_timeout, &mut until(|run| run.record().totals.ok > 0))
+            .and_then(|()| {
+                self.run_clients(MAX_WARM_UP.min(measure.steady.unwrap_or_default() / 2), &mut ())
+            });
+        // If the workload completed during warm-up, continue, so that the limits report the missing
+        // measurement.
+        if !matches!(warm, Err(Halt::Ended(Ended::Complete))) {
+            warm?;
+        }
+        self.drain(&mut ())?;
+        Ok(Some(self.world.usage()))
+    }
+
+    /// Runs clients and faults, records the measurement and checks its limits.
+    fn run_measured(&mut self, start: Time, usage: Usage) -> Step {
+        self.workload.catch_up();
+        self.meter = Some(Meter::new(self.plan, start, self.faults.leader_changes()));
+        let steady = self.plan.measure.and_then(|measure| measure.steady);
+        let is_all_steady = steady.is_some() && self.plan.kinds().is_empty();
+        let result = match steady {
+            Some(_) if is_all_steady => self
+                .run_clients(self.plan.time_limit, &mut ())
+                .and_then(|()| self.await_calm(start, self.world.now() + CALM, false)),
+            Some(steady) => self.run_trial(start, steady, usage),
+            None => self.run_and_recover(),
+        };
+        let (end, unsent) = (self.world.now(), self.workload.due());
+        // The latencies of open requests count too.
+        self.drain(&mut ())?;
+        let (mut meter, used) = (self.meter.take().unwrap_or_default(), self.world.usage());
+        if is_all_steady {
+            meter.end_steady_state(end, usage, used);
+        }
+        let seen = meter.finish(end, unsent, used);
+        self.reporter.record.returns.clone_from(&seen.returns);
+        self.workload.set_mean(mean_interval(self.plan));
+        let measurement = seen.measure();
+        limits::check(&mut self.reporter, self.world, &seen, &measurement)?;
+        self.reporter.record.measurement = Some(Box::new(measurement));
+        result
+    }
+
+    /// The steady state, the faults and the recovery, all within the time limit.
+    fn run_trial(&mut self, start: Time, steady: Duration, before: Usage) -> Step {
+        let end = start + self.plan.time_limit;
+        self.run_clients(steady.min(self.plan.time_limit), &mut ())?;
+        // A system that falls behind without a fault will never catch up.
+        let keeps_up = self.backlog() < steady / 4;
+        let (now, after) = (self.world.now(), self.world.usage());
+        self.meter.iter_mut().for_each(|meter| meter.end_steady_state(now, before, after));
+        let is_over =
+            |run: &Interpreter<'_>| run.faults.next_due().is_none() && run.faults.active().is_empty();
+        self.run_clients(end.since(self.world.now()), &mut until(is_over))?;
+        self.run_until_recovered(end, keeps_up)
+    }
+
+    /// The faults until the time limit, and then the recovery from those that are still active.
+    fn run_and_recover(&mut self) -> Step {
+        self.run_clients(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;
+        self.faults.stop();
+        for id in self.faults.active() {
+            self.carry_out(FaultCommand::Heal { id })?;
+        }
+        // Limits on outage and recovery alone need not wait for the late requests.
+        let needs_all = |measure: Measure| measure.max_p99.is_some() || measure.limits().next().is_none();
+        let must_catch_up = self.plan.measure.is_some_and(needs_all);
+        self.run_until_recovered(self.world.now() + self.baseline.recovery_timeout, must_catch_up)
+    }
+
+    fn run_until_recovered(&mut self, end: Time, must_catch_up: bool) -> Step {
+        let is_back = &mut until(|run| {
+            run.world.ready() == run.world.running()
+                && run.meter.as_ref().is_some_and(|meter| meter.returns.is_complete())
+        });
+        self.run_clients(end.since(self.world.now()), is_back)?;
+        let reconnect =
+            if self.plan.kinds().iter().any(|kind| kind.is_link()) { RECONNECT } else { Duration::ZERO };
+        self.await_calm(self.calm_from() + reconnect, end, must_catch_up)
+    }
+
+    fn await_calm(&mut self, since: Time, end: Time, must_catch_up: bool) -> Step {
+        let is_calm = &mut until(|run| {
+            run.meter.as_ref().is_some_and(|meter| meter.is_calm(since, run.world.now()))
+                && (!must_catch_up || run.backlog() < TICK)
+        });
+        self.run_clients(end.since(self.world.now()), is_calm)
+    }
+
+    /// For how long the next request has been due.
+    fn backlog(&self) -> Duration {
+        self.workload.due().map_or(Duration::ZERO, |due| self.world.now().since(due))
+    }
+
+    /// Heals all faults, runs the scenarios, and checks that the system is healthy. Returns a summary of the
+    /// evidence.
+    fn end(&mut self) -> Step<String> {
+        self.reporter.observer.event(&Event::Phase(Phase::Healing));
+        self.heal_all()?;
+        self.check_interruption()?;
+        self.run_scenarios(Stage::BeforeFinalReads)?;
+        self.wait(self.plan.system.settle)?;
+        self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
+        self.reporter.observer.event(&Event::Phase(Phase::FinalReads));
+        self.close()?;
+        let first = self.history.next_index();
+        // Checkers expect that nothing changes after the final reads, so new writes are not in the history.
+        let has_writes = !self.is_exhausted && self.reporter.record.ended != Ended::Complete;
+        let writes = has_writes.then(|| Load { is_unrecorded: true, ..Load::default() });
+        let summary = health::check(self, writes.as_ref(), |run| {
+            run.reporter.record.final_reads = first..run.history.next_index();
+            run.run_scenarios(Stage::AfterFinalReads)
+        })?;
+        self.run_scenarios(Stage::Last)?;
+        Ok(summary)
+    }
+
+    /// Runs the [closing phase](rashomon_workloads::Workload::close) of the workload, if it has one.
+    fn close(&mut self) -> Step {
+        let timeout = self.baseline.recovery_timeout;
+        if !self.workload.inner_mut().close(timeout) {
+            return Ok(());
+        }
+        self.is_exhausted = true;
+        self.wait(self.calm_from().since(self.world.now()))?;
+        self.workload.set_mean(Duration::ZERO);
+        let start = self.world.now();
+        let end = self.run_clients(timeout * 20, &mut ());
+        let length = self.world.now().since(start);
+        let late = |deadline| self.reporter.late(self.world, deadline, length);
+        self.reporter.record.closing = Some([Deadline::Timeout(timeout), Deadline::Operation].map(late));
+        match end {
+            Err(Halt::Ended(Ended::Complete)) => return Ok(()),
+            Ok(()) => {
+                self.reporter.problem(Cause::Budget, "the closing phase of the workload did not end in time");
+            }
+            Err(Halt::Ended(Ended::Violation | Ended::Crashed)) => {}
+            Err(halt) => return Err(halt),
+        }
+        self.drain(&mut ())?;
+        Err(Halt::Reported)
+    }
+
+    /// Runs the scenarios of the plan that belong to this stage. None runs after a check has failed, or the
+    /// run has ended early.
+    fn run_scenarios(&mut self, now: Stage) -> Step {
+        for scenario in self.plan.scenarios.iter().copied().filter(|scenario| stage(*scenario) == now) {
+            let (name, record) = (scenario.name(), &self.reporter.record);
+            let has_passed =
+                !record.has_failed && record.checks.iter().all(|check| check.valid == Validity::Valid);
+            let may_be_known = !self.reporter.known.is_empty()
+                && record.crashed.is_empty()
+                && !self.reporter.observer.has_violation();
+            if record.ended == Ended::TimeLimit && (has_passed || may_be_known) {
+                self.reporter.observer.event(&Event::Phase(Phase::Scenario(name)));
+                self.run_scenario(scenario)?;
+            }
+            if self.reporter.record.ended == Ended::Complete {
+                let text = format!("vacuous: the workload ended before the scenario {name} did");
+                self.reporter.problem(Cause::Vacuous, &text);
+            }
+        }
+        Ok(())
+    }
+
+    fn run_scenario(&mut self, scenario: Scenario) -> Step {
+        let (coverage, violations) =
+            (self.reporter.record.coverage.clone(), self.reporter.record.violations.len());
+        if stage(scenario) == Stage::Last {
+            self.invariants = Invariants::default();
+        }
+        let has_recovery_invariants = !self.invariants.about_recovery().is_empty();
+        let context = Context { last_requests: self.last_requests.clone(), has_recovery_invariants };
+        let result = scenarios::run(self, scenario, &context);
+        // An invariant violated during the scenario is reported with the other invariants.
+        let summary = if self.reporter.record.violations.len() > violations {
+            Err(Halt::Reported)
+        } else {
+            Ok(scenario.summary().to_owned())
+        };
+        self.reporter.conclude(self.world, scenario.name(), result.and(summary))?;
+        self.drain(&mut ())?;
+        let healed = self.heal_all();
+        // The coverage table counts only the faults of the plan.
+        if !matches!(scenario, Scenario::RepeatedFaults) {
+            self.reporter.record.coverage = coverage;
+        }
+        healed
+    }
+}

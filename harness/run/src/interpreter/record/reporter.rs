@@ -1,0 +1,183 @@
+//! Adds failures and problems to the record, and shows them while the run goes on.
+//!
+//! A run goes on after a failure that may be known, so that the failure hides no later one.
+
+use std::time::Duration;
+
+use rashomon_core::{Anomaly, Cause, Class, Problem, ProcessExit, Time, Verdict, Violation, World};
+use rashomon_results::Note;
+use rashomon_system_file::KnownEntry;
+
+use crate::interpreter::{Failure, Fallible, Halt, MAX_KEPT, Monitor, Record, Step};
+use crate::plan::Plan;
+use crate::progress::{Event, Observer};
+use crate::verdict::{Deadline, Guarantees, Late, MAX_MATCHED, Observation, Symptom, excuse};
+
+/// After this many exits in a row without serving a request, a node stays down.
+const MAX_FAILED_STARTS: usize = 3;
+
+/// What a health check, a scenario or the shell can add to the record.
+pub(crate) enum Report {
+    /// A violated invariant.
+    Violation(Violation),
+    /// The name of a check, and a crash that its steps have caused.
+    Crash(&'static str, Anomaly),
+    /// The reason why the verdict cannot be valid.
+    Problem(Cause, String),
+    /// A message that is shown now, and not kept.
+    Warning(String),
+    Note(Note),
+}
+
+pub(crate) struct Reporter<'a> {
+    pub(crate) plan: &'a Plan,
+    pub(crate) record: Record,
+    pub(crate) observer: &'a mut dyn Observer,
+    /// Measures whether the machine is starved, in real time.
+    pub(crate) monitor: Option<Monitor>,
+    /// The `[[known]]` entries that apply.
+    pub(crate) known: &'a [KnownEntry],
+}
+
+impl<'a> Reporter<'a> {
+    pub(crate) fn new(plan: &'a Plan, observer: &'a mut dyn Observer) -> Reporter<'a> {
+        Reporter { plan, record: Record::new(plan.kinds()), observer, monitor: None, known: &[] }
+    }
+
+    pub(crate) fn set_known(&mut self, known: &'a [KnownEntry]) {
+        self.known = known;
+        if !known.is_empty() {
+            self.record.max_anomalies = MAX_MATCHED;
+        }
+    }
+
+    pub(crate) fn add(&mut self, now: Time, report: Report) {
+        match report {
+            Report::Violation(violation) => self.violation(now, violation),
+            Report::Crash(check, crash) => drop(self.record.add_anomaly(check, Class::Crash, crash)),
+            Report::Problem(cause, text) => self.problem(cause, &text),
+            Report::Warning(text) => self.observer.event(&Event::Problem(&text)),
+            Report::Note(note) => self.record.notes.push(note),
+        }
+    }
+
+    /// Records the result of a check. `Ok` holds its summary.
+    pub(crate) fn conclude(&mut self, world: &dyn World, check: &str, result: Step<String>) -> Fallible {
+        match result {
+            Ok(summary) if self.record.crashed.is_empty() => {
+                self.record.checks.push(Verdict { class: Class::Liveness, ..Verdict::valid(check, summary) });
+                Ok(())
+            }
+            Ok(_) => Ok(()),
+            Err(halt) => self.halted(world, check, halt),
+        }
+    }
+
+    pub(crate) fn halted(&mut self, world: &dyn World, check: &str, halt: Halt) -> Fallible {
+        match halt {
+            Halt::Ended(ended) => self.record.ended = ended,
+            // Once a node has crashed, other failures follow from that.
+            Halt::Failed(failure) if self.record.crashed.is_empty() => self.report(world, check, *failure),
+            Halt::Failed(_) | Halt::Reported => {}
+            Halt::Error(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Records a failure. The verdict decides later whether a missed deadline has an excuse.
+    pub(crate) fn report(&mut self, world: &dyn World, check: &str, failure: Failure) {
+        let Failure { class, mut anomaly, missed } = failure;
+        anomaly.details.insert("time".to_owned(), world.now().0.into());
+        if let Some((deadline, period)) = missed {
+            self.observe(world, check, Symptom::Late(self.late(world, deadline, period)), anomaly);
+            return;
+        }
+        let text = format!("{}: {}", anomaly.name, anomaly.because);
+        let goes_on = class != Class::Crash && self.may_be_known(&anomaly.name);
+        if self.record.add_anomaly(check, class, anomaly) && !goes_on {
+            self.observer.event(&Event::Violation(&text));
+        }
+    }
+
+    /// The circumstances of a deadline during the last `period`.
+    pub(crate) fn late(&self, world: &dyn World, deadline: Deadline, period: Duration) -> Late {
+        let until = world.now();
+        let delay = self.monitor.as_ref().map(|monitor| monitor.delay(period, deadline.window()));
+        Late { deadline, from: until - period, until, delay, damaged: world.damaged() }
+    }
+
+    /// Records an observation. Returns whether the run can go on, because the failure has an excuse or may be
+    /// known.
+    pub(crate) fn observe(
+        &mut self,
+        world: &dyn World,
+        check: &str,
+        symptom: Symptom,
+        anomaly: Anomaly,
+    ) -> bool {
+        let excuse_for = |symptom: &Symptom| {
+            excuse(symptom, Guarantees::of(self.plan), &self.record.faults).map(|used| (used.excuse, used.id))
+        };
+        let (used, text) = (excuse_for(&symptom), format!("{}: {}", anomaly.name, anomaly.because));
+        let may_be_known = used.is_none() && self.goes_on_after(&anomaly.name, &symptom);
+        // A program may exit several times a second. Entries are matched with each violation, though.
+        let may_merge = used.is_some() || self.known.is_empty();
+        let is_same = |other: &&mut Observation| {
+            may_merge && other.anomaly.because == anomaly.because && excuse_for(&other.symptom) == used
+        };
+        if let Some(same) =
+            self.record.observations.iter_mut().rev().take(world.nodes().len() * 2).find(is_same)
+        {
+            same.count += 1;
+            same.symptom = symptom;
+            return used.is_some();
+        }
+        self.record.observations.push(Observation { check: check.to_owned(), symptom, anomaly, count: 1 });
+        if used.is_none_or(|(excuse, _)| !excuse.spec().allows) {
+            self.record.has_failed = true;
+            self.observer.event(&if used.is_some() || may_be_known {
+                Event::Problem(&text)
+            } else {
+                Event::Violation(&text)
+            });
+        }
+        used.is_some() || may_be_known
+    }
+
+    pub(crate) fn violation(&mut self, at: Time, violation: Violation) {
+        if self.record.violations.len() < MAX_KEPT {
+            let Violation { invariant, because } = &violation;
+            self.observer.event(&Event::Violation(&format!("{invariant}: {because}")));
+            self.record.violations.push((at, violation));
+        }
+    }
+
+    pub(crate) fn problem(&mut self, cause: Cause, text: &str) {
+        if self.record.problems.len() < MAX_KEPT {
+            self.observer.event(&Event::Problem(text));
+            self.record.problems.push(Problem::new(cause, text));
+        }
+    }
+
+    /// The name of the anomaly is enough here. The verdict checks the other conditions of an entry.
+    fn may_be_known(&self, anomaly: &str) -> bool {
+        self.known.iter().any(|entry| entry.names(anomaly))
+    }
+
+    /// Whether the run goes on after a failure that has no excuse.
+    fn goes_on_after(&self, anomaly: &str, symptom: &Symptom) -> bool {
+        self.may_be_known(anomaly)
+            && match symptom {
+                Symptom::Exit(exit) => self.plan.system.durable && !self.cannot_start(exit),
+                Symptom::Late(_) => anomaly != "not-ready",
+            }
+    }
+
+    fn cannot_start(&self, last: &ProcessExit) -> bool {
+        let earlier = self.record.observations.iter().rev().filter_map(|seen| match &seen.symptom {
+            Symptom::Exit(exit) if exit.node == last.node => Some(exit),
+            Symptom::Exit(_) | Symptom::Late(_) => None,
+        });
+        [last].into_iter().chain(earlier).take_while(|exit| !exit.has_served).count() >= MAX_FAILED_STARTS
+    }
+}
