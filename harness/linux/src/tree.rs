@@ -26,6 +26,7 @@ struct Entry {
 }
 
 impl Entry {
+    /// Parses only two fields, since a slow node reads the entries of all processes every few milliseconds.
     fn read(pid: i32) -> Option<Entry> {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         // The name before the state may contain brackets and spaces.

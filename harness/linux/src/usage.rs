@@ -1,7 +1,9 @@
 //! The CPU time and the memory that processes have used.
 
-use std::fs;
 use std::time::Duration;
+
+use procfs_core::FromRead;
+use procfs_core::process::{Stat, Status};
 
 use crate::tree;
 
@@ -26,16 +28,12 @@ pub fn cpu_time(pid: i32) -> Option<u64> {
     let is_read = unsafe {
         libc::clock_getcpuclockid(pid, &raw mut clock) == 0 && libc::clock_gettime(clock, &raw mut own) == 0
     };
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // These are `cutime` and `cstime`.
-    let children = stat.rsplit_once(") ")?.1.split(' ').skip(13).take(2);
-    let ticks: u64 = children.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
+    let stat = Stat::from_file(format!("/proc/{pid}/stat")).ok()?;
+    let ticks = (stat.cutime + stat.cstime) as u64;
     is_read.then(|| own.tv_sec as u64 * 1_000_000_000 + own.tv_nsec as u64 + ticks * TICK)
 }
 
 /// The peak of the resident memory of a process, in bytes.
 pub fn peak_memory(pid: i32) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let kibibytes: u64 = status.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()?;
-    Some(kibibytes * 1024)
+    Some(Status::from_file(format!("/proc/{pid}/status")).ok()?.vmhwm? * 1024)
 }

@@ -15,7 +15,8 @@ use rashomon_adapters::secrets;
 use tracing::dispatcher::{self, DefaultGuard, Dispatch};
 use tracing::field::Field;
 use tracing::subscriber::NoSubscriber;
-use tracing::{Event, Metadata, Subscriber, span};
+use tracing::{Event, Subscriber};
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 /// The log is cut after this many bytes.
 const MAX_BYTES: usize = 8 << 20;
@@ -38,12 +39,12 @@ pub fn start(run: &Path) -> io::Result<DefaultGuard> {
     // subscriber.
     static SECOND: OnceLock<Dispatch> = OnceLock::new();
     SECOND.get_or_init(|| Dispatch::new(NoSubscriber::new()));
-    Ok(tracing::subscriber::set_default(RunLog {
+    Ok(tracing::subscriber::set_default(tracing_subscriber::registry().with(RunLog {
         file: File::options().append(true).create(true).open(run.join("harness.log"))?,
         name: run.file_name().unwrap_or_default().display().to_string(),
         start: Instant::now(),
         bytes: AtomicUsize::new(0),
-    }))
+    })))
 }
 
 /// Wraps the work of a new thread, so that it uses the log of the current thread.
@@ -73,12 +74,8 @@ struct RunLog {
     bytes: AtomicUsize,
 }
 
-impl Subscriber for RunLog {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event()
-    }
-
-    fn event(&self, event: &Event<'_>) {
+impl<S: Subscriber> Layer<S> for RunLog {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut fields = Vec::new();
         event.record(&mut |field: &Field, value: &dyn Debug| {
             fields.push(match field.name() {
@@ -98,15 +95,6 @@ impl Subscriber for RunLog {
             let _ = (&self.file).write_all(line.as_bytes());
         }
     }
-
-    // `enabled` turns spans off.
-    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
-        span::Id::from_u64(1)
-    }
-    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
-    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
-    fn enter(&self, _: &span::Id) {}
-    fn exit(&self, _: &span::Id) {}
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use mio::Interest;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::Body;
 use rashomon_core::{
@@ -23,7 +24,7 @@ use super::services::Services;
 use crate::clock::Clock;
 use crate::logging::OrLog;
 use crate::net::fabric::{JournalPlan, JournalSummary};
-use crate::net::poller::{Interest, Poller, Ready};
+use crate::net::poller::Poller;
 use crate::net::presence::Presence;
 use crate::process::control::NodeCounters;
 use crate::process::log_watch::LogWatch;
@@ -201,10 +202,10 @@ impl MaelstromWorld {
 
     fn watch(&self, node: NodeId, process: &Process) -> io::Result<()> {
         if let (Some(stdin), Some(stdout)) = (process.stdin(), process.stdout()) {
-            self.poller.add(stdout, token(node, Source::Output), Interest::Read)?;
-            self.poller.add(stdin, token(node, Source::Input), Interest::Nothing)?;
+            self.poller.add(stdout, token(node, Source::Output), Interest::READABLE)?;
+            self.poller.add(stdin, token(node, Source::Input), Interest::WRITABLE)?;
         }
-        self.poller.add(process.end(), token(node, Source::End), Interest::Read)
+        self.poller.add(process.end(), token(node, Source::End), Interest::READABLE)
     }
 
     /// Sends a message of the harness itself.
@@ -239,12 +240,12 @@ impl MaelstromWorld {
         self.flush_all();
         let due = [self.network.next_due(), self.clients.next_due(), self.next_ready_by()];
         let next = due.into_iter().flatten().fold(until, Time::min);
-        let mut ready: Vec<Ready> = Vec::new();
+        let mut ready: Vec<u64> = Vec::new();
         // Polling only fails for lack of memory, and then there is nothing to handle.
         self.poller.wait(Some(next.since(self.clock.now())), &mut ready).or_log("polling the nodes");
-        for ready in &ready {
-            let node = NodeId((ready.token >> 2) as u16);
-            match ready.token & 3 {
+        for token in ready {
+            let node = NodeId((token >> 2) as u16);
+            match token & 3 {
                 source if source == Source::Output as u64 => self.read(node),
                 source if source == Source::Input as u64 => self.flush(node),
                 _ => self.process_ended(node),
@@ -309,18 +310,8 @@ impl MaelstromWorld {
 
     /// Writes a node's queued input. Input that does not fit into the pipe is written later.
     fn flush(&mut self, node: NodeId) {
-        let member = self.members.get_mut(&node).expect("every node has a state");
-        let Some(process) = member.process() else { return };
-        let blocked = process.flush();
-        if blocked == member.blocked {
-            return;
-        }
-        member.blocked = blocked;
-        let interest = if blocked { Interest::Write } else { Interest::Nothing };
-        if let Some(stdin) = member.process().and_then(|process| process.stdin()) {
-            // This cannot fail: the descriptor is open and in the poller.
-            self.poller.modify(stdin, token(node, Source::Input), interest).or_log("polling the nodes");
-        }
+        let member = self.member(node);
+        member.blocked = member.process().is_some_and(Process::flush);
     }
 
     /// Reads what a node has written.
@@ -330,6 +321,7 @@ impl MaelstromWorld {
                 return;
             }
         }
+        self.poller.again(token(node, Source::Output));
     }
 
     /// Reads a part of what a node has written, and handles it. Returns false if there is no more now.

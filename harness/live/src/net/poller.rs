@@ -1,147 +1,67 @@
-//! Waits for many descriptors at once: a thin, level-triggered layer over epoll.
+//! Waits for many descriptors at once, with timeouts finer than the milliseconds of `mio`.
 //!
-//! The relay and every node process run one loop each. At tens of thousands of small messages a second,
+//! The switch and every node process run one loop each. At tens of thousands of small messages a second,
 //! passing work from thread to thread would cost more than the work itself.
 
 use std::io;
-use std::mem::MaybeUninit;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
-use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
-use rustix::io::Errno;
-use rustix::time::Timespec;
-
-/// How many descriptors one wait may report.
-const BATCH: usize = 128;
-
-/// What to wait for on a descriptor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Interest {
-    /// Only the loss of the connection, which is always reported.
-    Nothing,
-    /// Something to read, or the end of the stream.
-    Read,
-    /// Room to write.
-    Write,
-    /// Either.
-    ReadWrite,
-}
-
-impl Interest {
-    fn flags(self) -> EventFlags {
-        match self {
-            Interest::Nothing => EventFlags::empty(),
-            Interest::Read => EventFlags::IN,
-            Interest::Write => EventFlags::OUT,
-            Interest::ReadWrite => EventFlags::IN | EventFlags::OUT,
-        }
-    }
-}
-
-/// A descriptor that is ready.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Ready {
-    /// The token under which the descriptor was registered.
-    pub(crate) token: u64,
-    /// Reading does not block: there are bytes, the end of the stream or an error.
-    pub(crate) readable: bool,
-    /// Writing does not block.
-    pub(crate) writable: bool,
-}
+use mio::unix::SourceFd;
+use mio::{Events, Interest, Poll, Token, Waker};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// A set of descriptors to wait for. A closed descriptor is removed automatically.
+///
+/// A descriptor is reported only when it *becomes* ready. A caller that stops reading before the descriptor
+/// would block must call [`Poller::again`].
 #[derive(Debug)]
 pub(crate) struct Poller {
-    epoll: OwnedFd,
+    poll: Poll,
+    events: Events,
+    unfinished: Vec<u64>,
 }
 
 impl Poller {
-    /// An empty set.
     pub(crate) fn new() -> io::Result<Poller> {
-        Ok(Poller { epoll: epoll::create(CreateFlags::CLOEXEC)? })
+        Ok(Poller { poll: Poll::new()?, events: Events::with_capacity(128), unfinished: Vec::new() })
     }
 
-    /// Adds a descriptor.
     pub(crate) fn add(&self, source: impl AsFd, token: u64, interest: Interest) -> io::Result<()> {
-        Ok(epoll::add(&self.epoll, source, EventData::new_u64(token), interest.flags())?)
+        let descriptor = source.as_fd().as_raw_fd();
+        self.poll.registry().register(&mut SourceFd(&descriptor), Token(token as usize), interest)
     }
 
-    /// Changes what to wait for on a descriptor.
-    pub(crate) fn modify(&self, source: impl AsFd, token: u64, interest: Interest) -> io::Result<()> {
-        Ok(epoll::modify(&self.epoll, source, EventData::new_u64(token), interest.flags())?)
+    /// Lets other threads report this token. A poller can have only one waker.
+    pub(crate) fn waker(&self, token: u64) -> io::Result<Arc<Waker>> {
+        Waker::new(self.poll.registry(), Token(token as usize)).map(Arc::new)
     }
 
-    /// Waits no longer than `timeout`, or without a limit, and replaces `ready` by the descriptors that are
-    /// ready.
-    pub(crate) fn wait(&self, timeout: Option<Duration>, ready: &mut Vec<Ready>) -> io::Result<()> {
+    /// Makes the next wait report this token at once.
+    pub(crate) fn again(&mut self, token: u64) {
+        self.unfinished.push(token);
+    }
+
+    /// Waits no longer than `timeout`, or without a limit, and replaces `ready` by the tokens that are ready.
+    pub(crate) fn wait(&mut self, timeout: Option<Duration>, ready: &mut Vec<u64>) -> io::Result<()> {
         ready.clear();
-        self.collect(ready)?;
-        if !ready.is_empty() || timeout == Some(Duration::ZERO) {
-            return Ok(());
-        }
-        // epoll counts in milliseconds, which is too coarse for timers of nodes.
-        let timeout = timeout.map(|timeout| Timespec {
-            tv_sec: timeout.as_secs().try_into().unwrap_or(i64::MAX),
-            tv_nsec: timeout.subsec_nanos().into(),
-        });
-        match poll(&mut [PollFd::new(&self.epoll, PollFlags::IN)], timeout.as_ref()) {
-            Ok(0) | Err(Errno::INTR) => Ok(()),
-            Ok(_) => self.collect(ready),
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    fn collect(&self, ready: &mut Vec<Ready>) -> io::Result<()> {
-        let now = Timespec { tv_sec: 0, tv_nsec: 0 };
-        let mut events = [const { MaybeUninit::uninit() }; BATCH];
-        let events = match epoll::wait(&self.epoll, &mut events[..], Some(&now)) {
-            Ok((events, _)) => events,
-            Err(Errno::INTR) => return Ok(()),
-            Err(error) => return Err(error.into()),
-        };
-        let readable = EventFlags::IN | EventFlags::HUP | EventFlags::ERR | EventFlags::RDHUP;
-        ready.extend(events.iter().map(|event| {
-            let (flags, data) = (event.flags, event.data);
-            Ready {
-                token: data.u64(),
-                readable: flags.intersects(readable),
-                writable: flags.intersects(EventFlags::OUT | EventFlags::HUP | EventFlags::ERR),
+        ready.append(&mut self.unfinished);
+        if ready.is_empty() && timeout != Some(Duration::ZERO) {
+            let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
+            match poll(&mut [PollFd::new(self.poll.registry(), PollFlags::IN)], timeout.as_ref()) {
+                Ok(_) | Err(rustix::io::Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
             }
-        }));
+        }
+        // This call does not wait, so no signal interrupts it.
+        self.poll.poll(&mut self.events, Some(Duration::ZERO))?;
+        for token in self.events.iter().map(|event| event.token().0 as u64) {
+            if !ready.contains(&token) {
+                ready.push(token);
+            }
+        }
         Ok(())
-    }
-}
-
-/// Wakes a [`Poller`] from another thread.
-#[derive(Clone, Debug)]
-pub(crate) struct Waker(Arc<OwnedFd>);
-
-impl Waker {
-    /// Creates a waker. It must be added to its poller like any other descriptor.
-    pub(crate) fn new() -> io::Result<Waker> {
-        Ok(Waker(Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?)))
-    }
-
-    /// Wakes the poller. Several wakes before the next [`clear`](Waker::clear) count as one.
-    pub(crate) fn wake(&self) {
-        // This fails only if the counter is full, and then the poller wakes anyway.
-        let _ = rustix::io::write(&self.0, &1_u64.to_ne_bytes());
-    }
-
-    /// Forgets all wakes so far.
-    pub(crate) fn clear(&self) {
-        let mut counter = [0; 8];
-        // There may be nothing to read.
-        let _ = rustix::io::read(&self.0, &mut counter);
-    }
-}
-
-impl AsFd for Waker {
-    fn as_fd(&self) -> std::os::fd::BorrowedFd<'_> {
-        self.0.as_fd()
     }
 }
 
@@ -150,18 +70,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wake_from_another_thread_is_seen_once() {
-        let poller = Poller::new().unwrap();
-        let waker = Waker::new().unwrap();
-        poller.add(&waker, 7, Interest::Read).unwrap();
-        let mut ready = Vec::new();
+    fn a_wake_from_another_thread_is_seen_once_unless_it_is_unfinished() {
+        let (mut poller, mut ready) = (Poller::new().unwrap(), Vec::new());
+        let waker = poller.waker(7).unwrap();
         poller.wait(Some(Duration::ZERO), &mut ready).unwrap();
         assert!(ready.is_empty());
-        let other = waker.clone();
-        std::thread::spawn(move || other.wake()).join().unwrap();
+        std::thread::scope(|scope| scope.spawn(|| waker.wake().unwrap()).join().unwrap());
+        for _ in 0..2 {
+            poller.wait(None, &mut ready).unwrap();
+            assert_eq!(ready, [7]);
+            poller.again(7);
+        }
+        waker.wake().unwrap();
         poller.wait(None, &mut ready).unwrap();
-        assert_eq!((ready.len(), ready[0].token, ready[0].readable), (1, 7, true));
-        waker.clear();
+        assert_eq!(ready, [7]);
         poller.wait(Some(Duration::from_nanos(1)), &mut ready).unwrap();
         assert!(ready.is_empty());
     }

@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4, UdpSocket};
 
+use mio::Interest;
 use rashomon_core::{Link, NodeId};
 use rustix::net::sockopt;
 
 use super::address::Addresses;
 use super::fabric::{Ports, Received};
 use super::frame::{self, RECEIVE_BUFFER};
-use super::poller::{Interest, Poller};
+use super::poller::Poller;
 use crate::logging::OrLog;
 
 /// The socket of one link.
@@ -64,7 +65,9 @@ fn opposite(link: Link) -> Link {
 
 impl Ports for Relay {
     fn register(&self, poller: &Poller) -> io::Result<()> {
-        (0..).zip(&self.ports).try_for_each(|(token, port)| poller.add(&port.socket, token, Interest::Read))
+        (0..)
+            .zip(&self.ports)
+            .try_for_each(|(token, port)| poller.add(&port.socket, token, Interest::READABLE))
     }
 
     fn receive(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<Received> {

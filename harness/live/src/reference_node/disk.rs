@@ -6,11 +6,11 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use mio::Waker;
 use rashomon_core::{DurationRange, Seed};
 
 use super::wal::{Log, Restored, WalError};
 use super::{NodeError, doing};
-use crate::net::poller::Waker;
 use crate::process::control::{Report, report};
 
 /// A change of the log, with its number.
@@ -50,7 +50,7 @@ impl Disk {
         dir: &Path,
         seed: Seed,
         delay: Option<DurationRange>,
-        waker: Waker,
+        waker: Arc<Waker>,
     ) -> Result<(Disk, Restored), NodeError> {
         let (log, restored) = Log::open(dir)?;
         let (writes, queue) = channel();
@@ -62,7 +62,7 @@ impl Disk {
                 if let Err(error) = run(log, &queue, &for_thread, seed, &waker) {
                     *lock(&for_thread.failure) = Some(error);
                 }
-                waker.wake();
+                waker.wake().expect("the counter of a waker does not overflow");
             })
             .map_err(doing("starting the disk's thread"))?;
         Ok((Disk { writes, shared }, restored))
@@ -126,7 +126,7 @@ fn run(
             shared.slow_syncs.fetch_add(1, Ordering::Relaxed);
             // The main thread reports the slow sync. The power may fail before anything else wakes that
             // thread.
-            waker.wake();
+            waker.wake().expect("the counter of a waker does not overflow");
             thread::sleep(delay.draw(seed.split_number(number)));
         }
     };
@@ -153,7 +153,7 @@ fn run(
             log.sync(&mut before_sync)?;
         }
         shared.durable.store(last, Ordering::Release);
-        waker.wake();
+        waker.wake().expect("the counter of a waker does not overflow");
     }
     Ok(())
 }

@@ -1,7 +1,9 @@
 //! The main loop of a node process.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use mio::{Interest, Waker};
 use rashomon_core::erased::{
     AnyEffect, AnyNode, AnySystem, AnyTimer, AnyValue, Codec, Environment, NodeInput, VisibleEffect,
 };
@@ -13,7 +15,7 @@ use super::peers::Peers;
 use super::server::{RequestLine, Server};
 use super::{NodeConfig, NodeError, doing};
 use crate::clock::Clock;
-use crate::net::poller::{Interest, Poller, Ready, Waker};
+use crate::net::poller::Poller;
 use crate::process::control::{ClockState, NodeCounters, Order, Report};
 
 const DISK: u64 = 0;
@@ -46,8 +48,8 @@ pub(super) struct Driver {
     timers: Timers<AnyTimer>,
     gate: Gate<VisibleEffect>,
     poller: Poller,
-    /// The disk wakes the loop when records have become durable.
-    disk_waker: Waker,
+    /// The disk wakes the loop when records have become durable. Closing the waker would discard a wake.
+    _disk_waker: Arc<Waker>,
     disk: Disk,
     peers: Peers,
     server: Server,
@@ -66,17 +68,16 @@ impl Driver {
     /// Restores the log, opens every socket and starts the state machine.
     pub(super) fn start(system: &AnySystem, config: NodeConfig) -> Result<Driver, NodeError> {
         let poller = Poller::new().map_err(doing("creating a poller"))?;
-        let disk_waker = Waker::new().map_err(doing("creating a waker"))?;
-        poller.add(&disk_waker, DISK, Interest::Read).map_err(doing("waiting for the disk"))?;
+        let disk_waker = poller.waker(DISK).map_err(doing("creating a waker"))?;
         let console = Console::open()?;
-        poller.add(std::io::stdin(), STDIN, Interest::Read).map_err(doing("waiting for orders"))?;
+        poller.add(std::io::stdin(), STDIN, Interest::READABLE).map_err(doing("waiting for orders"))?;
         let seed = config
             .seed
             .split("node")
             .split_number(config.me.0.into())
             .split_number(config.incarnation.into());
         let (disk, restored) =
-            Disk::open(&config.log, seed.split("disk"), config.disk_delay, disk_waker.clone())?;
+            Disk::open(&config.log, seed.split("disk"), config.disk_delay, Arc::clone(&disk_waker))?;
         eprintln!(
             "{} starts, incarnation {}: {} records in the log, {} damaged bytes dropped",
             config.me,
@@ -111,7 +112,7 @@ impl Driver {
             timers: Timers::default(),
             gate: Gate::default(),
             poller,
-            disk_waker,
+            _disk_waker: disk_waker,
             disk,
             peers,
             server,
@@ -127,19 +128,19 @@ impl Driver {
 
     /// Serves until the harness closes standard input.
     pub(super) fn run(mut self) -> Result<(), NodeError> {
-        let mut ready: Vec<Ready> = Vec::new();
+        let mut ready: Vec<u64> = Vec::new();
         let mut requests: Vec<RequestLine> = Vec::new();
         loop {
             self.fire_timers()?;
             self.report_counters()?;
-            self.server.update_interests(&self.poller)?;
+            self.server.close_finished();
             self.console.flush()?;
             let next = self.timers.next().map(|timer| self.monotonic.instant(timer));
             let next = next.map_or(self.report_at, |timer| timer.min(self.report_at));
             let timeout = next.since(self.clock.now());
             self.poller.wait(Some(timeout), &mut ready).map_err(doing("waiting"))?;
-            for ready in &ready {
-                match ready.token {
+            for token in &ready {
+                match *token {
                     DISK => self.release()?,
                     STDIN => match self.console.orders()? {
                         Some(orders) => orders.into_iter().try_for_each(|order| self.execute(order))?,
@@ -148,11 +149,9 @@ impl Driver {
                     token if self.peers.owns(token) => self.receive(token)?,
                     CLIENTS => self.server.accept(&self.poller)?,
                     client => {
-                        if ready.writable {
-                            self.server.write(client);
-                        }
-                        if ready.readable {
-                            self.server.read(client, &mut requests);
+                        self.server.write(client);
+                        if self.server.read(client, &mut requests) {
+                            self.poller.again(client);
                         }
                     }
                 }
@@ -178,7 +177,7 @@ impl Driver {
     /// Handles the messages that wait at the socket of `token`.
     fn receive(&mut self, token: u64) -> Result<(), NodeError> {
         for _ in 0..PEER_BATCH {
-            let Some((from, payload)) = self.peers.receive(token, &mut self.counters)? else { break };
+            let Some((from, payload)) = self.peers.receive(token, &mut self.counters)? else { return Ok(()) };
             match (self.system.messages.decode)(payload) {
                 Ok(message) => {
                     self.counters.received += 1;
@@ -190,6 +189,7 @@ impl Driver {
                 }
             }
         }
+        self.poller.again(token);
         Ok(())
     }
 
@@ -252,7 +252,6 @@ impl Driver {
 
     /// Performs the effects that waited for records that are durable now.
     fn release(&mut self) -> Result<(), NodeError> {
-        self.disk_waker.clear();
         self.gate.durable(self.disk.durable()?);
         while let Some(effect) = self.gate.release() {
             self.perform(effect)?;

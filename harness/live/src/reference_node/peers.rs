@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddrV4, UdpSocket};
 
+use mio::Interest;
 use rashomon_core::{NodeId, RunId};
 use rustix::net::sockopt;
 
 use super::{NodeConfig, NodeError, doing};
 use crate::net::frame::{self, Header, RECEIVE_BUFFER};
-use crate::net::poller::{Interest, Poller};
+use crate::net::poller::Poller;
 use crate::process::control::NodeCounters;
 
 /// Another node.
@@ -43,7 +44,7 @@ impl Peers {
             socket.set_nonblocking(true).map_err(doing("preparing a socket for peers"))?;
             // The kernel may give a smaller buffer. It counts the messages that do not fit.
             let _ = sockopt::set_socket_recv_buffer_size(&socket, RECEIVE_BUFFER);
-            poller.add(&socket, token, Interest::Read).map_err(doing("waiting for peers"))?;
+            poller.add(&socket, token, Interest::READABLE).map_err(doing("waiting for peers"))?;
             links.push(Peer { node: peer.node, address: peer.address, socket, incarnation: 0 });
         }
         Ok(Peers {

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddrV4, TcpListener, TcpStream};
 
+use mio::Interest;
 use rashomon_core::Ticket;
 use rashomon_core::erased::{AnyValue, RequestParser};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use serde::Serialize;
 
 use super::{NodeError, doing};
-use crate::net::poller::{Interest, Poller};
+use crate::net::poller::Poller;
 
 /// Maximum request length in bytes.
 const MAX_LINE: usize = 64 * 1024;
@@ -31,7 +32,6 @@ struct Connection {
     ignoring: bool,
     /// Whether the client has closed its side. The connection is closed after the last reply.
     half_closed: bool,
-    interest: Interest,
     /// How many requests are not answered yet.
     open: u64,
 }
@@ -55,7 +55,7 @@ pub(super) struct Server {
     tickets: BTreeMap<Ticket, (u64, Option<u64>)>,
     next_ticket: u64,
     half_closed: VecDeque<u64>,
-    /// Connections whose poll interest may have changed.
+    /// Connections that may have sent their last reply.
     changed: Vec<u64>,
     chunk: Vec<u8>,
 }
@@ -73,7 +73,7 @@ impl Server {
     pub(super) fn open(address: SocketAddrV4, poller: &Poller, token: u64) -> Result<Server, NodeError> {
         let listener = TcpListener::bind(address).map_err(doing("listening for clients"))?;
         listener.set_nonblocking(true).map_err(doing("listening for clients"))?;
-        poller.add(&listener, token, Interest::Read).map_err(doing("waiting for clients"))?;
+        poller.add(&listener, token, Interest::READABLE).map_err(doing("waiting for clients"))?;
         Ok(Server {
             listener,
             connections: BTreeMap::new(),
@@ -111,31 +111,42 @@ impl Server {
             stream.set_nodelay(true).map_err(doing("preparing a client's connection"))?;
             let token = self.next_token;
             self.next_token += 1;
-            poller.add(&stream, token, Interest::Read).map_err(doing("waiting for a client"))?;
+            poller
+                .add(&stream, token, Interest::READABLE | Interest::WRITABLE)
+                .map_err(doing("waiting for a client"))?;
             let connection = Connection {
                 stream,
                 input: Vec::new(),
                 output: Vec::new(),
                 ignoring: false,
                 half_closed: false,
-                interest: Interest::Read,
                 open: 0,
             };
             self.connections.insert(token, connection);
         }
     }
 
-    /// Reads what a client has sent and adds complete lines to `requests`.
-    pub(super) fn read(&mut self, token: u64, requests: &mut Vec<RequestLine>) {
-        let Some(connection) = self.connections.get_mut(&token) else { return };
-        let count = match connection.stream.read(&mut self.chunk) {
-            Ok(count) if count > 0 => count,
-            Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {
-                return;
+    /// Reads a part of what a client has sent, and adds complete lines to `requests`. Returns whether there may
+    /// be more.
+    pub(super) fn read(&mut self, token: u64, requests: &mut Vec<RequestLine>) -> bool {
+        let Some(connection) = self.connections.get_mut(&token) else { return false };
+        match connection.stream.read(&mut self.chunk) {
+            Ok(0) if connection.half_closed => {}
+            Ok(0) => self.client_closed(token),
+            Ok(count) => {
+                self.split_lines(token, count, requests);
+                return true;
             }
-            Ok(_) => return self.client_closed(token),
-            Err(_) => return self.close(token),
-        };
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => return true,
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(_) => self.close(token),
+        }
+        false
+    }
+
+    /// Adds the lines that end in the first `count` bytes of the chunk to `requests`.
+    fn split_lines(&mut self, token: u64, count: usize, requests: &mut Vec<RequestLine>) {
+        let Some(connection) = self.connections.get_mut(&token) else { return };
         if connection.ignoring {
             return;
         }
@@ -237,27 +248,14 @@ impl Server {
         }
     }
 
-    /// Polls for writability where replies are still unsent, and closes connections that have all their
-    /// replies.
-    pub(super) fn update_interests(&mut self, poller: &Poller) -> Result<(), NodeError> {
+    /// Closes the connections that their clients have closed, and that have sent all their replies.
+    pub(super) fn close_finished(&mut self) {
         while let Some(token) = self.changed.pop() {
-            let Some(connection) = self.connections.get_mut(&token) else { continue };
-            let interest = match (connection.output.is_empty(), connection.half_closed) {
-                (true, true) if connection.open == 0 => {
-                    self.close(token);
-                    continue;
-                }
-                (true, true) => Interest::Nothing,
-                (true, false) => Interest::Read,
-                (false, true) => Interest::Write,
-                (false, false) => Interest::ReadWrite,
-            };
-            if interest != connection.interest {
-                connection.interest = interest;
-                poller.modify(&connection.stream, token, interest).map_err(doing("waiting for a client"))?;
+            let Some(connection) = self.connections.get(&token) else { continue };
+            if connection.half_closed && connection.open == 0 && connection.output.is_empty() {
+                self.close(token);
             }
         }
-        Ok(())
     }
 
     fn close(&mut self, token: u64) {

@@ -6,6 +6,8 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::time::Duration;
 
+use procfs_core::net::{TcpNetEntries, TcpState};
+use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use rashomon_adapters::Tls;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
@@ -106,18 +108,15 @@ pub(crate) fn check_url(url: &str, tls: Option<&Tls>) -> Result<(), String> {
 
 /// Whether a TCP socket in the network of this thread accepts connections from other machines.
 pub(crate) fn is_listening() -> bool {
-    const LISTEN: &str = "0A";
-    let is_open = |line: &str| {
-        let [_, local, _, state, ..] = line.split_whitespace().collect::<Vec<_>>()[..] else { return false };
-        // The last word of an address is its IPv4 part, or 1 for `::1`.
-        let word = local
-            .split(':')
-            .next()
-            .and_then(|digits| u32::from_str_radix(digits.get(digits.len().checked_sub(8)?..)?, 16).ok());
-        state == LISTEN && word.is_some_and(|word| !matches!(word.to_ne_bytes(), [127, ..] | [0, 0, 0, 1]))
-    };
-    let table = |name| std::fs::read_to_string(format!("/proc/thread-self/net/{name}")).unwrap_or_default();
-    ["tcp", "tcp6"].into_iter().any(|name| table(name).lines().any(is_open))
+    // The parser uses only the byte order.
+    let is_little_endian = cfg!(target_endian = "little");
+    let system =
+        ExplicitSystemInfo { boot_time_secs: 0, ticks_per_second: 0, page_size: 0, is_little_endian };
+    let table = |name| TcpNetEntries::from_file(format!("/proc/thread-self/net/{name}"), &system).ok();
+    let mut sockets = ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0);
+    sockets.any(|socket| {
+        socket.state == TcpState::Listen && !socket.local_address.ip().to_canonical().is_loopback()
+    })
 }
 
 /// The last bytes of a file.

@@ -13,11 +13,11 @@ use super::delays::Delays;
 use super::journal::{Entry, JournalWriter};
 use crate::clock::Clock;
 use crate::net::pcap::{self, PacketLog};
-use crate::net::poller::{Interest, Poller, Ready, Waker};
+use crate::net::poller::Poller;
 
 /// Maximum number of messages forwarded from one port before serving other ports.
 const BATCH: usize = 64;
-const WAKER: u64 = u64::MAX;
+pub(super) const WAKER: u64 = u32::MAX as u64;
 
 /// The sockets or devices through which messages reach the harness and leave it.
 pub(crate) trait Ports: Debug + Send + 'static {
@@ -55,7 +55,6 @@ pub(super) struct Forwarder<P> {
     clock: Clock,
     shared: Arc<Shared>,
     poller: Poller,
-    waker: Waker,
     journal: JournalWriter,
     packets: Option<PacketLog>,
     delays: Delays,
@@ -67,19 +66,17 @@ impl<P: Ports> Forwarder<P> {
         ports: P,
         clock: Clock,
         shared: Arc<Shared>,
-        waker: Waker,
+        poller: Poller,
         journal: JournalWriter,
         packets: Option<PacketLog>,
     ) -> io::Result<Forwarder<P>> {
-        let poller = Poller::new()?;
-        poller.add(&waker, WAKER, Interest::Read)?;
         ports.register(&poller)?;
-        Ok(Forwarder { ports, clock, shared, poller, waker, journal, packets, delays: Delays::default() })
+        Ok(Forwarder { ports, clock, shared, poller, journal, packets, delays: Delays::default() })
     }
 
     /// Forwards messages until the fabric is stopped.
     pub(super) fn run(mut self) -> io::Result<()> {
-        let mut ready: Vec<Ready> = Vec::new();
+        let mut ready: Vec<u64> = Vec::new();
         let mut buffer = vec![0; 64 * 1024];
         while !self.shared.stop.load(Ordering::SeqCst) {
             while let Some((link, sequence, message)) = self.delays.next_due(self.clock.now()) {
@@ -87,12 +84,8 @@ impl<P: Ports> Forwarder<P> {
             }
             let timeout = self.delays.first().map(|at| at.since(self.clock.now()));
             self.poller.wait(timeout, &mut ready)?;
-            for ready in &ready {
-                if ready.token == WAKER {
-                    self.waker.clear();
-                } else {
-                    self.forward(ready.token as usize, &mut buffer)?;
-                }
+            for port in ready.iter().filter(|token| **token != WAKER) {
+                self.forward(*port as usize, &mut buffer)?;
             }
         }
         match self.packets.and_then(|packets| packets.close().error) {
@@ -110,7 +103,7 @@ impl<P: Ports> Forwarder<P> {
                     self.shared.strays.fetch_add(1, Ordering::Relaxed);
                     continue;
                 }
-                Received::Nothing => break,
+                Received::Nothing => return Ok(()),
             };
             let message = &buffer[..count];
             let now = self.clock.now();
@@ -123,6 +116,7 @@ impl<P: Ports> Forwarder<P> {
                 self.schedule(link, fate.sequence, *delivery, message, now);
             }
         }
+        self.poller.again(port as u64);
         Ok(())
     }
 

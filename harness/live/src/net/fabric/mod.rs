@@ -21,13 +21,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
+use mio::Waker;
 use rashomon_core::switch::{LinkCounts, LinkRule, Switch};
 use rashomon_core::{FaultId, Link, NodeId, ParseError, Seed};
 use serde::{Deserialize, Serialize};
 
 use super::address::Addresses;
 use super::pcap::PacketLog;
-use super::poller::Waker;
+use super::poller::Poller;
 use super::presence::Presence;
 use super::relay::Relay;
 use super::tun::{self, KernelCounters, MachineCounters, Tun};
@@ -104,7 +105,7 @@ pub(crate) struct Fabric {
     links: Vec<Link>,
     connector: Connector,
     shared: Arc<Shared>,
-    waker: Waker,
+    waker: Arc<Waker>,
     thread: Option<JoinHandle<io::Result<()>>>,
     journal: Option<Journal>,
     /// The counters of each machine that has a network of its own.
@@ -166,7 +167,8 @@ impl FabricKind {
         });
         let nodes: Vec<NodeId> = machines.keys().copied().collect();
         let (journal, writer) = Journal::start(&journal)?;
-        let waker = Waker::new()?;
+        let poller = Poller::new()?;
+        let waker = poller.waker(forward::WAKER)?;
         let addresses = match self {
             FabricKind::Loopback => Addresses::claim(&mut addresses.rng())?,
             FabricKind::Tun => Addresses::of_machines(),
@@ -174,7 +176,7 @@ impl FabricKind {
         let packets =
             packets.map(|path| PacketLog::create(&path, nodes.len() as u16, MAX_PACKETS)).transpose()?;
         let shared_too = Arc::clone(&shared);
-        let start = Start { clock, shared: shared_too, waker: waker.clone(), journal: writer, packets };
+        let start = Start { clock, shared: shared_too, poller, journal: writer, packets };
         let (thread, counters, connector) = match self {
             FabricKind::Loopback => {
                 (start.forward(Relay::bind(&addresses, &nodes)?)?, BTreeMap::new(), Connector::direct())
@@ -209,15 +211,15 @@ impl FabricKind {
 struct Start {
     clock: Clock,
     shared: Arc<Shared>,
-    waker: Waker,
+    poller: Poller,
     journal: JournalWriter,
     packets: Option<PacketLog>,
 }
 
 impl Start {
     fn forward(self, ports: impl Ports) -> io::Result<JoinHandle<io::Result<()>>> {
-        let Start { clock, shared, waker, journal, packets } = self;
-        let forwarder = forward::Forwarder::new(ports, clock, shared, waker, journal, packets)?;
+        let Start { clock, shared, poller, journal, packets } = self;
+        let forwarder = forward::Forwarder::new(ports, clock, shared, poller, journal, packets)?;
         std::thread::Builder::new().name("switch".to_owned()).spawn(move || forwarder.run())
     }
 }
@@ -298,7 +300,7 @@ impl Fabric {
     /// Stops forwarding and closes the journal.
     pub(crate) fn stop(&mut self) -> io::Result<JournalSummary> {
         self.shared.stop.store(true, Ordering::SeqCst);
-        self.waker.wake();
+        self.waker.wake()?;
         if let Some(thread) = self.thread.take() {
             thread.join().map_err(|_| io::Error::other("the thread of the switch panicked"))??;
         }

@@ -3,6 +3,8 @@
 use std::fs::File;
 use std::io::{self, Read, Seek};
 
+use procfs_core::FromRead;
+use procfs_core::net::InterfaceDeviceStatus;
 use rashomon_linux::doing;
 
 /// Open counter files. Every thread that reads them sees the namespace in which they were opened.
@@ -51,9 +53,8 @@ fn text(file: &mut File) -> io::Result<String> {
 }
 
 fn parse(dev: &str, snmp: &str) -> MachineCounters {
-    // After the name there are eight columns for packets received, and then: bytes, packets, errors, dropped.
-    let device = dev.lines().find_map(|line| line.trim_start().strip_prefix("eth0:"));
-    let unsent = device.and_then(|counts| counts.split_whitespace().nth(11)?.parse().ok());
+    let devices = InterfaceDeviceStatus::from_read(dev.as_bytes()).ok();
+    let unsent = devices.and_then(|devices| Some(devices.0.get("eth0")?.sent_drop));
     // Each protocol has a line of names, and then one of numbers.
     let count = |protocol: &str, name: &str| {
         let mut lines = snmp.lines().filter_map(|line| line.strip_prefix(protocol)?.strip_prefix(':'));

@@ -16,11 +16,12 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::Ipv4Addr;
 
+use mio::Interest;
 use rashomon_core::{Link, NodeId};
 use rashomon_linux::{doing, namespace};
 
 use super::fabric::{Ports, Received};
-use super::poller::{Interest, Poller};
+use super::poller::Poller;
 use crate::logging::OrLog;
 use crate::process::machine::{Machine, Pending};
 pub use access::{Access, acquire, check, try_out};
@@ -105,7 +106,7 @@ impl Ports for Tun {
     fn register(&self, poller: &Poller) -> io::Result<()> {
         (0..)
             .zip(&self.devices)
-            .try_for_each(|(token, (.., device))| poller.add(device, token, Interest::Read))
+            .try_for_each(|(token, (.., device))| poller.add(device, token, Interest::READABLE))
     }
 
     fn receive(&mut self, port: usize, buffer: &mut [u8]) -> io::Result<Received> {
