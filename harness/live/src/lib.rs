@@ -2,8 +2,8 @@
 //!
 //! [`LiveWorld`] is the harness's side. It starts the nodes, forwards their messages through one
 //! [`Switch`](rashomon_core::switch::Switch), runs the clients, and carries out the faults that the nemesis
-//! injects. [`reference_node::run`] is the side of a node process. It drives one state machine with a write-ahead log,
-//! UDP to the other nodes and TCP to clients. [`Subprocess`] lists all other kinds of process.
+//! injects. [`reference_node::run`] is the side of a node process. It drives one state machine with a
+//! write-ahead log, UDP to the other nodes and TCP to clients. [`Subprocess`] lists the other processes.
 //!
 //! # Invariants
 //!

@@ -1,7 +1,7 @@
 //! The processes that the harness starts from its own executable, besides the nodes of reference systems.
 //!
-//! Each runs as `PROGRAM subprocess NAME [PATH]`. So the `main` of every program that starts a live world must
-//! begin with [`Subprocess::requested`].
+//! Each runs as `PROGRAM subprocess NAME [PATH]`. So the `main` of every program that starts a live world
+//! must begin with [`Subprocess::requested`].
 
 use std::ffi::OsString;
 use std::path::PathBuf;

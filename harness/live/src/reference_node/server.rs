@@ -126,8 +126,8 @@ impl Server {
         }
     }
 
-    /// Reads a part of what a client has sent, and adds complete lines to `requests`. Returns whether there may
-    /// be more.
+    /// Reads a part of what a client has sent, and adds complete lines to `requests`. Returns whether there
+    /// may be more.
     pub(super) fn read(&mut self, token: u64, requests: &mut Vec<RequestLine>) -> bool {
         let Some(connection) = self.connections.get_mut(&token) else { return false };
         match connection.stream.read(&mut self.chunk) {

@@ -21,7 +21,7 @@ use crate::process::{NodeProcess, StartRequest};
 use crate::reference_node::{NodeConfig, Peer, VERSION};
 use crate::supervisor::SupervisedProgram;
 
-/// Starts nodes, signals them, and executes commands at them. A backend can change only the state of one node.
+/// Starts nodes, signals them, and executes commands at them. It can change the state of only one node.
 pub(super) trait NodeBackend {
     fn capabilities(&self) -> BackendCapabilities;
 
