@@ -8,9 +8,9 @@ use std::time::Duration;
 use rashomon_core::rpc::RequestExample;
 
 use crate::error::AdapterError;
-use crate::fields::{Field, ProgramError, Table};
+use crate::fields::{Field, Key, ProgramError, Shape, Table};
 use crate::requests::RequestTypes;
-use crate::{Endpoint, LastSeen, Template, Tls, etcd, http, nats, postgres, redis, zookeeper};
+use crate::{CLIENT, Endpoint, LastSeen, Template, Tls, etcd, http, nats, postgres, redis, zookeeper};
 
 /// Fills in the placeholders of one node.
 pub type Expand<'a> = &'a dyn Fn(&Template) -> String;
@@ -62,19 +62,19 @@ impl ClientProtocol {
         protocol: &Field,
         examples: impl IntoIterator<Item = &'a RequestExample<'a>>,
     ) -> Result<(Duration, ClientProtocol, Option<ProgramError>), ProgramError> {
-        let names: Vec<&str> = ADAPTERS.iter().map(|(name, _)| *name).chain(["command", "stdio"]).collect();
-        let not_known = protocol.unknown("client protocol", &names);
-        let kind = protocol.name.clone();
-        let mut table = protocol.table(format!("[client.{kind}]"))?;
-        let timeout = table.take("timeout").map_or(Ok(Duration::from_secs(1)), |field| field.duration())?;
+        let kind = protocol.name.as_str();
+        let not_known = protocol.unknown("client protocol", &CLIENT.names());
+        let Some(Key { shape: Shape::Table(keys), .. }) = CLIENT.find(kind) else { return Err(not_known) };
+        let mut table = protocol.table(format!("[client.{kind}]"))?.with(keys);
+        let timeout = table.need("timeout")?.duration()?;
         if kind == "stdio" {
-            return table.end(&["timeout"]).map(|()| (timeout, ClientProtocol::Stdio, None));
+            return table.end().map(|()| (timeout, ClientProtocol::Stdio, None));
         }
         if kind == "command" {
             let command = table.need("command")?;
             let words = command.command(&[])?;
             let missing = command.check_executable(&words[0]).err();
-            table.end(&["command", "timeout"])?;
+            table.end()?;
             return Ok((timeout, ClientProtocol::Command(words), missing));
         }
         let (_, read) = ADAPTERS.iter().find(|(name, _)| *name == kind).ok_or(not_known)?;

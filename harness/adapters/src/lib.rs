@@ -1,8 +1,8 @@
 //! Client adapters for the wire protocols of tested systems.
 //!
 //! Each protocol is one module. It reads its `[client.*]` table of a system file, encodes requests, decodes
-//! replies, and decides what each reply means for the outcome. To add a protocol, implement [`Adapter`] and
-//! list it in `adapter.rs`.
+//! replies, and decides what each reply means for the outcome. To add a protocol, implement [`Adapter`],
+//! list it in `adapter.rs`, and define its keys in `client_keys.rs`.
 //!
 //! An attempt fails only if it certainly had no effect.
 
@@ -11,6 +11,7 @@ pub mod secrets;
 mod template;
 
 mod adapter;
+mod client_keys;
 mod error;
 mod last_seen;
 mod reply;
@@ -29,6 +30,7 @@ mod redis;
 mod zookeeper;
 
 pub use adapter::{Adapter, ClientProtocol, Expand};
+pub use client_keys::CLIENT;
 pub use error::{AdapterError, MissingSecret, StreamError, TemplateError};
 pub use last_seen::LastSeen;
 pub use reply::beginning;

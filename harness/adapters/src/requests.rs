@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::rpc::{Body, RequestExample};
 
 use crate::error::AdapterError;
-use crate::fields::{Field, ProgramError};
+use crate::fields::{Field, Keys, ProgramError};
 use crate::template::Template;
 
 /// The fields that every request has, whatever its type. Together they are the same for every attempt of one
@@ -102,10 +102,10 @@ impl RequestTypes {
     }
 
     /// The schema of the request that this field describes. `settings` are the other fields of its table.
-    pub(crate) fn get(&self, field: &Field, settings: &[&str]) -> Result<&RequestType, ProgramError> {
+    pub(crate) fn get(&self, field: &Field, settings: &Keys) -> Result<&RequestType, ProgramError> {
         self.0.get(&field.name).ok_or_else(|| {
             let known: Vec<&str> =
-                settings.iter().copied().chain(self.0.keys().map(String::as_str)).collect();
+                settings.names().into_iter().chain(self.0.keys().map(String::as_str)).collect();
             field.unknown("setting or request", &known)
         })
     }

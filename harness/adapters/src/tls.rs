@@ -11,6 +11,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{self, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
+use crate::client_keys::TLS;
 use crate::fields::{Field, ProgramError};
 use crate::{Expand, Template};
 
@@ -32,13 +33,13 @@ pub struct Tls {
 
 impl Tls {
     pub(crate) fn read(field: &Field) -> Result<Tls, ProgramError> {
-        let mut table = field.table("`tls`")?;
+        let mut table = field.table("`tls`")?.with(&TLS);
         let (authorities, server_name) =
             (table.read("ca", certificates)?, table.read("server-name", |name| name.template(&[]))?);
         let has_identity = table.has("cert") || table.has("key");
         let identity =
             if has_identity { Some(identity(&table.need("cert")?, &table.need("key")?)?) } else { None };
-        table.end(&["ca", "cert", "key", "server-name"])?;
+        table.end()?;
         Ok(Tls { server_name, ..Tls::new(field, authorities, identity)? })
     }
 

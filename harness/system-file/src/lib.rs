@@ -32,6 +32,7 @@ pub use file::commands::{CommandTemplate, CustomFault, NodeCondition, Pattern};
 pub use file::known::KnownEntry;
 pub use file::launch::{BackendCapabilities, Launch, MAX_NODES, ProcessSpec, Restart};
 pub use file::roles::Role;
+pub use file::schema::{schema, tables};
 pub use file::workload::{CustomOperation, CustomWorkload, Domain};
 pub use file::{Folder, Selection};
 pub use image::container::{Container, DEFAULT_CAPABILITIES, DIR, MountUser, Options};
@@ -45,9 +46,6 @@ pub use rashomon_adapters::{ValueSize, plain, secrets};
 pub use sources::Sources;
 pub use templates::{FileTemplate, RenderedFile, example_addresses};
 pub use user::User;
-
-/// The JSON Schema of system files.
-pub const SCHEMA: &str = include_str!("file/schema.json");
 
 #[cfg(test)]
 mod tests;

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::context::{NodeAddresses, NodeContext};
 use super::definition::Program;
 use super::file::Folder;
+use super::file::keys::TEMPLATE;
 
 /// Maximum number of steps for rendering a template.
 const FUEL: u64 = 1_000_000;
@@ -42,32 +43,22 @@ impl FileTemplate {
         {
             return Err(field.error("it must be a relative path inside {dir}"));
         }
-        let load = |name: &Field| {
-            let (origin, text) = folder.read(&name.checked_text()?).map_err(|error| name.error(error))?;
-            Ok((Some(name.checked_text()?), ProgramError { origin, line: None, reason: String::new() }, text))
-        };
-        if !field.is_table() {
-            return load(field).map(|(name, source, text)| FileTemplate {
-                name,
-                path,
-                text,
-                source,
-                once: false,
-                mode: 0o644,
-            });
-        }
-        let mut table = field.table("the file")?;
-        let (name, source, text) = match table.take("template") {
-            Some(name) => load(&name)?,
+        // A name is short for a table with only `template`.
+        let empty = Field::of_json("", "", &serde_json::json!({}));
+        let mut table = if field.is_table() { field } else { &empty }.table("the file")?.with(&TEMPLATE);
+        let template = if field.is_table() { table.take("template") } else { Some(field.clone()) };
+        let (name, source, text) = match template {
+            Some(name) => {
+                let (origin, text) = folder.read(&name.checked_text()?).map_err(|error| name.error(error))?;
+                (Some(name.checked_text()?), ProgramError { origin, line: None, reason: String::new() }, text)
+            }
             None => (None, field.error(""), table.need("text")?.raw()?.to_owned()),
         };
-        let once = table.read("once", Field::flag)?.unwrap_or(false);
-        let mode = table.read("mode", |mode| {
-            let bits = u32::from_str_radix(&mode.text()?, 8).ok().filter(|bits| *bits <= 0o777);
-            bits.ok_or_else(|| mode.error("it is not a mode such as \"600\""))
-        })?;
-        table.end(&["template", "text", "once", "mode"])?;
-        Ok(FileTemplate { path, name, text, source, once, mode: mode.unwrap_or(0o644) })
+        let (once, mode) = (table.need("once")?.flag()?, table.need("mode")?);
+        let bits = u32::from_str_radix(&mode.text()?, 8).ok().filter(|bits| *bits <= 0o777);
+        let mode = bits.ok_or_else(|| mode.error("it is not a mode such as \"600\""))?;
+        table.end()?;
+        Ok(FileTemplate { path, name, text, source, once, mode })
     }
 
     /// Renders the file for a node.

@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use rashomon_core::Value;
-
 use super::testing::{KNOWN, KV, SHOP, parse};
 use super::*;
 
@@ -139,23 +137,4 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
     }
     let error = parse("base = 'base.toml'\nnode.peer = false").unwrap_err().to_string();
     assert!(error.starts_with("base.toml:6: `command`"), "{error}");
-}
-
-#[test]
-fn the_schema_has_the_keys_of_the_parser() {
-    let schema: Value = SCHEMA.parse().unwrap();
-    for (table, mut keys) in [
-        (&schema, file::KEYS.to_vec()),
-        (
-            &schema["definitions"]["role"],
-            [&file::roles::KEYS[..], &file::launch::PROCESS_KEYS, &super::image::container::Container::KEYS]
-                .concat(),
-        ),
-        (&schema["definitions"]["fault"], file::commands::CustomFault::KEYS.to_vec()),
-        (&schema["definitions"]["known"], super::KnownEntry::KEYS.to_vec()),
-        (&schema["definitions"]["workload"], CustomWorkload::KEYS.to_vec()),
-    ] {
-        keys.sort_unstable();
-        assert_eq!(table["properties"].as_object().unwrap().keys().collect::<Vec<_>>(), keys);
-    }
 }

@@ -41,25 +41,19 @@ pub(crate) enum EtcdWatch {
     Compaction,
 }
 
+pub(crate) const READS: [(&str, bool); 2] = [("linearizable", false), ("serializable", true)];
+pub(crate) const WATCHES: [(&str, EtcdWatch); 3] =
+    [("plain", EtcdWatch::Plain), ("progress", EtcdWatch::Progress), ("compaction", EtcdWatch::Compaction)];
+
 impl EtcdClient {
     pub(crate) fn read(mut table: Table) -> Result<EtcdClient, ProgramError> {
         let address = address(&mut table)?;
-        let reads = [("linearizable", false), ("serializable", true)];
-        let watches = [
-            ("plain", EtcdWatch::Plain),
-            ("progress", EtcdWatch::Progress),
-            ("compaction", EtcdWatch::Compaction),
-        ];
         let options = EtcdOptions {
-            serializable: table
-                .take("read")
-                .map_or(Ok(false), |field| field.choice("kind of read", reads))?,
-            watch: table
-                .take("watch")
-                .map_or(Ok(EtcdWatch::Plain), |field| field.choice("kind of watch", watches))?,
+            serializable: table.need("read")?.choice("kind of read", READS)?,
+            watch: table.need("watch")?.choice("kind of watch", WATCHES)?,
         };
         let (login, tls) = (Login::read(&mut table)?, table.read("tls", Tls::read)?);
-        table.end(&["address", "user", "password", "tls", "read", "watch", "timeout"])?;
+        table.end()?;
         Ok(EtcdClient { address, login, tls, options })
     }
 }

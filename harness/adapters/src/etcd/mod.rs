@@ -7,7 +7,7 @@
 //! Every request is one etcd transaction, except for `txn`, which reads its keys and then writes them if they
 //! are unchanged. All reads are linearizable, unless the system file makes register reads serializable.
 
-mod config;
+pub(crate) mod config;
 mod login;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -183,6 +183,7 @@ impl Field {
             name: name.into(),
             place: self.at(""),
             fields: fields.clone(),
+            keys: None,
             scope: Rc::clone(&self.scope),
         })
     }

@@ -1,6 +1,7 @@
 //! Reads tables and values of a TOML file so that every error names its file and line.
 
 mod field;
+mod key;
 mod scope;
 mod table;
 
@@ -9,6 +10,7 @@ use std::fmt;
 use thiserror::Error;
 
 pub use field::Field;
+pub use key::{Key, Keys, Shape, names};
 pub use scope::{NODE_PLACEHOLDERS, Scope};
 pub use table::{Source, Table};
 

@@ -6,7 +6,7 @@ use serde_json::Number;
 use toml::de::{DeTable, DeValue};
 
 use super::field::Content;
-use super::{Field, ProgramError, Scope};
+use super::{Field, Keys, ProgramError, Scope};
 
 /// The text of a file and its name.
 #[derive(Clone, Copy, Debug)]
@@ -87,15 +87,22 @@ pub struct Table {
     pub(super) name: String,
     pub(super) place: ProgramError,
     pub(super) fields: Vec<Field>,
+    /// `None` if the user chooses all names.
+    pub(super) keys: Option<&'static Keys>,
     /// The placeholders of the fields that are taken from now on.
     pub scope: Rc<Scope>,
 }
 
 impl Table {
+    /// The table with these keys. Taking any other key is a mistake in the parser, and panics.
+    pub fn with(self, keys: &'static Keys) -> Table {
+        Table { keys: Some(keys), ..self }
+    }
+
     /// Fills in missing fields from `base`, merging nested tables recursively.
     pub fn based_on(self, mut base: Table) -> Table {
         merge(&mut base.fields, self.fields, &[]);
-        Table { fields: base.fields, name: base.name, ..self }
+        Table { fields: base.fields, name: base.name, keys: self.keys.or(base.keys), ..self }
     }
 
     /// Whether the table has this field.
@@ -105,6 +112,12 @@ impl Table {
 
     /// Removes and returns an optional field.
     pub fn take(&mut self, key: &str) -> Option<Field> {
+        assert!(self.keys.is_none_or(|keys| keys.find(key).is_some()), "`{key}` is not defined");
+        self.take_other(key)
+    }
+
+    /// Like [`Table::take`], for a name that is no key.
+    pub(crate) fn take_other(&mut self, key: &str) -> Option<Field> {
         let position = self.fields.iter().position(|field| field.name == key)?;
         Some(self.fields.remove(position).within(&self.scope))
     }
@@ -123,9 +136,12 @@ impl Table {
         self.take(key).map_or(Ok(Vec::new()), |field| Ok(field.table(key)?.rest().collect()))
     }
 
-    /// Removes and returns a required field.
+    /// Removes and returns a field, which is required unless its key has a default.
     pub fn need(&mut self, key: &str) -> Result<Field, ProgramError> {
-        self.take(key).ok_or_else(|| self.error(format!("{} needs `{key}`", self.name)))
+        let default = self.keys.and_then(|keys| keys.find(key)?.default).map(|json| {
+            Field::of_json(&self.place.origin, key, &json.parse().expect("a default is valid JSON"))
+        });
+        self.take(key).or(default).ok_or_else(|| self.error(format!("{} needs `{key}`", self.name)))
     }
 
     /// Takes all fields that are left, in the order of the file.
@@ -134,11 +150,25 @@ impl Table {
         fields.into_iter()
     }
 
-    /// Rejects any remaining field as unknown. `known` lists the valid names, for suggestions.
-    pub fn end(self, known: &[&str]) -> Result<(), ProgramError> {
-        self.fields
-            .first()
-            .map_or(Ok(()), |field| Err(field.unknown(&format!("field of {}", self.name), known)))
+    /// Rejects any remaining field as unknown.
+    pub fn end(self) -> Result<(), ProgramError> {
+        self.fields.first().map_or(Ok(()), |field| Err(self.unknown(field, [])))
+    }
+
+    /// Rejects any field that is no key. So a misspelt key is reported before the errors that follow from it.
+    pub fn check_names(&self) -> Result<(), ProgramError> {
+        let is_unknown = |field: &&Field| self.keys.is_some_and(|keys| keys.find(&field.name).is_none());
+        self.fields.iter().find(is_unknown).map_or(Ok(()), |field| Err(self.unknown(field, [])))
+    }
+
+    /// The error for an unknown field. It suggests a key or one of `others`.
+    pub(crate) fn unknown<'a>(
+        &self,
+        field: &Field,
+        others: impl IntoIterator<Item = &'a str>,
+    ) -> ProgramError {
+        let known: Vec<&str> = self.keys.map(Keys::names).unwrap_or_default();
+        field.unknown(&format!("field of {}", self.name), &[known, others.into_iter().collect()].concat())
     }
 
     /// An error about the table as a whole.

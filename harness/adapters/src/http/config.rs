@@ -10,6 +10,7 @@ use rashomon_core::rpc::RequestExample;
 
 use super::Http;
 use crate::adapter::{Adapter, Expand, socket_address};
+use crate::client_keys::{HTTP, HTTP_REQUEST};
 use crate::error::AdapterError;
 use crate::fields::{Field, NODE_PLACEHOLDERS, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
@@ -60,8 +61,6 @@ pub(crate) enum HttpBody {
 }
 
 impl HttpClient {
-    const SETTINGS: [&str; 5] = ["base", "headers", "tls", "fail", "timeout"];
-
     pub(crate) fn read(mut table: Table, types: &RequestTypes) -> Result<HttpClient, ProgramError> {
         let field = table.need("base")?;
         let base = field.template(&[])?;
@@ -85,7 +84,7 @@ impl HttpClient {
             None => Vec::new(),
         };
         let read = |field: Field| {
-            let known = types.get(&field, &HttpClient::SETTINGS)?;
+            let known = types.get(&field, &HTTP)?;
             Ok((field.name.clone(), HttpRequest::read(&field, known, headers.clone())?))
         };
         let requests = table.rest().map(read).collect::<Result<_, _>>()?;
@@ -100,7 +99,7 @@ impl HttpRequest {
     fn read(field: &Field, known: &RequestType, common: Headers) -> Result<HttpRequest, ProgramError> {
         let placeholders = known.placeholders();
         let name = format!("`{}`", field.name);
-        let mut table = field.table(&name)?;
+        let mut table = field.table(&name)?.with(&HTTP_REQUEST);
         let mut method = None;
         for (key, verb) in HttpRequest::METHODS {
             if let Some(path) = table.take(key) {
@@ -131,7 +130,7 @@ impl HttpRequest {
         }
         let mut fields = BTreeMap::new();
         for reply in &known.reply_fields {
-            if let Some(field) = table.take(reply) {
+            if let Some(field) = table.take_other(reply) {
                 fields.insert(reply.clone(), pointer(&field, &field.text()?)?);
             }
         }
@@ -145,10 +144,9 @@ impl HttpRequest {
             }
         }
         let is_verbatim = known.is_open && known.reply_fields.is_empty();
-        let settings =
-            HttpRequest::METHODS.iter().map(|(key, _)| *key).chain(["json", "text", "expect", "headers"]);
-        let all: Vec<&str> = settings.chain(known.reply_fields.iter().map(String::as_str)).collect();
-        table.end(&all)?;
+        if let Some(field) = table.rest().next() {
+            return Err(table.unknown(&field, known.reply_fields.iter().map(String::as_str)));
+        }
         Ok(HttpRequest {
             method,
             path,

@@ -25,9 +25,9 @@ pub(crate) struct NatsClient {
 impl NatsClient {
     pub(crate) fn read(mut table: Table) -> Result<NatsClient, ProgramError> {
         let address = address(&mut table)?;
-        let replicas = table.take("replicas").map_or(Ok(1), |field| field.number(1..6))?;
+        let replicas = table.need("replicas")?.number(1..6)?;
         let login = Login::read(&mut table)?;
-        table.end(&["address", "user", "password", "replicas", "timeout"])?;
+        table.end()?;
         Ok(NatsClient { address, login, replicas })
     }
 }

@@ -8,6 +8,7 @@ use rashomon_core::rpc::{Body, RequestExample};
 use super::Postgres;
 use crate::LastSeen;
 use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::client_keys::{POSTGRES, POSTGRES_REQUEST};
 use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
@@ -56,7 +57,7 @@ impl PostgresClient {
         let database = table.read("database", Field::checked_text)?.unwrap_or_else(|| user.clone());
         let login = Login::read(&mut table)?;
         let read = |field: Field| {
-            let known = types.get(&field, &["address", "user", "password", "database", "timeout"])?;
+            let known = types.get(&field, &POSTGRES)?;
             Ok((field.name.clone(), PostgresRequest::read(&field, known)?))
         };
         let requests = table.rest().map(read).collect::<Result<_, _>>()?;
@@ -76,10 +77,10 @@ impl PostgresRequest {
         let placeholders = known.placeholders();
         let several = field.error("its reply has several fields; use [client.command]");
         let (sql, expect) = if field.is_table() {
-            let mut table = field.table("the request")?;
+            let mut table = field.table("the request")?.with(&POSTGRES_REQUEST);
             let sql = table.need("sql")?.template(&placeholders)?;
             let expect = table.read("expect", Field::text)?;
-            table.end(&["sql", "expect"])?;
+            table.end()?;
             (sql, expect)
         } else {
             (field.template(&placeholders)?, None)

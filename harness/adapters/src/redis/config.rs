@@ -9,6 +9,7 @@ use rashomon_core::rpc::RequestExample;
 use super::Redis;
 use crate::LastSeen;
 use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::client_keys::{REDIS, REDIS_REQUEST};
 use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
@@ -47,7 +48,7 @@ impl RedisClient {
             None => Vec::new(),
         };
         let read = |field: Field| {
-            let known = types.get(&field, &["address", "user", "password", "fail", "timeout"])?;
+            let known = types.get(&field, &REDIS)?;
             Ok((field.name.clone(), RedisRequest::read(&field, known)?))
         };
         let requests = table.rest().map(read).collect::<Result<_, _>>()?;
@@ -61,10 +62,10 @@ impl RedisRequest {
         let placeholders = known.placeholders();
         let several = field.error("its reply has several fields; use [client.command]");
         let (command, expect) = if field.is_table() {
-            let mut table = field.table("the request")?;
+            let mut table = field.table("the request")?.with(&REDIS_REQUEST);
             let command = table.need("command")?.command(&placeholders)?;
             let expect = table.take("expect").map(|value| value.json()).transpose()?;
-            table.end(&["command", "expect"])?;
+            table.end()?;
             (command, expect)
         } else {
             (field.command(&placeholders)?, None)

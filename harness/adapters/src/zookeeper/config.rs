@@ -31,15 +31,14 @@ pub(crate) enum ZooKeeperRead {
     Write,
 }
 
+pub(crate) const READS: [(&str, ZooKeeperRead); 3] =
+    [("local", ZooKeeperRead::Local), ("sync", ZooKeeperRead::Sync), ("write", ZooKeeperRead::Write)];
+
 impl ZooKeeperClient {
     pub(crate) fn read(mut table: Table) -> Result<ZooKeeperClient, ProgramError> {
         let address = address(&mut table)?;
-        let reads =
-            [("local", ZooKeeperRead::Local), ("sync", ZooKeeperRead::Sync), ("write", ZooKeeperRead::Write)];
-        let read = table
-            .take("read")
-            .map_or(Ok(ZooKeeperRead::Write), |field| field.choice("kind of read", reads))?;
-        table.end(&["address", "read", "timeout"])?;
+        let read = table.need("read")?.choice("kind of read", READS)?;
+        table.end()?;
         Ok(ZooKeeperClient { address, read })
     }
 }

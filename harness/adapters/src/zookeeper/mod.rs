@@ -3,7 +3,7 @@
 //! A frame is a length and a body; all numbers are big-endian. The first exchange of a connection opens a
 //! session. Requests of a connection are executed in order, which the two stronger kinds of read rely on.
 
-mod config;
+pub(crate) mod config;
 
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;

@@ -3,6 +3,6 @@
 use crate::exit::Exit;
 
 pub(crate) fn run() -> Exit {
-    out!("{}", rashomon_system_file::SCHEMA);
+    out!("{:#}\n", rashomon_run::plan::system_file_schema());
     Exit::Valid
 }

@@ -1,5 +1,5 @@
 //! The pages and tables of systems in the documentation, made from the registry and from the essay of each
-//! system.
+//! system, and the tables of the keys of system files.
 //!
 //! `UPDATE_DOCS=1 cargo test --test cli book` writes them.
 
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use rashomon_core::{Excuse, ExcuseSpec, FaultKind, SystemInfo};
 use regex_lite::{Captures, Regex};
 
-fn root() -> PathBuf {
+pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
@@ -127,4 +127,39 @@ fn the_reference_lists_every_excuse() {
         writeln!(table, "| `{excuse}` | {} | {covers} | {span} | {result} |", faults.join(", ")).unwrap();
     }
     assert_part_current("docs/reference/verdicts.md", ["<!-- excuses -->", "\n<!-- /excuses -->"], &table);
+}
+
+/// The keys of these tables, as Markdown. With several tables, each key says which of them have it.
+fn key_table(names: &[&str]) -> String {
+    let tables = rashomon_system_file::tables();
+    let keys = |name: &str| tables.iter().find(|keys| keys.name == name).unwrap().all();
+    let mut rows = Vec::new();
+    for key in names.iter().flat_map(|name| keys(name)) {
+        let has_key = |name: &&&str| keys(name).iter().any(|other| std::ptr::eq(*other, key));
+        let owners = names.iter().filter(has_key).map(|name| name.replace("_REQUEST", "").to_lowercase());
+        let owners = format!(" of {}", owners.collect::<Vec<_>>().join(", "));
+        let owners = if names.len() > 1 { &owners } else { "" };
+        let default = key.default.map(|json| format!(" [`{json}`]")).unwrap_or_default();
+        let row = format!("| `{}`{owners} | {}{default} |\n", key.name, key.meaning);
+        if !rows.contains(&row) {
+            rows.push(row);
+        }
+    }
+    format!("\n| key | meaning |\n|---|---|\n{}\n", rows.concat())
+}
+
+#[test]
+fn the_reference_has_every_key_of_system_files() {
+    let mark = Regex::new(r"(?s)<!-- keys of ([A-Z_ ]+) -->\n.*?<!-- end -->").unwrap();
+    let mut missing: Vec<&str> = rashomon_system_file::tables().iter().map(|keys| keys.name).collect();
+    for file in ["docs/reference/system-files.md", "docs/reference/known.md"] {
+        let text = fs::read_to_string(root().join(file)).unwrap();
+        let wanted = mark.replace_all(&text, |found: &Captures<'_>| {
+            let names: Vec<&str> = found[1].split(' ').collect();
+            missing.retain(|name| !names.contains(name));
+            format!("<!-- keys of {} -->\n{}<!-- end -->", &found[1], key_table(&names))
+        });
+        assert_current(file, &wanted);
+    }
+    assert!(missing.is_empty(), "no mark in the reference names {missing:?}");
 }

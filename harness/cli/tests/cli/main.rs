@@ -25,5 +25,6 @@ mod portable;
 mod results;
 mod scripted;
 mod shell;
+mod system_files;
 mod values;
 mod word_count;

@@ -15,6 +15,7 @@ mod measure;
 pub mod portable;
 mod programs;
 pub(crate) mod replay;
+mod schema;
 mod shell;
 pub(crate) mod system;
 mod timetable;
@@ -50,6 +51,7 @@ use kinds::default_kinds;
 pub use kinds::{KindList, KindListError, parse_kinds};
 pub(crate) use kinds::{is_applicable, is_possible};
 pub use measure::Measure;
+pub use schema::system_file_schema;
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
 pub(crate) use values::check_value_size;
 

@@ -7,6 +7,7 @@ use rashomon_live::FabricKind;
 use rashomon_system_file::{Durable, PlanDefault, Program};
 use serde_json::json;
 
+use super::schema::WITHOUT_DEFAULT;
 use super::{Environment, Faults, Nemesis, Plan, PlanError, PlanFile, overlay, parse_kinds, plain};
 use crate::{System, registry};
 
@@ -60,7 +61,7 @@ pub(super) fn complete(
     for default in &program.defaults {
         let wrong = |reason: String| error(default, &reason);
         let value = match (default.name.as_str(), &default.value) {
-            ("system" | "settings" | "version", _) => {
+            (name, _) if WITHOUT_DEFAULT.contains(&name) => {
                 return Err(wrong("it cannot have a default".to_owned()));
             }
             ("nemesis-interval", time) => {

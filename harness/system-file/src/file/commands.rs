@@ -7,6 +7,7 @@ use rashomon_adapters::{ClientProtocol, Template, Tls};
 use rashomon_core::FaultKind;
 use regex_lite::Regex;
 
+use super::keys::{CONDITION, FAULT};
 use super::roles::{self, Role};
 use crate::user::User;
 
@@ -92,10 +93,10 @@ impl NodeCondition {
     pub(super) fn read(field: &Field, client: &ClientProtocol) -> Result<NodeCondition, ProgramError> {
         let wrong = field.error("it must be \"http://...\", \"https://...\", \"tcp://...\", { log = \"REGEX\" } or { command = \"...\" }");
         if field.is_table() {
-            let mut table = field.table(format!("`{}`", field.name))?;
+            let mut table = field.table(format!("`{}`", field.name))?.with(&CONDITION);
             let conditions =
                 (table.read("log", Pattern::read)?, table.read("command", CommandTemplate::read)?);
-            table.end(&["log", "command"])?;
+            table.end()?;
             return conditions
                 .0
                 .map(NodeCondition::Log)
@@ -133,8 +134,6 @@ pub struct CustomFault {
 }
 
 impl CustomFault {
-    pub(crate) const KEYS: [&str; 5] = ["role", "start", "heal", "user", "timeout"];
-
     fn targets(role: Option<usize>, all: &[Role]) -> impl Iterator<Item = &Role> {
         all.iter()
             .enumerate()
@@ -157,7 +156,7 @@ impl CustomFault {
         if is_taken || ["none", "default", "packet", "all"].contains(&name.as_str()) {
             return Err(field.error("Rashomon has a fault of this name; choose another"));
         }
-        let mut table = field.table(format!("[faults.{name}]"))?;
+        let mut table = field.table(format!("[faults.{name}]"))?.with(&FAULT);
         let names: Vec<&str> = all.iter().map(|role| role.name.as_str()).collect();
         let role = table.read("role", |role| roles::position(role, &names))?;
         let read_user = |field: &Field| {
@@ -174,8 +173,8 @@ impl CustomFault {
             start: CommandTemplate::read(&table.need("start")?)?,
             heal: table.read("heal", CommandTemplate::read)?,
             user: table.read("user", read_user)?,
-            timeout: table.read("timeout", Field::duration)?.unwrap_or(Duration::from_secs(30)),
+            timeout: table.need("timeout")?.duration()?,
         };
-        table.end(&CustomFault::KEYS).map(|()| fault)
+        table.end().map(|()| fault)
     }
 }

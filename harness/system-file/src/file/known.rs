@@ -20,8 +20,6 @@ pub struct KnownEntry {
 }
 
 impl KnownEntry {
-    pub(crate) const KEYS: [&str; 4] = ["anomaly", "fault", "log", "reason"];
-
     /// Whether the entry is about anomalies of this name.
     pub fn names(&self, anomaly: &str) -> bool {
         self.anomalies.iter().any(|name| name == anomaly)
@@ -37,10 +35,8 @@ impl KnownEntry {
     }
 
     fn read(field: &Field, custom: &[FaultKind]) -> Result<KnownEntry, ProgramError> {
-        let mut table = field.table("[[known]]")?;
-        if let Some(other) = table.clone().rest().find(|field| !Self::KEYS.contains(&field.name.as_str())) {
-            return Err(other.unknown("field of [[known]]", &Self::KEYS));
-        }
+        let mut table = field.table("[[known]]")?.with(&super::keys::KNOWN);
+        table.check_names()?;
         let ProgramError { origin, line, .. } = table.error("");
         Ok(KnownEntry {
             anomalies: read_anomalies(&table.need("anomaly")?)?,

@@ -8,6 +8,7 @@ use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::{Wipes, unknown};
 
 use super::commands::{CommandTemplate, Pattern};
+use super::keys::{CONTAINER, PROCESS};
 use super::layers::Folder;
 use crate::image::ExportImage;
 use crate::image::container::{Container, Options};
@@ -17,27 +18,8 @@ use crate::user::User;
 /// Maximum number of nodes. The upper half of a run's /24 is for its relays.
 pub const MAX_NODES: u16 = 100;
 
-/// The keys of a role whose nodes the harness starts.
-pub(crate) const PROCESS_KEYS: [&str; 18] = [
-    "command",
-    "once",
-    "hostname",
-    "first-command",
-    "restart-command",
-    "init",
-    "files",
-    "user",
-    "restart",
-    "fatal-log",
-    "events",
-    "stop-signal",
-    "stop-timeout",
-    "join",
-    "leave",
-    "faults",
-    "survives-wipes",
-    "data-files",
-];
+pub(super) const RESTARTS: [(&str, Restart); 3] =
+    [("never", Restart::Never), ("on-failure", Restart::OnFailure), ("always", Restart::Always)];
 const SIGNALS: [(&str, i32); 9] = [
     ("SIGTERM", libc::SIGTERM),
     ("SIGINT", libc::SIGINT),
@@ -162,7 +144,7 @@ impl Launch {
     }
 }
 
-/// How the harness runs a node's process. The fields are keys in `docs/reference/system-files.md`.
+/// How the harness runs a node's process. The fields are keys in `keys.rs`.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the fields are keys of the file")]
 pub struct ProcessSpec {
@@ -214,7 +196,7 @@ impl ProcessSpec {
     ) -> Result<Self, ProgramError> {
         Ok(ProcessSpec {
             command,
-            runs_once: table.read("once", Field::flag)?.unwrap_or(false),
+            runs_once: table.need("once")?.flag()?,
             first_command: table.read("first-command", CommandTemplate::read)?,
             restart_command: table.read("restart-command", CommandTemplate::read)?,
             init: table.read("init", CommandTemplate::read_list)?.unwrap_or_default(),
@@ -234,7 +216,7 @@ impl ProcessSpec {
             stop_signal: table
                 .read("stop-signal", |field| signal(&field.text()?).map_err(|reason| field.error(reason)))?
                 .unwrap_or(stop_signal),
-            stop_timeout: table.read("stop-timeout", Field::duration)?.unwrap_or(Duration::from_secs(10)),
+            stop_timeout: table.need("stop-timeout")?.duration()?,
             join: table.read("join", CommandTemplate::read)?,
             leave: table.read("leave", CommandTemplate::read)?,
             survives_wipes: table
@@ -255,13 +237,13 @@ impl ProcessSpec {
 /// Checks the keys that need or exclude each other.
 fn check_keys(mut table: Table, has_hosts: bool) -> Result<(), ProgramError> {
     if has_hosts {
-        let field = PROCESS_KEYS.iter().chain(&Container::KEYS).find_map(|key| table.take(key));
+        let field = PROCESS.own.iter().chain(CONTAINER.own).find_map(|key| table.take(key.name));
         return field.map_or(Ok(()), |field| {
             Err(field.error("a role with `hosts` runs already, so it cannot have this"))
         });
     }
     let has_image = table.has("image");
-    if !has_image && let Some(field) = Container::KEYS.iter().find_map(|key| table.take(key)) {
+    if !has_image && let Some(field) = CONTAINER.own.iter().find_map(|key| table.take(key.name)) {
         return Err(field.error("only a role with `image` can have this"));
     }
     let command = if has_image {
@@ -300,10 +282,7 @@ fn signal(text: &str) -> Result<i32, String> {
 }
 
 pub(super) fn restart(field: &Field) -> Result<Restart, ProgramError> {
-    field.choice(
-        "restart policy",
-        [("never", Restart::Never), ("on-failure", Restart::OnFailure), ("always", Restart::Always)],
-    )
+    field.choice("restart policy", RESTARTS)
 }
 
 /// An element may be a comma-separated list, so that one setting can name all hosts.

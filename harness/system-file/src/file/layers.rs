@@ -9,6 +9,8 @@ use std::rc::Rc;
 use rashomon_adapters::fields::{Field, ProgramError, Scope, Source, Table};
 use rashomon_core::unknown;
 
+use super::keys::FILE;
+
 /// Maximum size of a system file or template in bytes.
 const MAX_FILE: u64 = 1024 * 1024;
 /// The longest chain of bases.
@@ -87,7 +89,7 @@ impl Folder {
 
     fn parse(&self, file: &str) -> Result<Table, ProgramError> {
         let (origin, text) = self.read(file)?;
-        Source { origin: &origin, text: &text }.parse()
+        Source { origin: &origin, text: &text }.parse().map(|table| table.with(&FILE))
     }
 
     /// The table that `base` names: a built-in program, a variant of one, or a file.

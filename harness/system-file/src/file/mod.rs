@@ -1,17 +1,19 @@
 //! Reads a system file.
 
 pub(crate) mod commands;
+pub(crate) mod keys;
 pub(super) mod known;
 pub(crate) mod launch;
 mod layers;
 pub(crate) mod roles;
+pub(super) mod schema;
 pub(super) mod workload;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_adapters::fields::{Field, ProgramError, Table};
-use rashomon_adapters::{ClientProtocol, ValueSize};
+use rashomon_adapters::{CLIENT, ClientProtocol, ValueSize};
 use rashomon_core::unknown;
 
 use super::definition::{Durable, PlanDefault, Program, WorkloadRequests};
@@ -22,36 +24,6 @@ use commands::{CommandTemplate, CustomFault};
 use layers::Selected;
 pub use layers::{Folder, Selection};
 use workload::CustomWorkload;
-
-pub(super) const KEYS: [&str; 27] = [
-    "name",
-    "compose",
-    "known",
-    "summary",
-    "install",
-    "version",
-    "nodes",
-    "workloads",
-    "durable",
-    "isolation",
-    "settle",
-    "recovery-timeout",
-    "restart",
-    "fatal-log",
-    "node",
-    "client",
-    "base",
-    "settings",
-    "explore",
-    "variants",
-    "defaults",
-    "roles",
-    "cluster",
-    "faults",
-    "workload",
-    "path",
-    "upgrade-to",
-];
 
 /// Parses a system file, and the variant to which it upgrades.
 pub(super) fn parse(
@@ -85,11 +57,7 @@ fn parse_variant(
     let Selected { table: mut file, suffix, scalars } = layers::select(folder, name, selection)?;
     let strings = file.clone().rest().flat_map(|field| super::sources::strings(&field)).collect();
     let system_files = folder.with_base_names(name);
-    if let Some(field) =
-        file.clone().rest().find(|field| !KEYS.contains(&field.name.as_str()) && field.name != "promised")
-    {
-        return Err(field.unknown("field of the file", &KEYS));
-    }
+    file.check_names()?;
     let text: String =
         system_files.iter().flat_map(|name| folder.read(name)).map(|(_, text)| text + "\n").collect();
     let project = super::compose::merge(&mut file, &text, export)?;
@@ -113,9 +81,9 @@ fn parse_variant(
         return Err(listed.error(format!("{name} needs `settle`: {meaning}")));
     }
     let client_field = file.need("client")?;
-    let mut client_table = client_field.table("[client]")?;
-    let value_size = client_table
-        .read("value-size", |field| Ok(ValueSize::read(field)?.map(|size| (size, field.error("")))))?;
+    let mut client_table = client_field.table("[client]")?.with(&CLIENT);
+    let size = client_table.need("value-size")?;
+    let value_size = ValueSize::read(&size)?.map(|value| (value, size.error("")));
     let (timeout, client, missing) = read_client(client_table, &workloads, &custom, known)?;
     for WorkloadRequests { name, requests, .. } in &workloads {
         let wrong = |reason| listed.as_ref().unwrap_or(&client_field).error(format!("`{name}`: {reason}"));
@@ -147,9 +115,9 @@ fn parse_variant(
         nodes: roles.iter().map(|role| role.count).sum(),
         workloads: workloads.iter().map(|workload| workload.name.to_owned()).collect(),
         custom_workloads: custom,
-        value_size: value_size.flatten(),
+        value_size,
         explored_settings: file.read("explore", read_explore)?.unwrap_or_default(),
-        durable: file.read("durable", durable)?.unwrap_or(Durable::Yes),
+        durable: durable(&file.need("durable")?)?,
         isolation: file.read("isolation", Field::text)?.or(former_isolation),
         settle: settle.unwrap_or_default(),
         recovery_timeout: file.read("recovery-timeout", Field::duration)?,
@@ -178,7 +146,7 @@ fn parse_variant(
     program.known = file.read("known", read_known)?.unwrap_or_default();
     templates::try_out(&program)?;
     let upgrade = file.take("upgrade-to");
-    file.end(&[])?;
+    file.end()?;
     Ok((program, upgrade))
 }
 
@@ -219,7 +187,7 @@ fn read_explore(field: &Field) -> Result<Vec<(String, Vec<String>)>, ProgramErro
     if field.flag().is_ok_and(|flag| !flag) {
         return Ok(Vec::new());
     }
-    let mut table = field.table("[explore]")?;
+    let mut table = field.table("[explore]")?.with(&keys::EXPLORE);
     let mut settings = Vec::new();
     for setting in table.entries("settings")? {
         if !table.scope.settings.contains_key(&setting.name) {
@@ -231,16 +199,16 @@ fn read_explore(field: &Field) -> Result<Vec<(String, Vec<String>)>, ProgramErro
         }
         settings.push((setting.name, values));
     }
-    table.end(&["settings"]).map(|()| settings)
+    table.end().map(|()| settings)
 }
 
 fn read_cluster(field: &Field) -> Result<(Vec<CommandTemplate>, Option<Duration>), ProgramError> {
-    let mut table = field.table("[cluster]")?;
+    let mut table = field.table("[cluster]")?.with(&keys::CLUSTER);
     let cluster = (
         table.read("setup", CommandTemplate::read_list)?.unwrap_or_default(),
         table.read("timeout", Field::duration)?,
     );
-    table.end(&["setup", "timeout"]).map(|()| cluster)
+    table.end().map(|()| cluster)
 }
 
 /// Reads the one table in `[client]`.

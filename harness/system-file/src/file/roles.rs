@@ -8,7 +8,7 @@ use rashomon_core::{Value, unknown};
 
 use super::Folder;
 use super::commands::{CommandTemplate, NodeCondition, Pattern};
-use super::launch::{Common, Launch, MAX_NODES, PROCESS_KEYS, ProcessSpec, Restart, count, restart};
+use super::launch::{Common, Launch, MAX_NODES, ProcessSpec, count, restart};
 use crate::Service;
 use crate::definition::WorkloadRequests;
 use crate::image::ExportImage;
@@ -17,11 +17,7 @@ use crate::image::mount::Mount;
 use crate::templates::FileTemplate;
 use crate::user::User;
 
-/// The keys that every role can have.
-pub(crate) const KEYS: [&str; 11] =
-    ["hosts", "aliases", "count", "clients", "serves", "after", "env", "peer", "ready", "timeout", "leader"];
-
-/// A role. Its fields are the keys in `docs/reference/system-files.md`.
+/// A role. Its fields are the keys in `keys.rs`.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the fields are keys of the file")]
 pub struct Role {
@@ -65,7 +61,7 @@ pub(super) fn read(
     let total = nodes.as_ref().map(count).transpose()?;
     let common = Common {
         count: total.filter(|_| fields.len() == 1).unwrap_or(if is_short { 3 } else { 1 }),
-        restart: file.read("restart", restart)?.unwrap_or(Restart::Never),
+        restart: restart(&file.need("restart")?)?,
         fatal_log: file.read("fatal-log", Pattern::read)?,
         export,
     };
@@ -77,8 +73,9 @@ pub(super) fn read(
         if name.contains('.') || name == "env" {
             return Err(field.error("placeholders could not refer to a role of this name"));
         }
-        let mut table =
-            field.table(if is_short { "[node]".to_owned() } else { format!("[roles.{name}]") })?;
+        let mut table = field
+            .table(if is_short { "[node]".to_owned() } else { format!("[roles.{name}]") })?
+            .with(&super::keys::ROLE);
         let order = table.read("after", Field::list)?.unwrap_or_default();
         let after = order.iter().map(|role| position(role, &names)).collect::<Result<_, _>>()?;
         let serves = table.read("serves", |field| served(field, &requests))?;
@@ -226,7 +223,7 @@ impl Role {
             count,
             launch,
         };
-        table.end(&[&KEYS[..], &PROCESS_KEYS, &Container::KEYS].concat()).map(|()| role)
+        table.end().map(|()| role)
     }
 
     /// The user of the role's commands, if it is an account of this machine.

@@ -55,12 +55,9 @@ pub enum Domain {
 }
 
 impl CustomWorkload {
-    pub(crate) const KEYS: [&str; 7] =
-        ["operations", "reads", "retry", "check", "model", "generator", "timeout"];
-
     pub(super) fn read(field: &Field) -> Result<CustomWorkload, ProgramError> {
         let name = super::plain_name(field, &field.name)?;
-        let mut table = field.table(format!("[workload.{name}]"))?;
+        let mut table = field.table(format!("[workload.{name}]"))?.with(&super::keys::WORKLOAD);
         let generator = table.read("generator", |field| CommandTemplate::read_global(field, &[]))?;
         let operation = |field| CustomOperation::read(&field, generator.is_some());
         let operations: Vec<CustomOperation> =
@@ -79,7 +76,7 @@ impl CustomWorkload {
         };
         let workload = CustomWorkload {
             reads: table.read("reads", |list| list.list()?.iter().map(read).collect())?.unwrap_or_default(),
-            retry: table.read("retry", share)?.unwrap_or_default(),
+            retry: share(&table.need("retry")?)?,
             check: table.read("check", |field| CommandTemplate::read_global(field, &["history"]))?,
             model: table.read("model", |field| CommandTemplate::read_global(field, &[]))?,
             timeout: table.read("timeout", Field::duration)?,
@@ -88,7 +85,7 @@ impl CustomWorkload {
             operations,
             generator,
         };
-        table.end(&CustomWorkload::KEYS)?;
+        table.end()?;
         workload.validate().map_err(|reason| field.error(reason))?;
         let commands = workload.check.iter().chain(&workload.model).chain(&workload.generator);
         let missing = commands.into_iter().find_map(|command| command.missing.clone());

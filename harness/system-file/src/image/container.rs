@@ -84,8 +84,6 @@ pub struct MountUser<'a> {
 }
 
 impl Container {
-    pub(crate) const KEYS: [&str; 3] = ["image", "entrypoint", "volumes"];
-
     /// Takes the keys of a container, and `user`, from the table of a role. Exports the image if necessary.
     pub(crate) fn read(
         image: &Field,

@@ -66,7 +66,6 @@ pub(crate) fn run(arguments: &NewArguments) -> Exit {
     }
 }
 
-/// `rashomon schema`.
 /// The name of the system in a file of this name.
 fn name(path: &Path) -> &str {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
