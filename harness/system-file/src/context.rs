@@ -38,7 +38,8 @@ impl Program {
         files.iter().try_for_each(|(name, text)| std::fs::write(folder.join(name), text))
     }
 
-    /// The words of a command in the run with this folder. Names of files from a built-in base become their paths.
+    /// The words of a command in the run with this folder. Names of files from a built-in base become their
+    /// paths.
     pub fn words_in(&self, run: &Path, mut words: Vec<String>) -> Vec<String> {
         if let Folder::Disk(..) = self.folder {
             // A name may be part of a word, as in `--file=schema.sql` or in a script for `sh -c`.
