@@ -76,7 +76,7 @@ fn can_be_empty(operations: &[Operation], first_final: usize) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(3000), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(300), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn verdicts_agree_with_the_oracle(

@@ -192,7 +192,7 @@ fn read_anomalies(history: &History) -> Vec<(&'static str, u64)> {
 const BUDGET_CHECKS: u32 = 16;
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn transfers_are_counted_by_their_definitions(choices in choices(16)) {
@@ -249,7 +249,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(1500), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(150), ..ProptestConfig::default() })]
 
     #[test]
     fn a_bank_is_linearizable_if_some_order_explains_it(choices in choices(8)) {

@@ -208,7 +208,7 @@ fn corrupted_histories_are_not_valid() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(cases(1000)))]
+    #![proptest_config(ProptestConfig::with_cases(cases(100)))]
 
     /// Job 1 joins job 2. Each read has a start, a duration, a kind, and a corruption, which is usually none.
     #[test]

@@ -1,6 +1,7 @@
-//! How many cases property tests try.
+//! How many cases a test tries. The tests of other crates include this file as well.
 
-/// The number of cases for a property: `RASHOMON_CASES` if it is set, for long runs, else `usual`.
+/// `usual` times `RASHOMON_EFFORT`, which is 1 unless it is set. The slow suite of CI sets it to 10.
 pub(crate) fn cases(usual: u32) -> u32 {
-    std::env::var("RASHOMON_CASES").map_or(usual, |text| text.parse().expect("RASHOMON_CASES is a number"))
+    let effort = |text: String| text.parse().expect("RASHOMON_EFFORT is a number");
+    usual * std::env::var("RASHOMON_EFFORT").map_or(1, effort)
 }

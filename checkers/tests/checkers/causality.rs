@@ -316,7 +316,7 @@ fn forks(choices: &[Choice]) -> History {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn long_forks_agree_with_a_search_through_all_orders(choices in choices(14)) {

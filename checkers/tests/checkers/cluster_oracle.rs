@@ -58,7 +58,7 @@ fn can_take_turns(reads: &[Read], nodes: &[usize], now: usize) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(cases(500)))]
+    #![proptest_config(ProptestConfig::with_cases(cases(50)))]
 
     #[test]
     fn runs_overlap_if_they_cannot_take_turns(reads in reads()) {

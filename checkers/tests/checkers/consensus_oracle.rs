@@ -66,7 +66,7 @@ fn decision(choices: &[crate::histories::Choice], nodes: u8) -> History {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(8000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(800), ..ProptestConfig::default() })]
 
     #[test]
     fn the_anomalies_are_what_the_definition_excludes(choices in choices(16), nodes in 1_u8..6) {

@@ -82,7 +82,7 @@ fn other_operations_are_unknown() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(cases(2000)))]
+    #![proptest_config(ProptestConfig::with_cases(cases(200)))]
 
     #[test]
     fn verdicts_agree_with_the_definitions(

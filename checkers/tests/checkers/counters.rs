@@ -170,7 +170,7 @@ fn beyond(sums: &[i64], value: i64) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn bounds_are_the_extremes_of_all_sums(choices in choices(12)) {

@@ -57,7 +57,7 @@ fn placed(steps: &[i32]) -> Trace {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1000))]
+    #![proptest_config(ProptestConfig::with_cases(crate::cases::cases(100)))]
 
     #[test]
     fn a_saga_is_reported_unless_a_legal_trace_explains_it(

@@ -163,7 +163,7 @@ fn reported(history: &History) -> [usize; 5] {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn elements_are_reported_by_the_definitions(choices in choices(14), removes: bool) {

@@ -136,7 +136,7 @@ fn can_be_last(writes: &[Write], last: usize) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(cases(2000)))]
+    #![proptest_config(ProptestConfig::with_cases(cases(200)))]
 
     #[test]
     fn verdicts_agree_with_every_order_of_the_writes(

@@ -230,7 +230,7 @@ fn with_repeated_values(history: &History) -> History {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(3000), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(300), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn levels_agree_with_the_oracle(choices in proptest::collection::vec(any::<Choice>(), 8..24)) {

@@ -450,7 +450,7 @@ fn anomalies_by_definition(history: &History) -> BTreeSet<&'static str> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn anomalies_agree_with_their_definitions(choices in choices(14)) {

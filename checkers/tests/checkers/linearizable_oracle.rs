@@ -71,7 +71,7 @@ fn assert_agreement<M: DataType + Send + Sync>(model: &M, history: &History) -> 
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn registers_with_few_values(choices in choices(9)) {

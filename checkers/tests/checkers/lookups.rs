@@ -123,7 +123,7 @@ fn owner(nodes: &[u64], position: u64) -> usize {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn the_anomalies_are_what_a_walk_around_the_circle_finds(

@@ -219,7 +219,7 @@ fn lost(history: &History) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn the_anomalies_are_what_the_definitions_exclude(choices in choices(14)) {

@@ -79,7 +79,7 @@ fn act(f: u8, one: u8, two: u8) -> (&'static str, Value, Value) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn elements_are_counted_by_their_definitions(choices in choices(16)) {

@@ -212,7 +212,7 @@ fn any_order(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(cases(1000)))]
+    #![proptest_config(ProptestConfig::with_cases(cases(100)))]
 
     /// A plausible output gets a few changes. A client reads its beginning before the last record is sent,
     /// and then all of it.

@@ -87,7 +87,7 @@ fn untested_keys_and_malformed_inserts_are_unknown() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn ids_are_valid_if_every_pair_differs(choices in choices(12)) {

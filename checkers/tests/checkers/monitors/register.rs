@@ -43,7 +43,7 @@ fn a_long_search_has_no_false_positive() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4000), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(400), ..ProptestConfig::default() })]
 
     #[test]
     fn registers_with_random_results(choices in choices(9)) {

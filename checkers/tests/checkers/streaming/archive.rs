@@ -106,7 +106,7 @@ fn operations_in_the_middle_of_a_long_file_are_found_again() {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: cases(2_000),
+        cases: cases(200),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]

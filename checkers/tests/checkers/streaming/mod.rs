@@ -169,7 +169,7 @@ fn with_all_fields(history: &History, keys: usize) -> History {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: cases(2_000),
+        cases: cases(200),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]
