@@ -3,6 +3,9 @@
 //! A bug must be found. A correct system must show no violation, and allowed behaviour that looks like a bug
 //! must occur without being reported. So the zoo tests the systems and the checkers at once.
 
+#[cfg(test)]
+mod stored;
+
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
