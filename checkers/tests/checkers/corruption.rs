@@ -7,7 +7,7 @@
 //! A place is written as the `f` of the operation and a JSON pointer into its result, such as
 //! `results/counts/3/1`. In a pattern, `*` stands for any one segment.
 //!
-//! Similar changes are sampled. `RASHOMON_CASES=1000000` tries them all.
+//! Similar changes are sampled. `RASHOMON_EFFORT=1000000` tries them all.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

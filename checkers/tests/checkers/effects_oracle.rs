@@ -4,6 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
+use crate::cases::cases;
 use crate::effects::{call, found, outcome, read, saga, shares};
 
 /// The entries of all ledgers in the order of time, each with its backend.
@@ -57,7 +58,7 @@ fn placed(steps: &[i32]) -> Trace {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::cases::cases(100)))]
+    #![proptest_config(ProptestConfig::with_cases(cases(100)))]
 
     #[test]
     fn a_saga_is_reported_unless_a_legal_trace_explains_it(

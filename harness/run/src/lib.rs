@@ -18,6 +18,10 @@ pub mod search;
 pub mod schedule;
 pub mod shrink;
 
+#[cfg(test)]
+#[path = "../../../checkers/tests/checkers/cases.rs"]
+mod cases;
+
 pub use execute::{
     Finished, FinishedRun, MaelstromTest, RunError, RunWorld, Settings, Threads, in_memory, info, live,
     maelstrom, scheduled, scheduled_in, shell, side_by_side, simulated,

@@ -241,7 +241,8 @@ fn a_large_history_needs_little_memory_wherever_it_comes_from() {
     }
     for name in ["h.edn", "h.edn.gz", "h.edn.zst", "-"] {
         let object: Value =
-            feed(&folder, &format!("check {name} --json"), str::from_utf8(&history).unwrap()).json();
+            feed(&folder, &format!("check {name} --json --budget 1h"), str::from_utf8(&history).unwrap())
+                .json();
         assert_eq!(
             (&object["valid"], &object["totals"]["ops"]),
             (&"valid".into(), &153_000.into()),

@@ -9,6 +9,7 @@ use rashomon_core::History;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::cases::cases;
 use crate::support::{command, interrupt, run, wait};
 
 fn folder() -> TempDir {
@@ -49,7 +50,8 @@ fn wait_for<T>(mut ask: impl FnMut() -> Option<T>) -> T {
         if let Some(answer) = ask() {
             return answer;
         }
-        std::thread::yield_now();
+        // A busy loop would take a core from other tests.
+        std::thread::sleep(std::time::Duration::from_millis(10));
     }
 }
 
@@ -335,13 +337,12 @@ fn a_seeded_bug_is_found_in_simulation_and_its_seed_replays() {
     let folder = folder();
     let report: Value =
         run(&folder, "sim raft --seeds 500 --bug leader-counts-twice --no-shrink --json").exits(1).json();
-    let cases = report["cases"].as_array().unwrap();
-    let invalid = cases.iter().find(|case| case["valid"] == "invalid").unwrap();
+    let invalid = report["cases"].as_array().unwrap().iter().find(|case| case["valid"] == "invalid").unwrap();
     let again = invalid["command"].as_str().unwrap().to_owned();
     let words: Vec<&str> = again.split_whitespace().skip(1).chain(["--no-shrink"]).collect();
     run(&folder, &words.join(" ")).exits(1);
     assert!(folder.path().join("runs/latest/report.html").exists());
-    run(&folder, "sim raft --seeds 20").exits(0);
+    run(&folder, &format!("sim raft --seeds {}", cases(2))).exits(0);
 }
 
 /// A sweep of which one of the first seeds fails, whatever profile each would draw.

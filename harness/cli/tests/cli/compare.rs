@@ -1,7 +1,5 @@
 //! Comparisons and limits in virtual time, where outages and latencies are known exactly.
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 
 /// The exit code, the trials and the standard error of a comparison. A message of a client takes 10 ms, and a
@@ -12,8 +10,7 @@ fn compare(arguments: &str) -> (i32, Vec<Value>, String) {
     let plan = json!({ "version": 1, "rate": 100, "simulation": { "timing": { "client": exactly("10ms"), "boot": exactly("700ms") } } });
     std::fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
     let arguments = format!("compare {arguments} --sim --json --plan plan.json");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-    let output = command.args(arguments.split(' ')).current_dir(folder.path()).output().unwrap();
+    let output = crate::support::command(&folder, &arguments).output().unwrap();
     let comparison: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let trials = comparison["trials"].as_array().cloned().unwrap_or_default();
     (output.status.code().unwrap(), trials, String::from_utf8(output.stderr).unwrap())

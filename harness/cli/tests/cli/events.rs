@@ -1,7 +1,5 @@
 //! The events that the harness observes from outside trigger faults, in both worlds.
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 
 /// Runs `raft` as a black box with a script. Returns the exit code and the output.
@@ -10,9 +8,8 @@ fn run(verb: &str, script: &Value) -> (Option<i32>, String) {
     let plan =
         json!({"version": 1, "nodes": 3, "rate": 50, "time-limit": "10s", "nemesis": {"script": script}});
     std::fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-    command.args([verb, "raft", "--black-box", "--plan", "plan.json", "--seed", "1", "--json"]);
-    let output = command.current_dir(&folder).output().unwrap();
+    let arguments = format!("{verb} raft --black-box --plan plan.json --seed 1 --json");
+    let output = crate::support::command(&folder, &arguments).output().unwrap();
     let text = if output.stdout.is_empty() { output.stderr } else { output.stdout };
     (output.status.code(), String::from_utf8(text).unwrap())
 }

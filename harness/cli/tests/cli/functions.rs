@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::support::{Ended, example, wait};
+use crate::support::{Ended, command_of, example, wait};
 
 const PAGE: &str = include_str!("../../../../docs/guide/functions.md");
 const LICENSE: &str = include_str!("../../../../LICENSE");
@@ -28,15 +28,11 @@ fn run(folder: &Path, command: &str) -> Ended {
 
 /// Parses a command of the page. The examples are built already.
 fn prepare(folder: &Path, command: &str) -> Command {
-    let words: Vec<&str> = command.split_whitespace().collect();
-    let (program, arguments) = match &words[..] {
-        ["cargo", "run", "--example", name, "--", arguments @ ..] => (example(name), arguments),
-        _ => (words[0].into(), &words[1..]),
+    let (program, arguments) = match command.strip_prefix("cargo run --example ") {
+        Some(rest) => rest.split_once(" -- ").map(|(name, arguments)| (example(name), arguments)).unwrap(),
+        None => command.split_once(' ').map(|(program, arguments)| (program.into(), arguments)).unwrap(),
     };
-    let mut command = Command::new(program);
-    command.args(arguments).current_dir(folder).env("RUST_BACKTRACE", "0");
-    command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    command
+    command_of(&program, folder, arguments)
 }
 
 /// The code blocks of the page in this language.

@@ -1,5 +1,7 @@
 //! Tests of the binary. They share one test program, because each program takes long to link.
 
+#[path = "../../../../checkers/tests/checkers/cases.rs"]
+mod cases;
 #[path = "../support/mod.rs"]
 mod support;
 

@@ -1,7 +1,7 @@
 //! Every parser of text from outside, given anything: the bodies of the fuzz targets on the stable compiler.
 //!
-//! `RASHOMON_CASES` sets how many inputs each parser is given, of each kind. `RASHOMON_PARSER` selects one
-//! for the changes of good texts.
+//! `RASHOMON_EFFORT` multiplies the number of inputs. `RASHOMON_PARSER` selects one parser for the changes of
+//! good texts.
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
@@ -9,12 +9,8 @@ use proptest::test_runner::{Config, TestRunner};
 #[path = "../../../../fuzz/bodies.rs"]
 mod bodies;
 
-fn cases() -> u32 {
-    std::env::var("RASHOMON_CASES").map_or(400, |text| text.parse().expect("RASHOMON_CASES is a number"))
-}
-
 fn runner() -> TestRunner {
-    TestRunner::new(Config { cases: cases(), failure_persistence: None, ..Config::default() })
+    TestRunner::new(Config { cases: crate::cases::cases(40), failure_persistence: None, ..Config::default() })
 }
 
 /// A change of a text: at a place, so many bytes are replaced by others, of the text itself or not.

@@ -124,7 +124,7 @@ fn interrupt_zoo(folder: &Path, system: &str) -> Ended {
     let child = command(folder, &format!("zoo {system} --seeds 100000000 --jobs 1")).spawn().unwrap();
     let threads = format!("/proc/{}/task", child.id());
     while std::fs::read_dir(&threads).unwrap().count() < 4 {
-        std::thread::yield_now();
+        std::thread::sleep(std::time::Duration::from_millis(10));
     }
     interrupt(child)
 }

@@ -17,8 +17,22 @@ pub(crate) fn example(name: &str) -> PathBuf {
 
 /// The command, with three pipes.
 pub(crate) fn command(folder: &(impl AsRef<Path> + ?Sized), arguments: &str) -> Command {
-    let mut command = Command::new(BINARY);
-    command.args(arguments.split_whitespace()).current_dir(folder).env("RUST_BACKTRACE", "0");
+    command_of(Path::new(BINARY), folder.as_ref(), arguments)
+}
+
+/// Like [`command`], for any program with the same command line.
+///
+/// More tests run at a time than there are cores. So commands that only compute get a low priority, and
+/// cannot starve the tests that run in real time.
+pub(crate) fn command_of(program: &Path, folder: &Path, arguments: &str) -> Command {
+    let words: Vec<&str> = arguments.split_whitespace().collect();
+    let only_computes =
+        matches!(words[..], ["sim" | "zoo" | "check" | "generate", ..]) || words.contains(&"--sim");
+    let mut command = Command::new(if only_computes { Path::new("nice") } else { program });
+    if only_computes {
+        command.arg("-n10").arg(program);
+    }
+    command.args(words).current_dir(folder).env("RUST_BACKTRACE", "0");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }

@@ -7,6 +7,7 @@ use rashomon_core::{Counter, FaultKind, Time, Validity};
 use serde_json::json;
 
 use super::{SimulatedRun, Source, simulate};
+use crate::cases::cases;
 use crate::plan::{self, Faults, Plan};
 use crate::progress::NoObserver;
 use crate::verdict::check::Limits;
@@ -39,7 +40,7 @@ fn text(run: &SimulatedRun) -> String {
 fn the_correct_system_is_valid_under_faults() {
     use FaultKind::{Kill, Partition, Pause, PowerOff, SlowDisk};
     let mut lost_bytes = 0;
-    for seed in 0..20 {
+    for seed in 0..cases(2).into() {
         let verdict =
             run(&plan("raft", seed, &[Partition, Kill, Pause, PowerOff, SlowDisk], "700ms"), None).verdict;
         // A valid verdict implies that every kind of fault took effect.
@@ -53,8 +54,10 @@ fn the_correct_system_is_valid_under_faults() {
 #[test]
 fn a_seed_gives_the_same_run_every_time() {
     // Raft does not survive the loss of a disk.
-    let plans: Vec<Plan> =
-        (0..5).map(all_faults).chain([plan("mapreduce", 0, &[FaultKind::Wipe], "1s")]).collect();
+    let plans: Vec<Plan> = (0..=cases(1).into())
+        .map(all_faults)
+        .chain([plan("mapreduce", 0, &[FaultKind::Wipe], "1s")])
+        .collect();
     let texts = || plans.iter().map(|plan| text(&run(plan, None))).collect::<BTreeSet<_>>();
     let first = texts();
     assert!(first == texts());
@@ -63,7 +66,7 @@ fn a_seed_gives_the_same_run_every_time() {
 
 #[test]
 fn encoding_messages_and_records_changes_nothing() {
-    for seed in 0..3 {
+    for seed in 0..cases(1).into() {
         let [plain, encoded] = [false, true].map(|through_json| {
             let mut plan = all_faults(seed);
             plan.simulation.through_json = through_json;

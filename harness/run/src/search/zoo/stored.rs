@@ -12,14 +12,14 @@ use rashomon_core::{SystemInfo, Validity};
 use rashomon_results::RunVerdict;
 
 use super::{Subject, Variant, is_find, is_problem};
-use crate::verdict::check::Limits;
+use crate::execute::{Source, simulate};
 use crate::plan::Plan;
 use crate::progress::NoObserver;
 use crate::registry;
-use crate::execute::{Source, simulate};
 use crate::schedule::{self, Schedule};
-use crate::shrink::{Effort, Progress, shrink};
 use crate::search::sweep::check;
+use crate::shrink::{Effort, Progress, shrink};
+use crate::verdict::check::Limits;
 
 const UPDATE: &str = "UPDATE_ZOO=1 cargo test --release -p rashomon-run --lib zoo::stored";
 /// Maximum number of seeds in the search for a schedule.
@@ -50,7 +50,9 @@ fn errors(system: SystemInfo) -> Vec<String> {
         }
     }
     if !is_update {
-        errors.extend(unused.iter().map(|line| format!("{file}: a schedule of no bug or control: {line:.400}")));
+        errors.extend(
+            unused.iter().map(|line| format!("{file}: a schedule of no bug or control: {line:.400}")),
+        );
     } else if new != old {
         fs::write(path, new).unwrap();
     }

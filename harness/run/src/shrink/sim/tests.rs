@@ -1,5 +1,7 @@
 //! Shrinking as a whole, on seeds that fail.
 
+use std::sync::LazyLock;
+
 use rashomon_core::{Disruption, Fault, FaultKind, NodeId, Target};
 
 use super::*;
@@ -27,29 +29,29 @@ fn flags(bug: &str) -> PlanFile {
 }
 
 /// The first seed that fails, and the run.
-fn failing(bug: &str) -> (Plan, SimulatedRun) {
-    let seeds = (0..300).map(|seed| plan_of(seed, &flags(bug)).unwrap());
+static FAILING: LazyLock<(Plan, SimulatedRun)> = LazyLock::new(|| {
+    let seeds = (0..300).map(|seed| plan_of(seed, &flags("retry-not-deduplicated")).unwrap());
     let run = |plan: Plan| {
         let run =
             simulate(Source::Plan(&plan), Limits::default(), None, &mut NoObserver, &AtomicBool::new(false));
         run.ok().filter(|run| run.verdict.valid == Validity::Invalid).map(|run| (plan, run))
     };
     seeds.into_iter().find_map(run).expect("the bug shows in a few hundred seeds")
-}
+});
+
+/// The result of shrinking [`FAILING`], which takes seconds.
+static SHRUNK: LazyLock<Schedule> =
+    LazyLock::new(|| shrink(&FAILING.0, "again", &EFFORT, &AtomicBool::new(false), &|_| {}).unwrap());
 
 fn description(schedule: &Schedule) -> SimulatedRun {
     simulate(Source::Schedule(schedule), Limits::default(), None, &mut NoObserver, &AtomicBool::new(false))
         .unwrap()
 }
 
-fn shrunk(plan: &Plan) -> Schedule {
-    shrink(plan, "again", &EFFORT, &AtomicBool::new(false), &|_| {}).unwrap()
-}
-
 #[test]
 fn a_run_repeated_from_its_schedule_is_the_same_run() {
-    let (plan, run) = failing("retry-not-deduplicated");
-    let list = Schedule::of(&plan, &run.history, &run.schedule);
+    let (plan, run) = &*FAILING;
+    let list = Schedule::of(plan, &run.history, &run.schedule);
     assert!(list.ops.len() > 50 && !list.faults().is_empty());
     assert_eq!(description(&list).history.ops(), run.history.ops());
 }
@@ -71,15 +73,14 @@ fn a_schedule_repeats_membership_changes_after_the_time_limit() {
 
 #[test]
 fn a_shrunk_run_fails_in_the_same_way_every_time() {
-    let (plan, run) = failing("retry-not-deduplicated");
-    let current = shrunk(&plan);
+    let (run, current) = (&FAILING.1, &*SHRUNK);
     let facts = current.shrunk.clone().unwrap();
     assert_eq!(Some(&facts.finding), Finding::first(&run.verdict.checkers).as_ref());
     assert!(facts.after.ops < facts.before.ops && facts.after.messages < facts.before.messages);
     assert!(current.faults().len() <= 3, "{:?}", current.faults());
     // Round-trip through the file format, and run both copies.
     let read = schedule::parse("shrunk.json", &current.to_text()).unwrap();
-    let (first, second) = (description(&current), description(&read));
+    let (first, second) = (description(current), description(&read));
     assert!(facts.finding.among(&first.verdict.checkers).next().is_some());
     assert_eq!(first.verdict, second.verdict);
     assert_eq!(first.history.ops(), second.history.ops());
@@ -87,10 +88,10 @@ fn a_shrunk_run_fails_in_the_same_way_every_time() {
 
 #[test]
 fn the_result_does_not_depend_on_the_number_of_parallel_attempts() {
-    let (plan, _) = failing("retry-not-deduplicated");
+    let (plan, _) = &*FAILING;
     let alone = Effort { jobs: 1, ..EFFORT };
-    let alone = shrink(&plan, "again", &alone, &AtomicBool::new(false), &|_| {}).unwrap();
-    let together = shrunk(&plan);
+    let alone = shrink(plan, "again", &alone, &AtomicBool::new(false), &|_| {}).unwrap();
+    let together = &*SHRUNK;
     assert_eq!(
         (alone.faults(), &alone.ops, &alone.messages),
         (together.faults(), &together.ops, &together.messages)
@@ -99,12 +100,11 @@ fn the_result_does_not_depend_on_the_number_of_parallel_attempts() {
 
 #[test]
 fn a_fault_that_does_not_matter_is_left_out() {
-    let (plan, run) = failing("retry-not-deduplicated");
-    let whole = Schedule::of(&plan, &run.history, &run.schedule);
+    let (_, run) = &*FAILING;
     let finding = Finding::first(&run.verdict.checkers).unwrap();
     let never = AtomicBool::new(false);
     let search = Shrinker::new(finding, &EFFORT, Instant::now(), &never, &|_| {});
-    let current = passes::all(&search, &whole);
+    let current = &*SHRUNK;
     // The same schedule with a slow disk that changes nothing.
     let target = Target::Nodes(vec![NodeId(2)]);
     let added = RecordedFault {
@@ -136,20 +136,20 @@ fn a_valid_run_is_not_shrunk() {
 
 #[test]
 fn without_time_there_is_no_result() {
-    let (plan, _) = failing("retry-not-deduplicated");
+    let (plan, _) = &*FAILING;
     let none = Effort { jobs: 1, time: Duration::ZERO };
-    let refused = shrink(&plan, "again", &none, &AtomicBool::new(false), &|_| {});
+    let refused = shrink(plan, "again", &none, &AtomicBool::new(false), &|_| {});
     assert!(matches!(refused, Err(NotShrunk::NoTime)), "{refused:?}");
 }
 
 #[test]
 fn an_interrupted_search_returns_its_best_result() {
-    let (plan, run) = failing("retry-not-deduplicated");
+    let (plan, run) = &*FAILING;
     let never = AtomicBool::new(false);
     let effort = Effort { jobs: 1, time: Duration::ZERO };
     let finding = Finding::first(&run.verdict.checkers).unwrap();
     let search = Shrinker::new(finding, &effort, Instant::now(), &never, &|_| {});
-    let whole = Schedule::of(&plan, &run.history, &run.schedule);
+    let whole = Schedule::of(plan, &run.history, &run.schedule);
     let current = passes::all(&search, &whole);
     assert_eq!((current.faults(), &current.ops), (whole.faults(), &whole.ops));
     assert!(search.is_over() && search.attempts() == 0);
