@@ -18,7 +18,7 @@ use crate::progress::NoObserver;
 use crate::registry;
 use crate::schedule::{self, Schedule};
 use crate::search::sweep::check;
-use crate::shrink::{Effort, Progress, shrink};
+use crate::shrink::sim::{Effort, Progress, shrink};
 use crate::verdict::check::Limits;
 
 const UPDATE: &str = "UPDATE_ZOO=1 cargo test --release -p rashomon-run --lib zoo::stored";
