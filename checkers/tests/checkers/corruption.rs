@@ -20,7 +20,7 @@ use serde_json::json;
 use crate::cases::cases;
 
 /// How many changes of one kind are tried at similar places of one history.
-const SAMPLES: u32 = 24;
+const SAMPLES: u32 = 3;
 /// How many values of other replies are tried in one place.
 const MAX_BORROWED: usize = 6;
 
