@@ -29,19 +29,19 @@ const MAX_ATTEMPTS: u64 = 300;
 
 #[test]
 fn every_bug_and_control_shows_in_its_stored_schedule() {
-    let errors: Vec<String> = registry::systems().iter().flat_map(|system| errors(system.info)).collect();
+    let errors: Vec<String> = registry::systems().iter().flat_map(|system| errors(&system.info)).collect();
     assert!(errors.is_empty(), "{}\n\nTo replace these schedules, run: {UPDATE}", errors.join("\n"));
 }
 
 /// Checks the file of a system. With `UPDATE_ZOO`, repairs the file instead.
-fn errors(system: SystemInfo) -> Vec<String> {
+fn errors(system: &SystemInfo) -> Vec<String> {
     let is_update = std::env::var_os("UPDATE_ZOO").is_some();
     let file = format!("systems/{}/zoo/{}.jsonl", system.family, system.name);
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file);
     let old = fs::read_to_string(&path).unwrap_or_default();
     let mut unused: Vec<&str> = old.lines().collect();
     let (mut new, mut errors) = (String::new(), Vec::new());
-    for subject in Subject::all([system]).iter().filter(|subject| subject.variant != Variant::Correct) {
+    for subject in Subject::all([*system]).iter().filter(|subject| subject.variant != Variant::Correct) {
         let line = unused.extract_if(.., |line| is_of(subject, line)).next();
         match line.ok_or("no schedule".to_owned()).and_then(|line| verify(subject, line).map(|()| line)) {
             Ok(line) => new.extend([line, "\n"]),
