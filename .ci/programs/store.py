@@ -2,15 +2,16 @@
 
 unsynced    it answers before a write is on disk
 wall-clock  it orders writes by the time of day, which can go back
+stalls      its third write blocks all requests for eleven seconds
 stuck       once its clock has jumped ahead, a thread blocks where no signal can stop it
 """
 
-import json, os, socketserver, sys, threading, time
+import contextlib, itertools, json, os, socketserver, sys, threading, time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 address, folder, mistakes = sys.argv[1], sys.argv[2], sys.argv[3:]
 log = os.open(folder + "/log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
-values, lock = {}, threading.Lock()
+values, lock, writes = {}, threading.Lock(), itertools.count()
 
 
 def store(key, written, value):
@@ -20,6 +21,8 @@ def store(key, written, value):
 
 def write(key, value):
     with lock:
+        if "stalls" in mistakes and next(writes) == 2:
+            time.sleep(11)
         written = time.time() if "wall-clock" in mistakes else 0
         end = os.fstat(log).st_size
         # Long lines fill the rest of a full disk soon.
@@ -50,7 +53,8 @@ class Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_GET(self):
-        self.answer(200, values.get(self.path, (0, None))[1])
+        with lock if "stalls" in mistakes else contextlib.nullcontext():
+            self.answer(200, values.get(self.path, (0, None))[1])
 
     def do_PUT(self):
         value = json.loads(self.rfile.read(int(self.headers["Content-Length"])))

@@ -4,6 +4,9 @@
 //! the same file are appended. In a `console` block, a line that starts with `$ ` is a command, and the lines
 //! below are its output, with `...` for any text. A command that must fail ends with a comment:
 //! `# exit code 1`. Commands run in the order of the page, with the files above them.
+//!
+//! Commands are repeated by the rules of `.ci/retry.sh`. A `rashomon test` without a seed gets the number of
+//! its attempt as the seed, so that a page is always tested with the same faults.
 
 use std::fs;
 use std::io::Write;
@@ -13,8 +16,7 @@ use std::process::{Command, Output, Stdio};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 
-/// How often a command that must find a bug may run, since real processes behave differently in each run.
-const ATTEMPTS: usize = 5;
+const RETRY: &str = concat!(include_str!("../../.ci/retry.sh"), "retry \"$@\"");
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -66,12 +68,16 @@ fn matches(expected: &str, line: &str) -> bool {
 
 /// Runs a command. An error describes how the result differs from the page.
 fn run(command: &str, code: i32, expected: &[&str], folder: &Path) -> Result<()> {
-    let output: Output = Command::new("bash")
-        .args(["-c", command])
+    let seed = if command.contains("--seed") { "" } else { "--seed $ATTEMPT " };
+    let command = command.replace("rashomon test ", &format!("rashomon test {seed}"));
+    let output: Output = Command::new("sh")
+        .args(["-c", RETRY, "retry"])
+        .args((code == 1).then_some("--must-find"))
+        .args(["bash", "-c", &command])
         .current_dir(folder)
         .stdin(Stdio::null())
         .output()
-        .context("running bash")?;
+        .context("running sh")?;
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     let all = format!("{printed}{}", String::from_utf8_lossy(&output.stderr));
     ensure!(output.status.code() == Some(code), "{}, not exit code {code}:\n{all}", output.status);
@@ -118,14 +124,8 @@ pub(crate) fn follow(arguments: &Arguments) -> Result<()> {
                 let (command, code) = shown.split_once("# exit code ").unwrap_or((shown, "0"));
                 let code: i32 = code.trim().parse().with_context(|| format!("the exit code of `{shown}`"))?;
                 println!("$ {shown}");
-                let mut result = run(command, code, &lines[range[0] + 1..range[1]], &folder);
-                for _ in 1..if code == 1 { ATTEMPTS } else { 1 } {
-                    if result.is_ok() {
-                        break;
-                    }
-                    result = run(command, code, &lines[range[0] + 1..range[1]], &folder);
-                }
-                result.with_context(|| format!("`{command}` of {}", arguments.page.display()))?;
+                run(command, code, &lines[range[0] + 1..range[1]], &folder)
+                    .with_context(|| format!("`{command}` of {}", arguments.page.display()))?;
                 commands += 1;
             }
         }

@@ -2,13 +2,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// The maximum number of runs of a test on a starved machine.
-const ATTEMPTS: usize = 3;
+/// Runs its arguments with `retry`, and removes the runs of a failed attempt before the next one.
+const SCRIPT: &str = r#". "$0"; attempt() { [ "$ATTEMPT" = 1 ] || rm -rf runs; "$@"; }; retry attempt "$@""#;
 
 /// A folder with `plan.json`, and with a `store.toml` that overrides the file of the correct store.
 pub(crate) fn folder(overrides: &str, plan: &str) -> TempDir {
@@ -28,22 +28,15 @@ pub(crate) struct Outcome {
     pub(crate) verdicts: Vec<Value>,
 }
 
-/// Runs a command in its folder. Repeats it only if the verdict is `unknown` because the machine was starved.
+/// Runs a command in its folder. `.ci/retry.sh` repeats it if the machine was starved.
 pub(crate) fn run(command: &mut Command) -> Outcome {
-    let runs = command.get_current_dir().unwrap().join("runs");
-    let mut attempt = 1;
-    loop {
-        let (ended, verdicts) = (super::wait(command.spawn().unwrap()), verdicts(&runs));
-        let is_starved = verdicts
-            .iter()
-            .flat_map(|verdict| list(&verdict["problems"]))
-            .any(|problem| problem["cause"] == "starved");
-        if ended.code != Some(2) || !is_starved || attempt == ATTEMPTS {
-            return Outcome { ended, verdicts };
-        }
-        fs::remove_dir_all(&runs).unwrap();
-        attempt += 1;
-    }
+    let folder = command.get_current_dir().unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", SCRIPT, concat!(env!("CARGO_MANIFEST_DIR"), "/../../.ci/retry.sh")]);
+    shell.arg(command.get_program()).args(command.get_args()).current_dir(folder);
+    shell.envs(command.get_envs().map(|(name, value)| (name, value.unwrap())));
+    shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    Outcome { ended: super::wait(shell.spawn().unwrap()), verdicts: verdicts(&folder.join("runs")) }
 }
 
 fn verdicts(runs: &Path) -> Vec<Value> {

@@ -1,18 +1,25 @@
-# Runs all steps of .ci/run for each pull request.
-name: pull request
+# Runs `.ci/run` for each change. Runs the suites `slow` and `nightly` each night, and on request.
+name: ci
 on:
   pull_request:
   push:
     branches: [main]
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 permissions:
   contents: read
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: ${{ fromJSON((github.event_name == 'pull_request' || github.event_name == 'push') && '[""]' || '["slow", "nightly"]') }}
+    timeout-minutes: ${{ matrix.suite == 'nightly' && 360 || 75 }}
     container:
       # The step `programs` expects the anomalies of the versions in Debian 12.
       image: rust:1.95-bookworm
@@ -20,11 +27,11 @@ jobs:
       options: --privileged --init --volume /dev:/dev
     steps:
       - uses: actions/checkout@v4
-      # The step `action` installs its linters from conda-forge.
+      # The step `workflows` installs its linters from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
       # The tests of images mount folders into containers, so the engine must run in here.
       - run: |
           apt-get update && apt-get install -y --no-install-recommends docker.io
           dockerd --data-root "$RUNNER_TEMP/docker" --host unix:///run/inner.sock >dockerd.log 2>&1 &
           echo DOCKER_HOST=unix:///run/inner.sock >>"$GITHUB_ENV"
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ matrix.suite }}
