@@ -15,7 +15,7 @@ use crate::plan::Plan;
 use pool::Open;
 
 /// How the clients differ from those of the plan.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq)]
 pub(crate) struct Load {
     /// The mean time between two operations.
     pub(crate) interval: Option<Duration>,

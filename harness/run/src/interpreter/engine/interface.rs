@@ -85,6 +85,7 @@ impl<'a> Interpreter<'a> {
 
     /// Runs `steps` with clients that differ from the plan's. Calls of this method cannot be nested.
     pub(crate) fn with_load(&mut self, load: Load, steps: impl FnOnce(&mut Self) -> Step) -> Step {
+        debug_assert!(self.load == Load::default(), "another load is active");
         load.interval.inspect(|interval| self.workload.set_mean(*interval));
         load.timeouts.inspect(|factor| self.world.scale_timeouts(*factor));
         let paused = load.threads.as_ref().map(|threads| self.pool.pause_except(threads));

@@ -349,13 +349,13 @@ impl Interpreter<'_> {
         self.reporter.observer.event(&Event::Phase(Phase::FinalReads));
         self.close()?;
         let first = self.history.next_index();
+        let reads = health::final_reads(self, &[])
+            .inspect(|_| self.reporter.record.final_reads = first..self.history.next_index());
         // Checkers expect that nothing changes after the final reads, so new writes are not in the history.
         let has_writes = !self.is_exhausted && self.reporter.record.ended != Ended::Complete;
         let writes = has_writes.then(|| Load { is_unrecorded: true, ..Load::default() });
-        let summary = health::check(self, writes.as_ref(), |run| {
-            run.reporter.record.final_reads = first..run.history.next_index();
-            run.run_scenarios(Stage::AfterFinalReads)
-        })?;
+        let summary =
+            health::check(self, reads, writes.as_ref(), |run| run.run_scenarios(Stage::AfterFinalReads))?;
         self.run_scenarios(Stage::Last)?;
         Ok(summary)
     }

@@ -187,7 +187,8 @@ fn clients_go_on_as_before_after_a_health_check() {
         let before = run.record().totals.ok;
         assert!(run.run_clients(MS * 1000, &mut ()).is_ok() && run.drain(&mut ()).is_ok());
         assert!((150..250).contains(&(run.record().totals.ok - before)));
-        let summary = health::check(&mut run, Some(&Load::default()), |_| Ok(())).ok();
+        let reads = health::final_reads(&mut run, &[]);
+        let summary = health::check(&mut run, reads, Some(&Load::default()), |_| Ok(())).ok();
         assert!(summary.unwrap().ends_with("and a new write"));
     }
     let recorded = run.record().totals.ok;

@@ -57,13 +57,14 @@ impl Baseline {
 
 /// Checks a system while the nemesis is stopped and no operation is open. Returns a summary of the evidence.
 ///
-/// `after_reads` runs once all keys were read. New writes follow under the load `writes`, if there is one.
+/// `reads` is the result of [`final_reads()`], which comes first. If they succeeded, `after_reads` runs. New
+/// writes follow under the load `writes`, if there is one.
 pub(super) fn check<'a>(
     run: &mut Interpreter<'a>,
+    reads: Step<usize>,
     writes: Option<&Load>,
     after_reads: impl FnOnce(&mut Interpreter<'a>) -> Step,
 ) -> Step<String> {
-    let reads = final_reads(run, &[]);
     // Check invariants first: a violation is closer to the root cause than a failed read.
     check_recovery(run, Duration::ZERO, &[])?;
     let reads = reads?;

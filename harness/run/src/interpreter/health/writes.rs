@@ -115,7 +115,8 @@ pub(super) fn await_write(run: &mut Interpreter<'_>, load: &Load) -> Step<&'stat
     let mut new = NewWrites { writes: Writes::new(run.plan(), run.roles()), needed };
     // A healthy system may be too slow for its clients, so in the second half they send less and wait longer.
     // Finally each client sends often, since its session may expire between requests.
-    let (usual, often) = (WRITE_INTERVAL / needed as u32, WRITE_INTERVAL / run.idle_clients().len() as u32);
+    let (usual, often) =
+        (WRITE_INTERVAL / needed as u32, WRITE_INTERVAL / run.idle_clients().len().max(1) as u32);
     for (interval, factor, duration) in
         [(usual, 1, timeout / 2), (usual * 5, 5, timeout / 2), (often, 1, timeout / 5)]
     {
