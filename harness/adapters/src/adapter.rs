@@ -63,7 +63,8 @@ impl ClientProtocol {
         examples: impl IntoIterator<Item = &'a RequestExample<'a>>,
     ) -> Result<(Duration, ClientProtocol, Option<ProgramError>), ProgramError> {
         let kind = protocol.name.as_str();
-        let not_known = protocol.unknown("client protocol", &CLIENT.names());
+        let tables = CLIENT.all().into_iter().filter(|key| matches!(key.shape, Shape::Table(_)));
+        let not_known = protocol.unknown("client protocol", &tables.map(|key| key.name).collect::<Vec<_>>());
         let Some(Key { shape: Shape::Table(keys), .. }) = CLIENT.find(kind) else { return Err(not_known) };
         let mut table = protocol.table(format!("[client.{kind}]"))?.with(keys);
         let timeout = table.need("timeout")?.duration()?;

@@ -45,7 +45,9 @@ impl FileTemplate {
         }
         // A name is short for a table with only `template`.
         let empty = Field::of_json("", "", &serde_json::json!({}));
-        let mut table = if field.is_table() { field } else { &empty }.table("the file")?.with(&TEMPLATE);
+        let mut table = if field.is_table() { field } else { &empty }
+            .table(format!("the template `{}`", field.name))?
+            .with(&TEMPLATE);
         let template = if field.is_table() { table.take("template") } else { Some(field.clone()) };
         let (name, source, text) = match template {
             Some(name) => {

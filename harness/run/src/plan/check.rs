@@ -67,8 +67,10 @@ pub(super) fn nemesis(
             let mut names = BTreeSet::new();
             for (number, step) in script.steps.iter().enumerate() {
                 let wrong = |reason: String| {
-                    let token =
-                        step.name.as_ref().map_or_else(|| "\"script\"".into(), |name| format!("\"{name}\""));
+                    let token = step
+                        .name
+                        .as_ref()
+                        .map_or_else(|| format!("\"script\"#{number}"), |name| format!("\"{name}\""));
                     (token, format!("step {} of the script: {reason}", number + 1))
                 };
                 match (&step.fault, step.heal.is_empty()) {

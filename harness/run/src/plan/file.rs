@@ -475,7 +475,9 @@ fn is_json(text: &str) -> bool {
 }
 
 /// The first line that contains `token`. A token in double quotes also matches a bare key of TOML.
+/// `TOKEN#N` is the table with the index N, if the token names an array of tables.
 pub(crate) fn line_of(text: &str, token: &str) -> Option<usize> {
+    let (token, index) = token.split_once('#').unwrap_or((token, ""));
     let name = token.strip_prefix('"').and_then(|name| name.strip_suffix('"')).filter(|_| !is_json(text));
     let has_name = |line: &str| {
         let code = line.split('#').next().unwrap_or_default();
@@ -483,5 +485,7 @@ pub(crate) fn line_of(text: &str, token: &str) -> Option<usize> {
     };
     let has_token =
         |line: &str| !line.trim_start().starts_with('#') && (line.contains(token) || has_name(line));
-    text.lines().position(has_token).map(|index| index + 1)
+    let mut lines = text.lines().zip(1..).filter(|(line, _)| has_token(line));
+    let mut tables = lines.clone().filter(|(line, _)| line.trim_start().starts_with("[["));
+    index.parse().ok().and_then(|index| tables.nth(index)).or(lines.next()).map(|(_, number)| number)
 }

@@ -142,7 +142,7 @@ fn error(default: &PlanDefault, reason: &str) -> PlanError {
 /// Attributes an error without a line number to the default that contains `token`, unless `asked` sets that
 /// field.
 pub(super) fn locate(cause: PlanError, token: &str, system: &System, asked: &PlanFile) -> PlanError {
-    let (token, asked) = (token.trim_matches('"'), json!(asked));
+    let (token, asked) = (token.split('#').next().unwrap_or_default().trim_matches('"'), json!(asked));
     let has_token = |default: &&PlanDefault| {
         cause.line.is_none()
             && asked[&default.name].is_null()

@@ -433,7 +433,10 @@ fn errors_in_toml_name_file_line_and_reason() {
         ("bugs = ['nope']", "plan.toml:4: unknown bug `nope` of raft"),
         ("[nemesis]\nkinds = ['kill']\ninterval = '1ms'", "plan.toml:6: the nemesis interval"),
         ("[[nemesis.script]]\ndo = { fault = 'jitter', up_to = '1s' }", "plan.toml:5: unknown field `up_to`"),
-        ("[[nemesis.script]]\ndo = { fault = 'kill' }", "plan.toml:4: step 1 of the script"),
+        (
+            "[[nemesis.script]]\nat = '1s'\ndo.fault = 'kill'\n[[nemesis.script]]\ndo.fault = 'kill'",
+            "plan.toml:7: step 2 of the script",
+        ),
     ] {
         let text = &*format!("# Some \"nodes\", nope.\nversion = 1\nsystem = 'raft'\n{rest}");
         let plan = parse("plan.toml", text).and_then(|file| {
