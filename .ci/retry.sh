@@ -3,7 +3,7 @@
 # retry [--must-find] COMMAND... runs a command up to three times, with the number of the attempt in `$ATTEMPT`.
 # It passes on the output and the exit code of the last attempt. An attempt is repeated
 #
-# - if its verdict is unknown because Rashomon has measured that the machine was starved;
+# - if its verdict is unknown because Rashomon has measured that the machine or a node was starved;
 # - with `--must-find`, also if it has missed a bug, since real processes never run twice alike.
 #
 # It is never repeated after a panic, an error or a violation. Each retry is added to the file `$CI_RETRIES`.

@@ -1,4 +1,4 @@
-//! One module for each command: it declares and validates its flags, does the work, and returns the exit code.
+//! One module for each command. It declares and validates its flags, and returns the exit code.
 
 pub(crate) mod new;
 pub(crate) mod schema;

@@ -48,7 +48,9 @@ fn every_shipped_file_is_valid() {
             // The parser needs the scripts of a page, an engine for images, and the model of the test store.
             // Other tests provide those, and parse these files.
             if is_toml && ["image = ", "compose = ", "test-store"].iter().all(|need| !text.contains(need)) {
-                let variants = Folder::Disk(path.with_file_name(""), Vec::new()).variants(name).unwrap();
+                // A folder cannot list the variants of a built-in base. Parsing reports any other error.
+                let variants =
+                    Folder::Disk(path.with_file_name(""), Vec::new()).variants(name).unwrap_or_default();
                 let variants = variants.iter().map(|variant| format!("{name}:{variant}"));
                 variants.chain([name.to_owned()]).try_for_each(|name| parse(&name)).unwrap();
             }
