@@ -20,9 +20,9 @@ fn shell(arguments: &str, script: &str) -> Ended {
 fn a_script_shows_a_stale_read_and_the_report_says_what_the_bug_is() {
     let folder = tempfile::tempdir().unwrap();
     // The new leader may be elected just when the old one resigns.
-    let mut runs = (0..3).map(|_| feed(&folder, &format!("{RAFT} --bug local-read"), STALE_READ));
-    let ended = runs.find(|ended| ended.code != Some(0)).expect("no stale read").exits(1);
-    ended
+    store::retry(&command(&folder, &format!("{RAFT} --bug local-read")), "--must-find", STALE_READ)
+        .ended
+        .exits(1)
         .prints("> read x @target\nok 1 (n")
         .prints("running, leader")
         .prints("stale-read on key x")

@@ -7,8 +7,11 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Runs its arguments with `retry`, and removes the runs of a failed attempt before the next one.
-const SCRIPT: &str = r#". "$0"; attempt() { [ "$ATTEMPT" = 1 ] || rm -rf runs; "$@"; }; retry attempt "$@""#;
+/// Its arguments are a flag for `retry`, the standard input, and the command. It keeps only the runs of the
+/// last attempt.
+const SCRIPT: &str = r#". "$0"; flag=$1 input=$2; shift 2
+attempt() { [ "$ATTEMPT" = 1 ] || rm -rf runs; printf %s "$input" | "$@"; }
+retry $flag attempt "$@""#;
 
 /// A folder with `plan.json`, and with a `store.toml` that overrides the file of the correct store.
 pub(crate) fn folder(overrides: &str, plan: &str) -> TempDir {
@@ -30,9 +33,14 @@ pub(crate) struct Outcome {
 
 /// Runs a command in its folder. `.ci/retry.sh` repeats it if the machine was starved.
 pub(crate) fn run(command: &mut Command) -> Outcome {
+    retry(command, "", "")
+}
+
+/// Like [`run`], with a flag for `.ci/retry.sh` and with standard input.
+pub(crate) fn retry(command: &Command, flag: &str, input: &str) -> Outcome {
     let folder = command.get_current_dir().unwrap();
     let mut shell = Command::new("sh");
-    shell.args(["-c", SCRIPT, concat!(env!("CARGO_MANIFEST_DIR"), "/../../.ci/retry.sh")]);
+    shell.args(["-c", SCRIPT, concat!(env!("CARGO_MANIFEST_DIR"), "/../../.ci/retry.sh"), flag, input]);
     shell.arg(command.get_program()).args(command.get_args()).current_dir(folder);
     shell.envs(command.get_envs().map(|(name, value)| (name, value.unwrap())));
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
