@@ -43,9 +43,9 @@ fn the_same_script_is_valid_without_the_bug() {
 }
 
 #[test]
-fn lines_with_errors_are_skipped() {
+fn a_script_with_errors_exits_254_and_is_not_valid() {
     let script = "ecoh 1\necho\necho 1 @n2\necho \"\nkill n7\nwipe\nsleep 1\nheal 4\nrestart bogus=1\nhelp\necho 5 until 5\n";
-    let mut ended = shell("shell echo", script).exits(0);
+    let mut ended = shell("shell echo", script).exits(254).prints("UNKNOWN");
     for text in [
         "error: line 1: unknown command `ecoh`; did you mean `echo`?",
         "error: line 2: ECHO is missing; usage: echo ECHO",

@@ -6,7 +6,7 @@ mod script;
 use std::io::{self, IsTerminal};
 
 use clap::Args;
-use rashomon_results::counted;
+use rashomon_results::{NoteKind, counted};
 use rashomon_run::interpreter::shell::{Console, no_faults};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::{Event, Observer, Phase};
@@ -56,7 +56,10 @@ pub(crate) fn run(arguments: &ShellArguments) -> Result<Exit, CommandError> {
     let settings = driver.settings(&plan, &plan::command("shell", &plan, &arguments.plan));
     let outcome =
         rashomon_run::shell(&plan, console, &settings, &mut Messages { printer }, &driver.interrupted);
-    Ok(conclude(outcome, &format!("shell {}", plan.system.name), &arguments.output))
+    let has_errors =
+        outcome.iter().flat_map(|run| &run.verdict.notes).any(|note| note.kind == NoteKind::SkippedLines);
+    let exit = conclude(outcome, &format!("shell {}", plan.system.name), &arguments.output);
+    Ok(if has_errors { exit.max(Exit::Usage) } else { exit })
 }
 
 /// Prints the phases before and after the commands, and violations as soon as they are seen.

@@ -120,6 +120,7 @@ impl Shell {
             let text =
                 format!("errors made the shell skip {lines} of the script: {:.200}", refused.join(", "));
             run.report(Report::Note(Note::new(NoteKind::SkippedLines, text)));
+            run.report(Report::Problem(Cause::Vacuous, "the script has errors".to_owned()));
         }
         Err(Halt::Ended(Ended::Shell))
     }
