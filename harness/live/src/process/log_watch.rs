@@ -9,8 +9,9 @@ use regex_lite::Regex;
 use super::notice::{Notice, beginning};
 use super::sdk::SdkFindings;
 
-/// How sanitizers, race detectors and language runtimes begin their reports.
-const REPORTS: [&str; 9] = [
+/// How sanitizers, race detectors and language runtimes begin their reports, and how servers report a
+/// segmentation fault of a worker process.
+const REPORTS: [&str; 13] = [
     "Sanitizer: ",
     ": runtime error: ",
     "WARNING: DATA RACE",
@@ -20,6 +21,10 @@ const REPORTS: [&str; 9] = [
     "http: panic serving",
     "fatal error: ",
     "Exception in thread \"",
+    "Segmentation fault",
+    "Segmentation Fault",
+    "SIGSEGV",
+    "signal 11",
 ];
 /// Maximum number of lines in an excerpt.
 const EXCERPT: usize = 8;
@@ -52,7 +57,7 @@ pub struct LogFindings {
     pub fatal: LogMatches,
     /// That pattern, with the placeholders of the node filled in.
     pub fatal_pattern: Option<String>,
-    /// Other lines that report a panic, a data race, or an error that a sanitizer found.
+    /// Other lines that report a panic, a data race, a segmentation fault, or a sanitizer's finding.
     pub suspicious: LogMatches,
     /// The findings reported by the node's Antithesis SDK.
     pub sdk: SdkFindings,
@@ -134,12 +139,14 @@ mod tests {
             "kv.c:3:5: runtime error: signed integer overflow",
             "WARNING: DATA RACE",
             "thread 'main' panicked at src/main.rs:2:5:",
+            "[ERROR] Worker (pid:12) was sent SIGSEGV!",
+            "[alert] 7#7: worker process 8 exited on signal 11 (core dumped)",
             "PANIC: could not locate a valid checkpoint record",
         ] {
             watch.observe(Time::ZERO, line);
         }
         let LogFindings { fatal, suspicious, .. } = watch.findings();
-        assert_eq!((fatal.count, suspicious.count), (1, 5));
+        assert_eq!((fatal.count, suspicious.count), (1, 7));
         assert_eq!(suspicious.excerpt[1], "    #0 0x4f in main");
     }
 }

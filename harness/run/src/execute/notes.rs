@@ -66,7 +66,7 @@ pub(super) fn logs(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
         }
         if suspicious.count > 0 {
             let text = format!(
-                "{file} reports a panic, a data race or a sanitizer's finding {}",
+                "{file} reports a panic, a segmentation fault, a data race or a sanitizer's finding {}",
                 times(suspicious.count)
             );
             record.notes.push(Note {

@@ -143,7 +143,7 @@ pub enum NoteKind {
     Exits,
     /// An inconclusive run was repeated without the suspected cause of its failure.
     Experiment,
-    /// A log has the report of a sanitizer, a race detector or a panic.
+    /// A log has the report of a sanitizer, a race detector, a panic or a segmentation fault.
     SuspiciousLog,
     /// The effect of an operational fault on a node, or why it had none.
     FaultDetail,
