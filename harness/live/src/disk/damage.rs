@@ -10,7 +10,7 @@ use rand::seq::SliceRandom;
 use rashomon_core::{FaultKind, Rng};
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 
-/// Number of most recently written files that are candidates for damage. Most older files are never read.
+/// Half of all damage goes to this many newest files, since most older files are never read.
 const RECENT: usize = 4;
 /// Size in bytes of the file tail in which bits are flipped, and the maximum number of bytes truncated.
 const WINDOW: u64 = 1 << 20;
@@ -64,8 +64,8 @@ impl Damage {
         let root = open_folder(dir)?;
         let mut paths = files_by_age(dir)?;
         paths.retain(|path| is_data(path));
-        let recent = paths.len().min(RECENT);
-        paths[..recent].shuffle(rng);
+        let candidates = if paths.len() > RECENT && rng.random() { RECENT } else { paths.len() };
+        paths[..candidates].shuffle(rng);
         for path in paths {
             let Ok(file) = open_below(&root, &path, OFlags::RDWR) else { continue };
             let Some((offset, before)) = last_content(&file)? else { continue };
@@ -168,6 +168,25 @@ mod tests {
             ["soft", "hard"].map(|name| fs::read_to_string(outside.join(name)).unwrap()),
             ["precious"; 2]
         );
+    }
+
+    #[test]
+    fn every_file_can_be_damaged() {
+        let (dir, rng) = (tempfile::tempdir().unwrap(), &mut Seed(1).rng());
+        (0..8).for_each(|name| fs::write(dir.path().join(name.to_string()), "records").unwrap());
+        let mut hit = |_| {
+            let damage = Damage::inflict(FaultKind::BitFlip, dir.path(), &|_| true, rng).unwrap().unwrap();
+            // Damage would make the file the newest one.
+            let age = std::time::Duration::from_secs(damage.path.to_str().unwrap().parse().unwrap());
+            File::open(dir.path().join(&damage.path))
+                .unwrap()
+                .set_modified(std::time::UNIX_EPOCH + age)
+                .unwrap();
+            damage.path
+        };
+        // After the first rounds, every file that can be hit has its fixed age.
+        let paths: Vec<PathBuf> = (0..300).map(&mut hit).skip(100).collect();
+        assert!((0..8).all(|name| paths.contains(&name.to_string().into())));
     }
 
     #[test]
