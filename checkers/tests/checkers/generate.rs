@@ -5,6 +5,8 @@ use rashomon_checkers::generate::{HistoryConfig, HistoryKind, Violation};
 use rashomon_checkers::{Budget, CheckError, Question, check};
 use rashomon_core::{Seed, Validity, Verdict};
 
+use crate::cases::cases;
+
 fn config(operations: u64, clients: u64, open_per_mille: u64, seed: u64) -> HistoryConfig {
     HistoryConfig { operations, clients, open_per_mille, seed: Seed(seed) }
 }
@@ -69,7 +71,7 @@ fn histories_without_a_violation_are_valid() {
 fn every_violation_is_found() {
     for kind in HistoryKind::ALL {
         for violation in kind.violations() {
-            for seed in 1..4 {
+            for seed in 1..=u64::from(cases(1).min(3)) {
                 let open = if violation.needs_complete_operations() { 0 } else { 10 * (seed % 2) };
                 let (recording, has_violation) =
                     generate(kind, config(3000, 5, open, seed), Some(*violation));

@@ -7,6 +7,7 @@ use rashomon_checkers::{Budget, Checker, Question};
 use rashomon_core::{History, Kind, Validity, Verdict};
 use serde_json::json;
 
+use crate::cases::cases;
 use crate::transactions::{generated_lists, op, transactions};
 use crate::witnesses::assert_can_be_drawn;
 
@@ -487,7 +488,7 @@ fn anomalies_found_before_the_budget_ran_out_still_count() {
     let history = generated_lists(3000, 12, 5, 50);
     let whole = Isolated::lists().check(&history, &Budget::unlimited());
     let mut verdicts = std::collections::BTreeSet::new();
-    for limit in (0..12).chain((12..4000).step_by(37)) {
+    for limit in (0..12).chain((12..4000).step_by(370_usize.div_ceil(cases(1) as usize))) {
         let looks = std::cell::Cell::new(0);
         let expired = || {
             looks.set(looks.get() + 1);

@@ -12,6 +12,7 @@ use rashomon_core::history::HEADER;
 use rashomon_core::{History, HistoryError, Kind, Op, Process, Seed, Validity, Value, Verdict};
 use serde_json::json;
 
+use crate::cases::cases;
 use crate::transactions::{generated_lists, transactions};
 
 fn jsonl(history: &History) -> String {
@@ -192,7 +193,7 @@ fn renamed(history: &History) -> History {
 
 #[test]
 fn the_verdict_does_not_depend_on_the_names_of_keys_and_values() {
-    let plain = generated_lists(30_000, 9, 10, 333);
+    let plain = generated_lists(10_000 * u64::from(cases(1).min(3)), 9, 10, 333);
     let result = |verdict: Verdict| {
         let anomalies = verdict.anomalies.into_iter().map(|anomaly| (anomaly.name, anomaly.events));
         (verdict.valid, verdict.stats, anomalies.collect::<Vec<_>>())
