@@ -5,7 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rashomon_run::registry::{Folder, read_program};
+use rashomon_run::registry::{self, Extensions, read_program};
+use rashomon_systems::FILES;
 use serde_json::{Value, json};
 
 use crate::book::root;
@@ -30,6 +31,8 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn every_shipped_file_is_valid() {
+    // A `base` can name a built-in program.
+    registry::extend(Extensions::default().files(FILES)).unwrap();
     let (validate, mut count) = (validator(), 0);
     let folders =
         ["systems", "examples", "harness", "docs", ".ci"].map(|name| files_below(&root().join(name)));
@@ -48,10 +51,8 @@ fn every_shipped_file_is_valid() {
             // The parser needs the scripts of a page, an engine for images, and the model of the test store.
             // Other tests provide those, and parse these files.
             if is_toml && ["image = ", "compose = ", "test-store"].iter().all(|need| !text.contains(need)) {
-                // A folder cannot list the variants of a built-in base. Parsing reports any other error.
-                let variants =
-                    Folder::Disk(path.with_file_name(""), Vec::new()).variants(name).unwrap_or_default();
-                let variants = variants.iter().map(|variant| format!("{name}:{variant}"));
+                let variants = file["variants"].as_object().into_iter().flatten();
+                let variants = variants.map(|(variant, _)| format!("{name}:{variant}"));
                 variants.chain([name.to_owned()]).try_for_each(|name| parse(&name)).unwrap();
             }
         }
