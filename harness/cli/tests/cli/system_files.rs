@@ -5,8 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rashomon_run::registry::{self, Extensions, read_program};
-use rashomon_systems::FILES;
+use rashomon_run::registry::read_program;
 use serde_json::{Value, json};
 
 use crate::book::root;
@@ -31,8 +30,6 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn every_shipped_file_is_valid() {
-    // A `base` can name a built-in program.
-    registry::extend(Extensions::default().files(FILES)).unwrap();
     let (validate, mut count) = (validator(), 0);
     let folders =
         ["systems", "examples", "harness", "docs", ".ci"].map(|name| files_below(&root().join(name)));
@@ -41,16 +38,17 @@ fn every_shipped_file_is_valid() {
         let is_toml = path.extension().is_some_and(|extension| extension == "toml");
         let blocks = text.split("```toml\n").skip(1).filter_map(|rest| Some(rest.split_once("```")?.0));
         for text in if is_toml { vec![text.as_str()] } else { blocks.collect() } {
-            // Plans and the files of Cargo have no name at the top.
+            // Plans and the files of Cargo have neither a name nor a base at the top.
             let file: Value = toml::from_str(text).unwrap_or_else(|error| panic!("{name}: {error}"));
-            if file["name"].is_null() {
+            if file["name"].is_null() && file["base"].is_null() {
                 continue;
             }
             count += 1;
             validate(&file).unwrap_or_else(|error| panic!("{name}: {error}"));
-            // The parser needs the scripts of a page, an engine for images, and the model of the test store.
-            // Other tests provide those, and parse these files.
-            if is_toml && ["image = ", "compose = ", "test-store"].iter().all(|need| !text.contains(need)) {
+            // The parser needs the scripts of a page, an engine for images, the model of the test store, and
+            // the built-in programs. Other tests provide those, and parse these files.
+            let needs = ["image = ", "compose = ", "test-store", "base = \"postgres\""];
+            if is_toml && needs.iter().all(|need| !text.contains(need)) {
                 let variants = file["variants"].as_object().into_iter().flatten();
                 let variants = variants.map(|(variant, _)| format!("{name}:{variant}"));
                 variants.chain([name.to_owned()]).try_for_each(|name| parse(&name)).unwrap();
