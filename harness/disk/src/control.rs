@@ -10,11 +10,27 @@ use std::process::Command;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{Builder, JoinHandle};
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use crate::protocol::{Message, Reply, Request, send, send_device};
 use crate::{Class, Crash, Pattern, Phase, Rules};
+
+/// Something that a disk reports about its program.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Event {
+    /// An operation waits at a crash point.
+    Held(Class),
+    /// A sync begins.
+    Sync {
+        /// Whether it is delayed.
+        is_slow: bool,
+        /// Whether it fails.
+        fails: bool,
+    },
+}
 
 /// The process that serves a disk. Dropping it ends the process and discards the files.
 #[derive(Debug)]
@@ -25,11 +41,11 @@ pub struct Server {
 
 impl Server {
     /// Spawns `command`, which must call [`serve`](crate::serve). The calling thread must not be in a mount
-    /// namespace that will have the disk. `on_hold` runs when a request is held, and must not block.
+    /// namespace that will have the disk. `on_event` must not block.
     pub fn start(
         mut command: Command,
         rules: Rules,
-        on_hold: impl Fn(Class) + Send + 'static,
+        on_event: impl Fn(Event) + Send + 'static,
     ) -> io::Result<Server> {
         let ((socket, stdin), (devices, stdout)) = (UnixStream::pair()?, UnixStream::pair()?);
         // Ctrl-C at the terminal must reach only the harness.
@@ -38,7 +54,7 @@ impl Server {
         let ((sender, replies), messages) = (channel(), socket.try_clone()?);
         // The kernel kills the server when the thread that spawned it ends.
         let parent = Builder::new().name("disk".to_owned()).spawn(move || {
-            if let Err(error) = run(command, messages, &sender, on_hold) {
+            if let Err(error) = run(command, messages, &sender, on_event) {
                 let _ = sender.send(Err(error.to_string()));
             }
         })?;
@@ -57,7 +73,7 @@ fn run(
     mut command: Command,
     messages: UnixStream,
     replies: &Sender<Reply>,
-    on_hold: impl Fn(Class),
+    on_event: impl Fn(Event),
 ) -> io::Result<()> {
     let mut process = command.spawn()?;
     // The command has copies of the server's sockets, which would hide its end.
@@ -65,7 +81,7 @@ fn run(
     for message in BufReader::new(messages).lines().map_while(|line| serde_json::from_str(&line.ok()?).ok()) {
         match message {
             Message::Reply(reply) => drop(replies.send(reply)),
-            Message::Held(class) => on_hold(class),
+            Message::Event(event) => on_event(event),
         }
     }
     process.kill()?;
@@ -108,9 +124,21 @@ impl Control {
         self.ask(&Request::MarkReady)
     }
 
-    /// No operation is a crash point until the next start. Returns whether a request is held already.
+    /// No operation is held, delayed or failed until the next start. Returns whether a request is held or
+    /// delayed already.
     pub fn mark_down(&self) -> io::Result<bool> {
         self.ask(&Request::MarkDown)
+    }
+
+    /// Delays each later sync by a time between the two limits, which `seed` chooses. `None` ends the delays.
+    pub fn delay_syncs(&self, limits: Option<(Duration, Duration)>, seed: u64) -> io::Result<()> {
+        self.ask(&Request::DelaySyncs(limits, seed))
+    }
+
+    /// Sets whether the disk is failing. Then one sync fails and drops its pages, a few succeed, and all
+    /// later ones fail.
+    pub fn fail_syncs(&self, fail: bool) -> io::Result<()> {
+        self.ask(&Request::FailSyncs(fail))
     }
 
     /// Makes the next power failure lose everything that was not synced, since a failed sync wrote nothing.
@@ -134,8 +162,9 @@ impl Control {
         self.ask(&Request::Disarm)
     }
 
-    /// Fails the held request, and all changes until [`Control::mark_down`]. A killed process cannot end
-    /// before its request has a reply. Send SIGKILL first, so that the program never sees the error.
+    /// Fails the held and delayed requests, and all changes until [`Control::mark_down`]. A killed process
+    /// cannot end before its request has a reply. Send SIGKILL first, so that the program never sees the
+    /// error.
     pub fn interrupt(&self) -> io::Result<()> {
         self.ask(&Request::Interrupt)
     }
@@ -159,6 +188,11 @@ impl Control {
     /// Returns an error if the disk has ever failed a request that a real disk would have served.
     pub fn check(&self) -> io::Result<()> {
         self.ask(&Request::Check)
+    }
+
+    /// The id of the server's process.
+    pub fn process_id(&self) -> io::Result<i32> {
+        self.ask(&Request::ProcessId)
     }
 
     fn ask<T: DeserializeOwned>(&self, request: &Request) -> io::Result<T> {

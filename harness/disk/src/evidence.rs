@@ -48,7 +48,7 @@ pub enum Fate {
     Torn,
     /// It was not synced, and nothing of it survived.
     Lost,
-    /// It was held at a crash point, and never took effect.
+    /// It never took effect: the kill came first, or it is a sync that failed.
     Interrupted,
 }
 
@@ -68,13 +68,23 @@ impl Trace {
         self.count += 1;
     }
 
+    /// Marks the operations that have one of these changes, which are in ascending order.
+    pub(crate) fn lose(&mut self, ticks: &[Tick]) {
+        for (operation, changes) in &mut self.operations {
+            let first = ticks.get(ticks.partition_point(|tick| *tick < changes.start));
+            if first.is_some_and(|tick| changes.contains(tick)) {
+                operation.fate = Fate::Lost;
+            }
+        }
+    }
+
     /// Describes a crash. It is unknown whether the changes before `written_back` were synced.
     pub(crate) fn crash(&mut self, outcome: &Outcome, written_back: Tick, power_fails: bool) -> Crash {
         self.operations.retain(|(_, changes)| changes.start >= written_back);
         for (operation, changes) in &mut self.operations {
             let has = |is_kept| outcome.is_kept.range(changes.clone()).any(|(_, kept)| *kept == is_kept);
             operation.fate = match (has(true), has(false)) {
-                _ if operation.fate == Fate::Interrupted => Fate::Interrupted,
+                _ if operation.fate != Fate::Kept => operation.fate,
                 (false, false) => Fate::Synced,
                 (true, false) => Fate::Kept,
                 (true, true) => Fate::Torn,
@@ -88,7 +98,8 @@ impl Trace {
         let operations: Vec<Operation> = damaged.take(LISTED).chain(all().skip(earlier)).cloned().collect();
         let omitted = self.count - operations.len() as u64;
         // A later power failure can still lose what a kill has kept.
-        self.operations.retain(|(operation, _)| !power_fails && operation.fate == Fate::Kept);
+        self.operations
+            .retain(|(operation, _)| !power_fails && matches!(operation.fate, Fate::Kept | Fate::Lost));
         self.count = self.operations.len() as u64;
         Crash { operations, omitted, lost_bytes: outcome.lost_bytes }
     }

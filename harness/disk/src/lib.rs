@@ -7,6 +7,7 @@
 //! # Invariants
 //!
 //! - Nothing that was synced is lost.
+//! - The kernel's page cache has no data that the model lacks, except for dirty mapped pages.
 //! - Names exist only in memory, and all data is in one unnamed file. So no path of a program reaches the
 //!   host's file system.
 //! - The server is a process of its own that never uses its mount. A process that is killed while it waits
@@ -23,7 +24,7 @@ mod server;
 mod control;
 mod mount;
 
-pub use control::{Control, Server};
+pub use control::{Control, Event, Server};
 pub use evidence::{Crash, Fate, Operation};
 pub use model::{LAYERS, Rules};
 pub use mount::{announce_start, mount, open_device, report_unsupported_fallocate, sync};

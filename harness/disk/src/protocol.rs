@@ -7,6 +7,7 @@ use std::io::{self, IoSlice, IoSliceMut, Write};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
+use std::time::Duration;
 
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
@@ -14,7 +15,7 @@ use rustix::net::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Class, Pattern, Phase};
+use crate::{Event, Pattern, Phase};
 
 /// `ioctl` requests without an argument, for processes that have the mount but no `Control`.
 pub(crate) const IOCTL_START: u32 = 0xd7_01;
@@ -28,6 +29,8 @@ pub(crate) enum Request {
     ExpectStart(Phase),
     MarkReady,
     MarkDown,
+    DelaySyncs(Option<(Duration, Duration)>, u64),
+    FailSyncs(bool),
     MarkFailedSync,
     Classes,
     Arm(Vec<Pattern>),
@@ -36,12 +39,13 @@ pub(crate) enum Request {
     Crash(Option<u64>),
     SetFull(bool),
     Check,
+    ProcessId,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
     Reply(Reply),
-    Held(Class),
+    Event(Event),
 }
 
 pub(crate) type Reply = Result<serde_json::Value, String>;

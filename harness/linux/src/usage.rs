@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use procfs_core::FromRead;
-use procfs_core::process::{Stat, Status};
+use procfs_core::process::{Schedstat, Stat, Status};
 
 use crate::tree;
 
@@ -36,4 +36,20 @@ pub fn cpu_time(pid: i32) -> Option<u64> {
 /// The peak of the resident memory of a process, in bytes.
 pub fn peak_memory(pid: i32) -> Option<u64> {
     Some(Status::from_file(format!("/proc/{pid}/status")).ok()?.vmhwm? * 1024)
+}
+
+/// How long each thread of a process has run, and how long it has waited for a CPU, by thread id. With a
+/// `name`, only those threads that have it. Empty if the process has ended.
+pub fn thread_times(pid: i32, name: Option<&str>) -> Vec<(u32, [Duration; 2])> {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let times = |thread: std::fs::DirEntry| {
+        let read = |file| std::fs::read_to_string(thread.path().join(file)).ok();
+        if name.is_some_and(|name| read("comm").is_none_or(|own| own.trim_end() != name)) {
+            return None;
+        }
+        let stat = Schedstat::from_file(thread.path().join("schedstat")).ok()?;
+        let times = [stat.sum_exec_runtime, stat.run_delay].map(Duration::from_nanos);
+        Some((thread.file_name().to_str()?.parse().ok()?, times))
+    };
+    threads.filter_map(times).collect()
 }

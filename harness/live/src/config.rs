@@ -11,6 +11,7 @@ use rashomon_core::{AnyProbe, Map, Protocol, RunId, Seed, System, Value};
 use rashomon_system_file::Program;
 
 use crate::net::fabric::FabricKind;
+use crate::supervisor::Traps;
 
 /// A live run.
 #[derive(Clone, Debug)]
@@ -24,6 +25,8 @@ pub struct Config {
     pub program: Option<Arc<Program>>,
     /// The kind of disk that each program gets; `None` for a plain folder, whose power cannot fail.
     pub disk: Option<DiskKind>,
+    /// The system calls of programs that the plan needs to intercept.
+    pub traps: Traps,
     /// Whether crashes may wait for crash points.
     pub crash_points: bool,
     /// Whether the caller runs `setup` itself, with [`World::set_up`](rashomon_core::World::set_up).
@@ -78,6 +81,7 @@ impl Config {
             parse_probe,
             program: None,
             disk: None,
+            traps: Traps::ALL,
             copies_crashes: false,
             nodes,
             seed,

@@ -46,5 +46,5 @@ pub use process::control::NodeCounters;
 pub use process::log_watch::{LogFindings, LogMatches};
 pub use process::sdk::{FalseAssertion, SdkFindings};
 pub use subprocess::Subprocess;
-pub use supervisor::{check_clocks, check_slow_disks};
+pub use supervisor::{FILTER_THREAD, Traps, check_clocks, check_slow_disks};
 pub use world::{LiveWorld, Network};

@@ -1,7 +1,7 @@
 //! Finds the files that a run needs in order to repeat on another machine.
 //!
-//! Commands are opaque, so every word of the system file that names a file counts. Scripts and templates are
-//! searched in the same way for more scripts. Files that may contain secrets are only listed.
+//! Commands are opaque, so every word of the system file that names a file counts. So does the source code in
+//! the project's folders. Installed libraries, and files that may contain secrets, are only listed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::unix::fs::MetadataExt;
@@ -16,10 +16,15 @@ use super::{Folder, Program};
 /// Maximum size of one file and of all files, in bytes.
 const MAX_FILE: u64 = 1 << 20;
 const MAX_TOTAL: usize = 4 << 20;
-/// Maximum number of folders that one text adds to the search for scripts.
-const MAX_FOLDERS: usize = 8;
-const SCRIPTS: [&str; 14] =
-    ["sh", "bash", "py", "rb", "pl", "js", "mjs", "ts", "lua", "java", "go", "clj", "exs", "sql"];
+/// Maximum number of files and folders that the search for source code looks at.
+const MAX_ENTRIES: usize = 2000;
+const SOURCE_CODE: [&str; 21] = [
+    "sh", "bash", "py", "rb", "pl", "php", "js", "mjs", "cjs", "ts", "lua", "java", "go", "clj", "ex", "exs",
+    "sql", "html", "css", "j2", "jinja",
+];
+/// A folder with an entry that ends in one of these has installed libraries or the output of a build.
+const INSTALLED: [&str; 4] = ["pyvenv.cfg", ".dist-info", "conda-meta", "CACHEDIR.TAG"];
+const LIBRARIES: [&str; 4] = ["node_modules", "site-packages", "dist-packages", "vendor"];
 /// Parts of the names of files that usually contain secrets.
 const SECRET_NAMES: [&str; 9] =
     [".env", ".key", "keyfile", "keyring", "netrc", "pass", "secret", "token", "credential"];
@@ -31,7 +36,7 @@ pub struct Sources {
     pub folder: PathBuf,
     /// The text of each file, and whether the file is executable.
     pub files: BTreeMap<PathBuf, (String, bool)>,
-    /// The files that must not be copied, each with the reason.
+    /// The files and folders that are not copied, each with the reason.
     pub omitted: BTreeMap<PathBuf, String>,
 }
 
@@ -42,8 +47,8 @@ enum Usage {
     Template,
     /// The system file names it.
     Direct,
-    /// A script or template names it.
-    Indirect,
+    /// It is in a folder of the project.
+    Nearby,
 }
 
 /// All strings in a field, with settings expanded.
@@ -60,10 +65,11 @@ impl Program {
         let Folder::Disk(..) = self.folder else { return None };
         let folder = self.folder.path().canonicalize().ok()?;
         let mode = folder.join(&self.system_files[0]).metadata().ok()?.mode();
-        let (mut queue, searched) = self.named_files(nodes, &folder);
+        let (mut files, folders) = self.named_files(nodes, &folder);
         let mut sources = Sources { folder, ..Sources::default() };
+        files.extend(sources.search(folders).into_iter().map(|path| (path, Usage::Nearby)));
         let (mut absolute, mut size) = (BTreeMap::new(), 0);
-        while let Some((named, usage)) = queue.pop_front() {
+        for (named, usage) in files {
             let path = sources.folder.join(&named);
             // Other absolute paths belong to the machine, like installed programs.
             let is_own =
@@ -75,14 +81,6 @@ impl Program {
             if !sources.files.contains_key(&name) && !sources.omitted.contains_key(&name) {
                 match if size < MAX_TOTAL { read(&path, usage, mode) } else { Err("too many files") } {
                     Ok((text, is_executable)) => {
-                        if usage != Usage::SystemFile {
-                            let mut folders = vec![PathBuf::new(), name.with_file_name("")];
-                            folders.extend(named_folders(&text, &sources.folder));
-                            folders.extend_from_slice(&searched);
-                            queue.extend(
-                                candidates(&text, &folders).into_iter().map(|path| (path, Usage::Indirect)),
-                            );
-                        }
                         size += text.len();
                         sources.files.insert(name.clone(), (text, is_executable));
                     }
@@ -103,10 +101,10 @@ impl Program {
         Some(sources)
     }
 
-    /// The paths that the system file may name, and the folders that it names.
-    fn named_files(&self, nodes: u16, folder: &Path) -> (VecDeque<(PathBuf, Usage)>, Vec<PathBuf>) {
+    /// The files that the system file names, and the folders to search.
+    fn named_files(&self, nodes: u16, folder: &Path) -> (Vec<(PathBuf, Usage)>, VecDeque<PathBuf>) {
         let variants = || std::iter::once(self).chain(self.upgrade.as_deref());
-        let mut files: VecDeque<_> =
+        let mut files: Vec<_> =
             self.system_files.iter().map(|name| (name.into(), Usage::SystemFile)).collect();
         let templates = variants().flat_map(|program| &program.roles).flat_map(Role::files);
         files.extend(templates.filter_map(|file| Some((file.name.as_ref()?.into(), Usage::Template))));
@@ -123,45 +121,76 @@ impl Program {
         let own = self.folder.path();
         let path = self.path.iter().filter_map(|path| Some(path.strip_prefix(&own).ok()?.to_owned()));
         let folders: Vec<PathBuf> = path.chain([PathBuf::new()]).collect();
-        let named = texts.iter().flat_map(|text| candidates(text, &folders));
-        files.extend(named.filter(|path| folder.join(path).is_file()).map(|path| (path, Usage::Direct)));
-        let text = Vec::from_iter(texts).join("\n");
-        let searched = named_folders(&text, folder);
-        files.extend(candidates(&text, &searched).into_iter().map(|path| (path, Usage::Indirect)));
+        let named: Vec<PathBuf> = texts.iter().flat_map(|text| candidates(text, &folders)).collect();
+        let mut searched = VecDeque::from([PathBuf::new()]);
+        for path in named {
+            let is_own = path.is_relative() && path.file_name().is_some();
+            if folder.join(&path).is_file() {
+                searched.extend((is_own && is_source_code(&path)).then(|| path.with_file_name("")));
+                files.push((path, Usage::Direct));
+            } else if is_own && folder.join(&path).is_dir() {
+                searched.push_back(path);
+            }
+        }
         (files, searched)
     }
 }
 
-/// The folders that a text names relative to `root`, as in `cd server` or `PYTHONPATH=lib`.
-fn named_folders(text: &str, root: &Path) -> Vec<PathBuf> {
-    let is_folder =
-        |path: &PathBuf| path.is_relative() && path.file_name().is_some() && root.join(path).is_dir();
-    candidates(text, &[PathBuf::new()]).into_iter().filter(is_folder).take(MAX_FOLDERS).collect()
-}
-
-/// The paths in these folders that the words of a text may stand for, also as names of modules.
-fn candidates(text: &str, folders: &[PathBuf]) -> BTreeSet<PathBuf> {
-    let mut names = BTreeSet::new();
-    for line in text.lines() {
-        let words: Vec<&str> = line.split(|c: char| !c.is_alphanumeric() && !"-_./+".contains(c)).collect();
-        let imports = words.iter().any(|word| ["import", "require", "require_relative", "-m"].contains(word));
-        let package = line.trim_start().strip_prefix("from ").and_then(|rest| rest.split(' ').next());
-        for word in words.iter().filter(|word| imports && !word.is_empty()) {
-            names.extend(["js", "ts", "rb", "lua"].map(|extension| format!("{word}.{extension}")));
-            let module = format!("{}.{word}", package.unwrap_or_default()).replace('.', "/");
-            for module in Path::new(module.trim_start_matches('/')).ancestors() {
-                names.extend(
-                    [".py", "/__init__.py", "/__main__.py"].map(|end| format!("{}{end}", module.display())),
-                );
+impl Sources {
+    /// The files below these folders, the nearest first. Lists the folders that it leaves out.
+    fn search(&mut self, mut folders: VecDeque<PathBuf>) -> Vec<PathBuf> {
+        let (mut files, mut seen, mut count) = (Vec::new(), BTreeSet::new(), 0);
+        while let Some(next) = folders.pop_front() {
+            let name = relative(&self.folder.join(next), &self.folder);
+            if !seen.insert(name.clone()) {
+                continue;
+            }
+            let listing = std::fs::read_dir(self.folder.join(&name)).into_iter().flatten().flatten();
+            let mut entries: Vec<_> = listing.take(MAX_ENTRIES.saturating_sub(count)).collect();
+            entries.sort_by_key(std::fs::DirEntry::file_name);
+            let has =
+                |end: &str| entries.iter().any(|entry| entry.file_name().to_string_lossy().ends_with(end));
+            let is_root = name.as_os_str().is_empty();
+            if !is_root
+                && (has("schedule.jsonl")
+                    || has("latest") && has("index.html")
+                    || name.ends_with("__pycache__"))
+            {
+                continue;
+            }
+            if !is_root && (INSTALLED.into_iter().any(has) || LIBRARIES.iter().any(|own| name.ends_with(own)))
+            {
+                self.omitted.insert(name, "installed or generated files".to_owned());
+                continue;
+            }
+            count += entries.len();
+            if count >= MAX_ENTRIES {
+                self.omitted.insert(name.clone(), "too many files".to_owned());
+            }
+            for entry in entries.iter().filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
+            {
+                // A link may lead out of the project.
+                match entry.file_type() {
+                    Ok(kind) if kind.is_dir() => folders.push_back(name.join(entry.file_name())),
+                    Ok(kind) if kind.is_file() => files.push(name.join(entry.file_name())),
+                    _ => {}
+                }
             }
         }
-        // A quoted name may contain spaces, and a name may follow a variable, as in `$here/start.sh`.
-        let tails =
-            words.iter().filter(|_| line.contains('$')).filter_map(|word| Some(word.split_once('/')?.1));
-        let quoted = line.split(['"', '\'']).skip(1);
-        names.extend(words.iter().copied().chain(tails).chain(quoted).map(str::to_owned));
+        files
     }
+}
+
+/// The paths in these folders that the words of a text may stand for.
+fn candidates(text: &str, folders: &[PathBuf]) -> BTreeSet<PathBuf> {
+    let words = text.split(|c: char| !c.is_alphanumeric() && !"-_./+".contains(c));
+    // A quoted name may contain spaces.
+    let names: Vec<&str> = words.chain(text.split(['"', '\'']).skip(1)).collect();
     folders.iter().flat_map(|folder| names.iter().map(|name| folder.join(name))).collect()
+}
+
+fn is_source_code(path: &Path) -> bool {
+    path.extension().is_some_and(|end| SOURCE_CODE.iter().any(|own| end == *own))
 }
 
 /// Reads a file, or returns why it must not be copied. `mode` has the permissions of the system file.
@@ -172,8 +201,7 @@ fn read(path: &Path, usage: Usage, mode: u32) -> Result<(String, bool), &'static
         .filter(|text| !text.contains('\0'))
         .ok_or("not readable as text")?;
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    let is_script =
-        text.starts_with("#!") || name.rsplit_once('.').is_some_and(|(_, end)| SCRIPTS.contains(&end));
+    let is_script = text.starts_with("#!") || is_source_code(path);
     let is_private =
         SECRET_NAMES.iter().any(|part| name.contains(part)) || mode & !metadata.mode() & 0o004 != 0;
     let redacted = secrets::redact(&text);
@@ -183,8 +211,8 @@ fn read(path: &Path, usage: Usage, mode: u32) -> Result<(String, bool), &'static
         // Only a system file understands the placeholder of a secret.
         _ if redacted != text => Err("contains a secret"),
         Usage::Direct if is_private && !is_script => Err("may contain a secret"),
-        Usage::Indirect if is_private || !is_script => Err("may contain a secret"),
-        Usage::Template | Usage::Direct | Usage::Indirect => Ok((text, metadata.mode() & 0o100 != 0)),
+        Usage::Nearby if is_private || !is_script => Err("may contain a secret"),
+        Usage::Template | Usage::Direct | Usage::Nearby => Ok((text, metadata.mode() & 0o100 != 0)),
     }
 }
 
@@ -212,18 +240,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modules_and_names_inside_words_are_candidates() {
-        for (text, file) in [
-            ("from kv.disk import wal", "kv/disk/wal.py"),
-            ("from kv.disk import Wal", "kv/__init__.py"),
-            ("import os, wal", "wal.py"),
-            ("python3 -m kv", "kv/__main__.py"),
-            ("require('./wal')", "./wal.js"),
-            (". \"$(dirname $0)/lib.sh\"", "lib.sh"),
-            ("sh 'my node.sh'", "my node.sh"),
-            ("psql --file=../a.sql", "../a.sql"),
+    fn the_search_lists_libraries_and_skips_results() {
+        let root = tempfile::tempdir().unwrap();
+        for file in [
+            "app.py",
+            "kv/wal.py",
+            "lib/six.py",
+            "lib/six-1.dist-info/RECORD",
+            "out/1/schedule.jsonl",
+            ".env",
         ] {
-            assert!(candidates(text, &[PathBuf::new()]).contains(Path::new(file)), "{text}");
+            let path = root.path().join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).and_then(|()| std::fs::write(path, "")).unwrap();
         }
+        let mut sources = Sources { folder: root.path().to_owned(), ..Sources::default() };
+        let found = sources.search(["", "lib", "./kv"].map(PathBuf::from).into());
+        assert_eq!(found, ["app.py", "kv/wal.py"].map(PathBuf::from));
+        assert_eq!(Vec::from_iter(sources.omitted.keys()), [Path::new("lib")]);
     }
 }

@@ -1,7 +1,7 @@
 //! The anomalies of a verdict, grouped by name. A checker describes only the first few of each name, and
 //! counts the others.
 
-use rashomon_core::{Anomaly, Value, Verdict};
+use rashomon_core::{Anomaly, History, Time, Value, Verdict};
 
 use crate::text::describe;
 
@@ -53,4 +53,14 @@ pub(crate) fn rest(verdict: &Verdict, shown: usize) -> Option<String> {
     let all: Vec<String> = groups(verdict).iter().map(counted).collect();
     let checker = describe::clean(&verdict.checker, 40);
     (more > 0).then(|| format!("and {} more of {checker}; in all {}", describe::count(more), all.join(", ")))
+}
+
+/// When an anomaly showed, if that is known.
+pub(crate) fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
+    anomaly.details.get("time").and_then(Value::as_u64).map(Time).or_else(|| {
+        let mut core = describe::core(history, anomaly);
+        let impossible = describe::impossible(anomaly, &core);
+        core.retain(|(invoke, _)| impossible.is_empty() || impossible.contains(&invoke.index));
+        core.iter().map(|(invoke, completion)| completion.unwrap_or(invoke).time).max()
+    })
 }

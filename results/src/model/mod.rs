@@ -7,6 +7,7 @@ pub(crate) mod crash_points;
 pub(crate) mod faults;
 pub(crate) mod findings;
 pub mod logs;
+pub(crate) mod losses;
 pub mod measurement;
 pub(crate) mod plan;
 pub(crate) mod suite;

@@ -30,6 +30,7 @@ mod state;
 mod system;
 
 pub use crashes::Crash;
+pub(crate) use crashes::FileOperation;
 pub use error::StoreError;
 pub use folder::RunFolder;
 pub use history::HistoryWriter;

@@ -52,10 +52,26 @@ fn the_printed_entry_accepts_its_finding_in_every_output() {
 }
 
 #[test]
-fn a_search_goes_on_after_a_known_crash_and_stops_at_another() {
+fn a_fresh_cluster_takes_over_after_a_known_crash() {
     let folder = accepted("then-cannot-start");
-    let search = "explore store.toml --nemesis kill --seed 1 --seeds 2 --rate 40 --json";
-    assert_eq!(expect(&folder, search, 0, "known")["cases"][1]["status"], "known");
+    // The plan names the fault, so no run can avoid it.
+    assert_eq!(expect(&folder, TEST, 2, "unknown")["findings"][0]["known"]["place"], "store.toml:4");
+    let test =
+        "test store.toml --nemesis kill,pause --nemesis-interval 500ms --time-limit 3s --seed 1 --json";
+    let verdict = expect(&folder, &format!("{test} --out test"), 0, "known");
+    assert_eq!(store::list(&verdict["notes"]).filter(|note| note["kind"] == "continued").count(), 3);
+    let untested = &verdict["untested_faults"][0];
+    assert_eq!(
+        [&untested["kind"], &untested["reason"]],
+        ["kill", "left out after known failures: all faults of this kind"]
+    );
+}
+
+#[test]
+fn a_search_needs_a_complete_run_and_stops_at_another_crash() {
+    let folder = accepted("then-cannot-start");
+    let search = "explore store.toml --nemesis kill --seed 1 --seeds 1 --rate 40 --json";
+    assert_eq!(expect(&folder, search, 2, "unknown")["cases"][0]["vacuous"], true);
     let other = expect(&folder, &format!("{search} --set behaviour=segfaults --out other"), 1, "invalid");
     assert_eq!(other["unused_known"][0]["place"], "store.toml:4");
     assert!(read(&folder, "other/index.html").contains(r#"class="gap">not tried"#));
@@ -80,6 +96,7 @@ fn a_malformed_or_broad_entry_is_refused_with_its_line() {
         ("anomalie = 'crash'", "7: unknown field"),
         ("anomaly = 'crash'\nreason = ' '", "8: `reason`"),
         ("anomaly = 'crash'\nfault = 'kil'", "8: `fault`"),
+        ("anomaly = 'crash'\nduring = 'boot'", "8: `during`"),
         ("anomaly = 'crash'\nlog = '('", "8: `log`"),
         ("anomaly = 'crash'\nlog = 'torn|'", "8: `log`"),
     ] {

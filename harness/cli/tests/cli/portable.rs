@@ -62,7 +62,7 @@ fn a_copied_run_replays_and_shrinks_without_the_original_files() {
     fs::create_dir(here.join("tests")).unwrap();
     fs::write(here.join("tests/kv.toml"), "base = 'redis'").unwrap();
     fs::set_permissions(here.join("copy/system/tests/start.sh"), Permissions::from_mode(0o644)).unwrap();
-    run(here, "test --replay copy").exits(1).prints(headline).logs("tls.pem was not copied");
+    run(here, "test --replay copy").exits(1).prints(headline).logs("(contains a private key): tls.pem");
     run(here, "shrink copy --times 2").exits(0).prints("submit  copy/shrunk/bug-report.md");
     let report = fs::read_to_string(here.join("copy/shrunk/bug-report.md")).unwrap();
     for text in [

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use super::loss::{Outcome, Selection};
 use super::pages::{PAGE, Page, Pages};
-use super::{Clock, Tick};
+use super::{Clock, Rules, Tick};
 
 const ZEROS: [u8; PAGE as usize] = [0; PAGE as usize];
 
@@ -36,8 +36,17 @@ struct Change {
 enum Kind {
     /// These bytes of one block were written, which resulted in this page.
     Write(Range<u64>, Option<Page>),
+    /// A write of which a failed sync has left only the size.
+    Dropped,
     Grow,
     Truncate,
+}
+
+impl Change {
+    /// Whether the change is ordered with directory operations.
+    fn is_in_journal(&self, rules: Rules) -> bool {
+        matches!((&self.kind, rules), (Kind::Truncate, _) | (Kind::Grow, Rules::Default))
+    }
 }
 
 /// Splits a range at the multiples of `unit`.
@@ -61,6 +70,16 @@ impl Version {
         self.pages.split_off(&size.div_ceil(PAGE));
         if let Some(last) = self.pages.get_mut(&(size / PAGE)) {
             *last = pages.patch(Some(last), size % PAGE, &ZEROS[(size % PAGE) as usize..])?;
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, change: &Change, pages: &mut Pages) -> io::Result<()> {
+        self.size = self.size.max(change.size);
+        match &change.kind {
+            Kind::Write(written, page) => self.set(written.start / PAGE, page.clone()),
+            Kind::Dropped | Kind::Grow => {}
+            Kind::Truncate => self.cut(change.size, pages)?,
         }
         Ok(())
     }
@@ -104,6 +123,11 @@ impl Contents {
                 || self.reserved.iter().any(|range| range.contains(&index))
         };
         split(range, PAGE).take_while(has_space).map(|part| part.end - part.start).sum()
+    }
+
+    /// Whether any page of a range has data.
+    pub(crate) fn has_pages(&self, range: &Range<u64>) -> bool {
+        self.current.pages.range(range.start / PAGE..range.end.div_ceil(PAGE)).next().is_some()
     }
 
     pub(super) fn reserve(&mut self, range: Range<u64>) {
@@ -191,45 +215,86 @@ impl Contents {
         self.unsynced.iter().map(|change| change.tick)
     }
 
-    pub(super) fn truncations(&self) -> impl Iterator<Item = Tick> {
-        self.unsynced.iter().filter(|change| matches!(change.kind, Kind::Truncate)).map(|change| change.tick)
+    /// The unsynced changes that belong to the journal.
+    pub(super) fn journal(&self, rules: Rules) -> impl Iterator<Item = Tick> {
+        self.unsynced.iter().filter(move |change| change.is_in_journal(rules)).map(|change| change.tick)
+    }
+
+    /// Whether an unsynced change does more than overwrite a durable block.
+    pub(super) fn needs_metadata(&self) -> bool {
+        self.unsynced.iter().any(|change| match &change.kind {
+            Kind::Write(written, Some(_)) => {
+                written.end > self.durable.size || !self.durable.pages.contains_key(&(written.start / PAGE))
+            }
+            Kind::Dropped => change.size > self.durable.size,
+            Kind::Write(_, None) | Kind::Grow | Kind::Truncate => true,
+        })
     }
 
     /// Makes the changes before `end` durable.
     pub(super) fn persist(&mut self, end: Tick, pages: &mut Pages) -> io::Result<()> {
         while let Some(change) = self.unsynced.pop_front_if(|change| change.tick < end) {
-            self.durable.size = change.size;
-            match change.kind {
-                Kind::Write(written, page) => self.durable.set(written.start / PAGE, page),
-                Kind::Grow => {}
-                Kind::Truncate => self.durable.cut(change.size, pages)?,
-            }
+            self.durable.apply(&change, pages)?;
         }
         self.unsynced.shrink_to_fit();
         Ok(())
+    }
+
+    /// Makes the pages of a range durable, and all changes up to the last truncation.
+    pub(super) fn persist_range(&mut self, range: &Range<u64>, pages: &mut Pages) -> io::Result<()> {
+        self.persist(self.journal(Rules::Strict).last().map_or(0, |tick| tick + 1), pages)?;
+        let indices = range.start / PAGE..range.end.div_ceil(PAGE);
+        self.unsynced.retain(|change| match &change.kind {
+            Kind::Write(written, page) if indices.contains(&(written.start / PAGE)) => {
+                self.durable.size = self.durable.size.max(written.end);
+                self.durable.set(written.start / PAGE, page.clone());
+                false
+            }
+            _ => true,
+        });
+        Ok(())
+    }
+
+    /// Undoes the unsynced writes, except for their effect on the size. Returns them.
+    pub(super) fn drop_writes(&mut self, pages: &mut Pages) -> io::Result<Vec<Tick>> {
+        let mut dropped = Vec::new();
+        self.current = self.durable.clone();
+        for change in &mut self.unsynced {
+            if matches!(change.kind, Kind::Write(..)) {
+                change.kind = Kind::Dropped;
+                dropped.push(change.tick);
+            }
+            self.current.apply(change, pages)?;
+        }
+        Ok(dropped)
     }
 
     /// Keeps the selected changes, and loses the others.
     pub(super) fn crash(
         &mut self,
         selection: &Selection,
-        block: u64,
+        rules: Rules,
         pages: &mut Pages,
         outcome: &mut Outcome,
     ) -> io::Result<()> {
-        let end = self.truncations().find(|tick| *tick >= selection.truncations_before).unwrap_or(Tick::MAX);
-        let is_selected = |change: &Change| change.tick < end && selection.writes.contains(&change.tick);
-        let changes = std::mem::take(&mut self.unsynced);
+        let end = self.journal(rules).find(|tick| *tick >= selection.journal).unwrap_or(Tick::MAX);
+        // A new size or a new block needs a commit, which would have kept the lost part of the journal.
+        let overwrites_from = if rules == Rules::Default { selection.journal } else { Tick::MAX };
+        let (changes, block) = (std::mem::take(&mut self.unsynced), rules.block());
+        let mut selected = BTreeSet::new();
         for change in changes.iter().take_while(|change| change.tick < end) {
-            if change.tick < selection.sizes_before {
-                self.durable.size = change.size;
+            if change.is_in_journal(rules) {
+                self.durable.apply(change, pages)?;
+            } else if change.tick < selection.sizes_before.min(overwrites_from) {
+                self.durable.size = self.durable.size.max(change.size);
             }
-            match &change.kind {
-                Kind::Write(written, page) if is_selected(change) => {
-                    self.durable.set_block(written.start, block, page.clone(), pages)?;
-                }
-                Kind::Write(..) | Kind::Grow => {}
-                Kind::Truncate => self.durable.cut(change.size, pages)?,
+            if let Kind::Write(written, page) = &change.kind
+                && selection.writes.contains(&change.tick)
+                && (change.tick < overwrites_from
+                    || page.is_some() && self.durable.pages.contains_key(&(written.start / PAGE)))
+            {
+                self.durable.set_block(written.start, block, page.clone(), pages)?;
+                selected.insert(change.tick);
             }
         }
         self.durable.cut(self.durable.size, pages)?;
@@ -240,10 +305,11 @@ impl Contents {
         for change in changes.iter().rev() {
             match &change.kind {
                 Kind::Write(written, _) => {
-                    blocks.extend(is_selected(change).then_some(written.start / block));
+                    blocks.extend(selected.contains(&change.tick).then_some(written.start / block));
                     let is_kept = blocks.contains(&(written.start / block)) && written.end <= size;
                     outcome.record(change.tick, is_kept, written.end - written.start);
                 }
+                Kind::Dropped => outcome.record(change.tick, false, PAGE),
                 Kind::Grow => outcome.record(change.tick, change.tick < end && change.size <= size, PAGE),
                 Kind::Truncate => {
                     outcome.record(change.tick, change.tick < end, PAGE);

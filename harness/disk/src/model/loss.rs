@@ -24,22 +24,22 @@ impl Outcome {
     }
 }
 
-/// The changes of one file that survive, unless they follow a lost truncation.
+/// The changes of one file that survive, unless they follow a lost change of its journal.
 pub(super) struct Selection {
-    pub(super) truncations_before: Tick,
+    /// The first lost change of the journal.
+    pub(super) journal: Tick,
     pub(super) sizes_before: Tick,
     pub(super) writes: BTreeSet<Tick>,
 }
 
 impl Selection {
-    fn prefix(contents: &Contents, end: Tick) -> Selection {
+    fn prefix(contents: &Contents, journal: Tick, end: Tick) -> Selection {
         let writes = contents.unsynced().filter(|tick| *tick < end).collect();
-        Selection { truncations_before: end, sizes_before: end, writes }
+        Selection { journal, sizes_before: end, writes }
     }
 
-    fn draw(contents: &Contents, truncations_before: Tick, rng: &mut ChaCha8Rng) -> Selection {
-        let end = draw_end(contents.unsynced(), rng);
-        let prefix = Selection { truncations_before, ..Selection::prefix(contents, end) };
+    fn draw(contents: &Contents, journal: Tick, rng: &mut ChaCha8Rng) -> Selection {
+        let prefix = Selection::prefix(contents, journal, draw_end(contents.unsynced(), rng));
         let writes = match rng.random_range(0..6) {
             0 | 1 => return prefix,
             2 => prefix.writes,
@@ -50,7 +50,7 @@ impl Selection {
             _ => contents.unsynced().filter(|_| rng.random()).collect(),
         };
         let sizes_before = if rng.random() { Tick::MAX } else { draw_end(contents.unsynced(), rng) };
-        Selection { truncations_before, sizes_before, writes }
+        Selection { journal, sizes_before, writes }
     }
 }
 
@@ -73,6 +73,12 @@ impl Model {
         self.names.unsynced().chain(self.inodes.values().flat_map(|inode| inode.contents.unsynced()))
     }
 
+    /// The directory operations and changes of size that are not committed.
+    fn uncommitted(&self) -> impl Iterator<Item = Tick> {
+        let sizes = self.inodes.values().flat_map(|inode| inode.contents.journal(self.rules));
+        self.names.unsynced().chain(sizes.filter(|tick| *tick >= self.journal.committed))
+    }
+
     /// The outcome of a kill, which loses nothing.
     pub(crate) fn kill(&self) -> Outcome {
         Outcome { is_kept: self.unsynced().map(|tick| (tick, true)).collect(), lost_bytes: 0 }
@@ -80,6 +86,7 @@ impl Model {
 
     /// Keeps nothing, everything, a prefix or a legal subset of the unsynced changes.
     pub(crate) fn power_off(&mut self, seed: u64) -> io::Result<Outcome> {
+        self.write_back()?;
         let (rng, mut outcome) = (&mut ChaCha8Rng::seed_from_u64(seed), self.kill());
         let prefix = match rng.random_range(0..16) {
             _ if std::mem::take(&mut self.has_failed_sync) => Some(0),
@@ -88,9 +95,8 @@ impl Model {
             5..8 => Some(draw_one(self.unsynced(), rng)),
             _ => None,
         };
-        // A journal commits directory operations and truncations in order.
-        let truncations = self.inodes.values().flat_map(|inode| inode.contents.truncations());
-        let journal = prefix.unwrap_or_else(|| draw_end(self.names.unsynced().chain(truncations), rng));
+        let end = prefix.unwrap_or_else(|| draw_end(self.uncommitted(), rng));
+        let journal = self.uncommitted().filter(|tick| *tick >= end).min().unwrap_or(Tick::MAX);
         let is_unordered = prefix.is_none() && self.rules == Rules::Strict;
 
         let kept = self.names.unsynced().filter(|tick| *tick < journal || is_unordered && rng.random());
@@ -104,14 +110,17 @@ impl Model {
                 continue;
             }
             let selection = match prefix {
-                Some(end) => Selection::prefix(contents, end),
-                None if inode.names.is_empty() => Selection::prefix(contents, journal),
-                None if is_unordered => Selection::draw(contents, draw_end(contents.truncations(), rng), rng),
+                Some(end) => Selection::prefix(contents, journal, end),
+                None if inode.names.is_empty() => Selection::prefix(contents, journal, journal),
+                None if is_unordered => {
+                    Selection::draw(contents, draw_end(contents.journal(self.rules), rng), rng)
+                }
                 None => Selection::draw(contents, journal, rng),
             };
-            contents.crash(&selection, self.rules.block(), &mut self.pages, &mut outcome)?;
+            contents.crash(&selection, self.rules, &mut self.pages, &mut outcome)?;
         }
         self.inodes.retain(|id, inode| *id == ROOT || !inode.names.is_empty());
+        self.commit();
         Ok(outcome)
     }
 

@@ -12,6 +12,7 @@ mod contents;
 mod names;
 mod tree;
 
+mod journal;
 mod loss;
 
 use std::collections::BTreeMap;
@@ -25,6 +26,8 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
 use contents::Contents;
+use journal::Journal;
+pub(crate) use journal::Scope;
 pub(crate) use loss::Outcome;
 pub(crate) use names::Name;
 use names::{Entries, Names};
@@ -39,14 +42,10 @@ pub(crate) const ROOT: InodeId = 1;
 /// The position of a change among all changes of the disk.
 pub(crate) type Tick = u64;
 
-/// The number of latest changes that can always be lost. Older changes become durable, as they do when the
-/// kernel writes them back. That bounds memory and space.
-const WINDOW: Tick = 1 << 15;
-
 /// What a power failure may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Rules {
-    /// What ext4, XFS or btrfs may do.
+    /// What a file system with one ordered journal may do, such as ext4 or XFS.
     Default,
     /// What POSIX allows.
     Strict,
@@ -93,10 +92,13 @@ pub(crate) struct Inode {
     pub(crate) references: u64,
     names: Vec<Name>,
     subfolders: u32,
+    /// The transactions of the journal that created the inode, and that last changed it.
+    created_in: u64,
+    changed_in: u64,
 }
 
 impl Inode {
-    fn new(attributes: Attributes, now: SystemTime) -> Inode {
+    fn new(attributes: Attributes, now: SystemTime, transaction: u64) -> Inode {
         Inode {
             attributes,
             accessed: now,
@@ -106,6 +108,8 @@ impl Inode {
             references: 0,
             names: Vec::new(),
             subfolders: 0,
+            created_in: transaction,
+            changed_in: transaction,
         }
     }
 
@@ -115,10 +119,6 @@ impl Inode {
 
     pub(crate) fn links(&self) -> u32 {
         if self.is_folder() { 2 + self.subfolders } else { self.names.len() as u32 }
-    }
-
-    fn touch(&mut self, now: SystemTime) {
-        (self.modified, self.changed) = (now, now);
     }
 }
 
@@ -138,8 +138,7 @@ pub(crate) struct Model {
     names: Names,
     pages: Pages,
     clock: Clock,
-    /// All earlier changes are durable, with or without a sync.
-    written_back: Tick,
+    journal: Journal,
     is_full: bool,
     has_refused: bool,
 }
@@ -155,13 +154,13 @@ impl Model {
             now,
             has_failed_sync: false,
             rules,
-            inodes: BTreeMap::from([(ROOT, Inode::new(root, now))]),
+            inodes: BTreeMap::from([(ROOT, Inode::new(root, now, 0))]),
             last_inode: ROOT,
             entries: Entries::new(),
             names: Names::default(),
             pages: Pages::new(store),
             clock: Clock(0),
-            written_back: 0,
+            journal: Journal::default(),
             is_full: false,
             has_refused: false,
         }
@@ -175,9 +174,16 @@ impl Model {
         Ok(self.inodes.get_mut(&id).ok_or(Errno::STALE)?)
     }
 
+    /// Like [`Model::inode_mut`], for a change that sets the inode's `ctime`.
+    pub(crate) fn touch(&mut self, id: InodeId) -> io::Result<&mut Inode> {
+        let inode = self.inodes.get_mut(&id).ok_or(Errno::STALE)?;
+        (inode.changed, inode.changed_in) = (self.now, self.journal.transaction);
+        Ok(inode)
+    }
+
     /// The changes that are durable only if they were synced. The next change gets the end of the range.
     pub(crate) fn window(&self) -> Range<Tick> {
-        self.written_back..self.clock.0
+        self.journal.written_back..self.clock.0
     }
 
     pub(crate) fn read(&self, id: InodeId, range: Range<u64>) -> io::Result<Vec<u8>> {
@@ -204,33 +210,10 @@ impl Model {
         id: InodeId,
         change: impl FnOnce(&mut Contents, &mut Pages, &mut Clock) -> io::Result<()>,
     ) -> io::Result<()> {
+        self.write_back()?;
+        self.touch(id)?.modified = self.now;
         let inode = self.inodes.get_mut(&id).ok_or(Errno::STALE)?;
-        inode.touch(self.now);
-        change(&mut inode.contents, &mut self.pages, &mut self.clock)?;
-        self.write_back()
-    }
-
-    /// Syncs a file or a folder.
-    pub(crate) fn sync(&mut self, id: InodeId) -> io::Result<()> {
-        self.inodes.get_mut(&id).ok_or(Errno::STALE)?.contents.persist(Tick::MAX, &mut self.pages)?;
-        self.sync_names(id)
-    }
-
-    pub(crate) fn sync_all(&mut self) -> io::Result<()> {
-        self.persist(Tick::MAX)
-    }
-
-    fn write_back(&mut self) -> io::Result<()> {
-        if self.clock.0 - self.written_back < 2 * WINDOW {
-            return Ok(());
-        }
-        self.written_back = self.clock.0 - WINDOW;
-        self.persist(self.written_back)
-    }
-
-    fn persist(&mut self, end: Tick) -> io::Result<()> {
-        self.persist_names(self.names.unsynced().take_while(|tick| *tick < end).collect());
-        self.inodes.values_mut().try_for_each(|inode| inode.contents.persist(end, &mut self.pages))
+        change(&mut inode.contents, &mut self.pages, &mut self.clock)
     }
 
     /// Sets whether the disk is full. Returns whether an operation has lacked space since the last call.
@@ -245,12 +228,13 @@ impl Model {
         (pages, (MAX_INODES - self.inodes.len()) as u64)
     }
 
-    /// The number of bytes at the start of a range for which there is space; an error if there are none.
-    pub(crate) fn room(&mut self, id: InodeId, range: Range<u64>) -> io::Result<u64> {
-        let length = range.end - range.start;
-        let room = if self.is_full { self.inode(id)?.contents.allocated_prefix(range) } else { length };
-        self.has_refused |= room < length;
-        if room == 0 && length > 0 { Err(self.no_space()) } else { Ok(room) }
+    /// The number of bytes at the start of a range for which there is space.
+    pub(crate) fn room(&self, id: InodeId, range: Range<u64>) -> io::Result<u64> {
+        Ok(if self.is_full {
+            self.inode(id)?.contents.allocated_prefix(range)
+        } else {
+            range.end - range.start
+        })
     }
 
     /// Makes sure that writes to this range succeed on a full disk.
@@ -262,7 +246,8 @@ impl Model {
         Ok(())
     }
 
-    fn no_space(&mut self) -> io::Error {
+    /// Records that an operation has lacked space, and returns its error.
+    pub(crate) fn no_space(&mut self) -> io::Error {
         self.has_refused = true;
         Errno::NOSPC.into()
     }

@@ -1,6 +1,7 @@
 //! Checks power failures against a second statement of the rules, which shares no code with the model.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -23,6 +24,9 @@ fn model(rules: Rules) -> (Model, InodeId) {
     model.sync_all().unwrap();
     (model, file)
 }
+
+const FSYNC: &Scope = &Scope { is_data_only: false, range: None };
+const FDATASYNC: &Scope = &Scope { is_data_only: true, range: None };
 
 fn rules() -> impl Strategy<Value = Rules> {
     prop_oneof![Just(Rules::Default), Just(Rules::Strict)]
@@ -55,7 +59,6 @@ struct History {
     start: Entries,
     operations: Vec<Edits>,
     synced: BTreeSet<usize>,
-    before_last_sync: usize,
 }
 
 impl History {
@@ -75,20 +78,22 @@ impl History {
 
     fn sync(&mut self, id: InodeId, rules: Rules) {
         let now = self.after(|_| true);
-        let leads_there = |name| now.get(name).is_some_and(|target| below(&now, *target).contains(&id));
+        let is_folder = id == ROOT || now.keys().any(|name| name.0 == id);
+        let has_new_name = (0..self.operations.len()).any(|index| {
+            !self.synced.contains(&index) && self.operations[index].iter().any(|(_, new)| *new == Some(id))
+        });
+        let commits = rules == Rules::Default && (is_folder || has_new_name);
         for (index, edits) in self.operations.iter().enumerate() {
-            if edits.iter().any(|(name, _)| name.0 == id || rules == Rules::Default && leads_there(name)) {
+            if commits || edits.iter().any(|(name, _)| name.0 == id) {
                 self.synced.insert(index);
             }
         }
-        self.before_last_sync = self.operations.len();
     }
 
     fn allows(&self, found: &Entries, rules: Rules) -> bool {
         let names = |index: usize| self.operations[index].iter().map(|(name, _)| name);
         let needs = |later: usize, earlier: usize| {
-            rules == Rules::Default && later >= self.before_last_sync
-                || names(later).any(|name| names(earlier).any(|other| other == name))
+            rules == Rules::Default || names(later).any(|name| names(earlier).any(|other| other == name))
         };
         (0..1_u32 << self.operations.len()).any(|subset| {
             let is_kept = |index: usize| subset >> index & 1 == 1;
@@ -133,7 +138,7 @@ fn operate(model: &mut Model, history: &mut History, (kind, from, to): (u8, usiz
         }
         9 | 10 => {
             let id = if kind == 9 { id } else { to.0 };
-            model.sync(id).unwrap();
+            model.sync(id, FSYNC).unwrap();
             history.sync(id, model.rules);
             None
         }
@@ -153,7 +158,7 @@ proptest! {
             for (kind, start, length) in operations {
                 let (end, size) = (start + length, bytes.len());
                 match kind {
-                    0 => model.sync(file).map(|()| versions.clear()),
+                    0 => model.sync(file, FDATASYNC).map(|()| versions.clear()),
                     1 | 2 => model.resize(file, start as u64).map(|()| bytes.resize(start, 0)),
                     3 => {
                         bytes[start.min(size)..end.min(size)].fill(0);
@@ -227,9 +232,10 @@ fn an_append_tears_in_every_legal_way() {
 fn replacing_a_file_needs_a_sync_of_the_file_and_of_the_folder() {
     let replace = |rules, syncs: &str| {
         outcomes(rules, |model, old| {
-            let sync =
-                |model: &mut Model, step, id| if syncs.contains(step) { model.sync(id) } else { Ok(()) };
-            model.write(old, 0, &[1]).and_then(|()| model.sync(old))?;
+            let sync = |model: &mut Model, step, id| {
+                if syncs.contains(step) { model.sync(id, FSYNC) } else { Ok(()) }
+            };
+            model.write(old, 0, &[1]).and_then(|()| model.sync(old, FSYNC))?;
             let new = model.create(Some(name("b")), attributes(false))?;
             model.write(new, 0, &[2])?;
             sync(model, "before", new)?;
@@ -250,7 +256,7 @@ fn a_deleted_file_is_freed_once_the_deletion_is_durable() {
     model.write(file, 0, &[1]).and_then(|()| model.remove(name("a"))).unwrap();
     model.release(file, 0);
     assert_eq!(model.pages.used(), 1);
-    model.sync(ROOT).unwrap();
+    model.sync(ROOT, FSYNC).unwrap();
     assert_eq!(model.pages.used(), 0);
 }
 
@@ -258,4 +264,52 @@ fn a_deleted_file_is_freed_once_the_deletion_is_durable() {
 fn nothing_unsynced_survives_a_failed_sync() {
     let write = |model: &mut Model, file| model.write(file, 0, &[1]).map(|()| model.has_failed_sync = true);
     assert_eq!(outcomes(Rules::Default, write), [""]);
+}
+
+#[test]
+fn a_change_in_the_journal_survives_only_with_all_earlier_ones() {
+    for seed in 0..300 {
+        let (mut model, log) = model(Rules::Default);
+        let new = model.create(Some(name("new")), attributes(false)).unwrap();
+        model.resize(new, 4096).and_then(|()| model.rename(name("new"), name("b"))).unwrap();
+        model.write(log, 0, &[1]).and_then(|()| model.power_off(seed)).unwrap();
+        let size = |text| model.lookup(&name(text)).ok().map(|id| model.inodes[&id].contents.size());
+        assert!(matches!((size("b"), size("a")), (None, Some(0)) | (Some(4096), _)), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_synchronous_write_keeps_only_its_own_pages() {
+    let found = outcomes(Rules::Default, |model, file| {
+        model.write(file, 0, &[1; 8192])?;
+        model.write(file, PAGE, &[2])?;
+        model.sync(file, &Scope { is_data_only: true, range: Some(PAGE..PAGE + 1) })
+    });
+    assert_eq!(found, ["02", "12"]);
+}
+
+#[test]
+fn a_second_sync_does_not_write_what_a_failed_sync_has_dropped() {
+    let found = outcomes(Rules::Default, |model, file| {
+        model.write(file, 0, &[1]).and_then(|()| model.sync(file, FSYNC))?;
+        model.write(file, 0, &[2; 8192]).and_then(|()| model.drop_writes(file))?;
+        assert_eq!(model.read(file, 0..1)?, [1]);
+        model.sync(file, FSYNC)
+    });
+    assert_eq!(found, ["10"]);
+}
+
+#[test]
+fn a_change_is_durable_after_35_seconds_unless_the_rules_are_strict() {
+    let after = |rules, seconds: u64| {
+        outcomes(rules, |model, file| {
+            model.write(file, 0, &[1])?;
+            model.now += Duration::from_secs(20);
+            model.write(file, 0, &[2]).map(|()| model.now += Duration::from_secs(seconds - 20))
+        })
+    };
+    assert_eq!(after(Rules::Default, 34), ["", "0", "1", "2"]);
+    assert_eq!(after(Rules::Default, 35), ["1", "2"]);
+    assert_eq!(after(Rules::Default, 55), ["2"]);
+    assert_eq!(after(Rules::Strict, 55), ["", "0", "1", "2"]);
 }

@@ -8,13 +8,13 @@ use std::path::PathBuf;
 use rustix::io::Errno;
 
 use super::names::{Change, Topic, children};
-use super::{Attributes, Inode, InodeId, Model, Name, ROOT, Rules, Tick, unsupported};
+use super::{Attributes, Inode, InodeId, Model, Name, ROOT, Tick, unsupported};
 
 /// Maximum length of a name in bytes.
 pub(crate) const MAX_NAME: usize = 255;
 pub(crate) const MAX_INODES: usize = 1 << 18;
-/// The folder of a disk for the upper layers of overlayfs. Directory operations in it always follow the
-/// default rules, because overlayfs creates names that a program cannot sync.
+/// The folder of a disk for the upper layers of overlayfs. Even under the strict rules, syncing a file in it
+/// keeps the file's path, because overlayfs creates names that a program cannot sync.
 pub const LAYERS: &str = "layers";
 
 impl Model {
@@ -52,7 +52,7 @@ impl Model {
         if self.inodes.len() >= MAX_INODES {
             return Err(unsupported(&format!("more than {MAX_INODES} files")));
         }
-        let inode = Inode::new(attributes, self.now);
+        let inode = Inode::new(attributes, self.now, self.journal.transaction);
         if inode.is_folder() && self.is_full {
             return Err(self.no_space());
         }
@@ -98,30 +98,31 @@ impl Model {
         if removed.is_some_and(|folder| self.children(folder).next().is_some()) {
             return Err(Errno::NOTEMPTY.into());
         }
+        self.write_back()?;
         // A folder is empty before it is removed, so the files that were moved out of it stay.
         let mut change =
             Change { needs: removed.map(Topic::EntriesOf).into_iter().collect(), ..Change::default() };
-        let (is_default, now) = (self.has_default_names(edits[0].0.0), self.now);
+        let is_layer = self.is_in_layers(edits[0].0.0);
         let changes_folder = edits.iter().any(|(name, _)| name.0 != edits[0].0.0);
         for (name, target) in &edits {
             change.topics.extend([Topic::Name(name.clone()), Topic::EntriesOf(name.0)]);
             change.needs.push(Topic::Name(name.clone()));
             // A file must not vanish by moving into a folder that is lost.
-            if is_default || changes_folder {
+            if is_layer || changes_folder {
                 change.needs.extend(self.path_topics(name.0));
             }
-            self.inode_mut(name.0)?.touch(now);
+            self.touch(name.0)?.modified = self.now;
             for id in target.iter().copied().chain(self.lookup(name).ok()) {
                 change.topics.push(Topic::NamesOf(id));
-                change.needs.extend(is_default.then_some(Topic::NamesOf(id)));
-                self.inode_mut(id)?.changed = now;
+                change.needs.extend(is_layer.then_some(Topic::NamesOf(id)));
+                self.touch(id)?;
             }
         }
         for (name, target) in &edits {
             self.set_entry(name, *target);
         }
         self.names.record(self.clock.advance(), Change { edits, ..change });
-        self.write_back()
+        Ok(())
     }
 
     pub(super) fn set_entry(&mut self, name: &Name, target: Option<InodeId>) {
@@ -140,9 +141,8 @@ impl Model {
         folder.subfolders = folder.subfolders.saturating_add_signed(subfolders);
     }
 
-    /// Whether the default rules apply to the names at or below this inode.
-    fn has_default_names(&self, id: InodeId) -> bool {
-        self.rules == Rules::Default || self.ancestry(id).last().is_some_and(|name| name.1 == LAYERS)
+    fn is_in_layers(&self, id: InodeId) -> bool {
+        self.ancestry(id).last().is_some_and(|name| name.1 == LAYERS)
     }
 
     /// The operations that gave a folder its path.
@@ -150,10 +150,10 @@ impl Model {
         self.ancestry(folder).map(|name| name.0).chain([folder]).map(Topic::NamesOf)
     }
 
-    /// Makes durable the directory operations that a sync of this inode covers.
+    /// Makes durable the directory operations that a sync of this inode covers under the strict rules.
     pub(super) fn sync_names(&mut self, id: InodeId) -> io::Result<()> {
         let mut topics = vec![Topic::EntriesOf(id)];
-        if self.has_default_names(id) {
+        if self.is_in_layers(id) {
             topics.push(Topic::NamesOf(id));
             topics.extend(self.inode(id)?.names.iter().flat_map(|name| self.path_topics(name.0)));
         }

@@ -113,10 +113,11 @@ impl Session {
         let (subject, length) = if is_mapped {
             (Subject::Mapping(id), length)
         } else {
-            (Subject::Inode(id), self.with(|model| model.room(id, offset..offset + length))?)
+            (Subject::Inode(id), self.room(id, offset..offset + length)?)
         };
         let detail = extent(&(offset..offset + length));
-        self.change("write", subject, detail, |model| model.write(id, offset, &bytes[..length as usize]))?;
+        self.change("write", subject, detail, |model| model.write(id, offset, &bytes[..length as usize]))
+            .inspect_err(|_| self.mount().cache.mark_stale(id))?;
         Ok(length as u32)
     }
 
@@ -124,10 +125,6 @@ impl Session {
         self.change("truncate", Subject::Inode(id), format!("to {size} bytes"), |model| {
             model.resize(id, size)
         })
-    }
-
-    pub(super) fn sync(&self, id: InodeId) -> Result<(), Errno> {
-        self.change("fsync", Subject::Inode(id), String::new(), |model| model.sync(id))
     }
 
     pub(super) fn allocate(&self, id: InodeId, range: Range<u64>, mode: i32) -> Result<(), Errno> {

@@ -6,8 +6,6 @@
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
-use std::sync::PoisonError;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use fuser::{
@@ -19,6 +17,7 @@ use fuser::{
 
 use super::calls::{attributes, list, refer, stat};
 use super::session::{Session, Subject};
+use super::syncs::Caller;
 use crate::model::{Attributes, CAPACITY, MAX_INODES, MAX_NAME, PAGE, unsupported};
 
 /// The kernel may cache everything, since all changes pass through it.
@@ -42,8 +41,12 @@ fn entry(reply: ReplyEntry, result: Result<FileAttr, Errno>) {
     answer!(reply, result, |file| reply.entry(&TTL, &file, Generation(0)));
 }
 
-fn created(reply: ReplyCreate, result: Result<FileAttr, Errno>) {
-    answer!(reply, result, |file| reply.created(&TTL, &file, Generation(0), FileHandle(0), CACHED));
+fn created(reply: ReplyCreate, handle: FileHandle, result: Result<FileAttr, Errno>) {
+    answer!(reply, result, |file| reply.created(&TTL, &file, Generation(0), handle, CACHED));
+}
+
+fn caller(request: &Request, handle: FileHandle) -> Caller {
+    Caller { thread: request.pid(), handle: handle.0 }
 }
 
 fn sized(reply: ReplyXattr, size: u32, result: Result<Vec<u8>, Errno>) {
@@ -68,6 +71,7 @@ impl Filesystem for Session {
     }
 
     fn forget(&self, _: &Request, id: INodeNo, references: u64) {
+        self.mount().cache.forget(id.0);
         if let Ok(mut state) = self.state() {
             state.model.release(id.0, references);
         }
@@ -100,14 +104,13 @@ impl Filesystem for Session {
             return reply.error(error);
         }
         let result = self.with(|model| {
-            let (now, inode) = (model.now, model.inode_mut(id.0)?);
+            let (now, inode) = (model.now, model.touch(id.0)?);
             let time = |time| if let TimeOrNow::SpecificTime(time) = time { time } else { now };
             let old = &mut inode.attributes;
             old.mode = old.mode & libc::S_IFMT | mode.unwrap_or(old.mode) & !libc::S_IFMT;
             (old.uid, old.gid) = (uid.unwrap_or(old.uid), gid.unwrap_or(old.gid));
             inode.accessed = accessed.map_or(inode.accessed, time);
             inode.modified = modified.map_or(inode.modified, time);
-            inode.changed = now;
             stat(model, id.0)
         });
         answer!(reply, result, |file| reply.attr(&TTL, &file));
@@ -130,7 +133,11 @@ impl Filesystem for Session {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        created(reply, self.make("create", &(folder.0, name.into()), attributes(mode, owner)));
+        created(
+            reply,
+            self.new_handle(),
+            self.make("create", &(folder.0, name.into()), attributes(mode, owner)),
+        );
     }
 
     fn tmpfile(
@@ -146,7 +153,7 @@ impl Filesystem for Session {
     ) {
         let file =
             self.with(|model| model.create(None, attributes(mode, owner)).and_then(|id| refer(model, id)));
-        created(reply, file);
+        created(reply, self.new_handle(), file);
     }
 
     fn mknod(
@@ -224,8 +231,9 @@ impl Filesystem for Session {
         answer!(reply, self.move_name(&(from.0, old.into()), (to.0, new.into()), flags.bits()));
     }
 
-    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        reply.opened(FileHandle(0), CACHED);
+    fn open(&self, _: &Request, id: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+        let flags = self.mount().cache.open(id.0);
+        reply.opened(self.new_handle(), flags);
     }
 
     fn read(
@@ -239,24 +247,30 @@ impl Filesystem for Session {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
+        self.mount().cache.add_read(id.0, offset + u64::from(size));
         let bytes = self.with(|model| model.read(id.0, offset..offset + u64::from(size)));
         answer!(reply, bytes, |bytes| reply.data(&bytes));
     }
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         id: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         offset: u64,
         bytes: &[u8],
         flags: WriteFlags,
-        _: OpenFlags,
+        mode: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
         let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        answer!(reply, self.write_at(id.0, offset, bytes, is_mapped), |length| reply.written(length));
+        let result = self.write_at(id.0, offset, bytes, is_mapped);
+        // `O_SYNC` includes this flag.
+        if let (Ok(length), false, true) = (result, is_mapped, mode.0 & libc::O_DSYNC != 0) {
+            self.mount().files.add_written(caller(request, handle), offset..offset + u64::from(length));
+        }
+        answer!(reply, result, |length| reply.written(length));
     }
 
     fn fallocate(
@@ -272,21 +286,28 @@ impl Filesystem for Session {
         answer!(reply, self.allocate(id.0, offset..offset + length, mode));
     }
 
-    fn fsync(&self, _: &Request, id: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer!(reply, self.sync(id.0));
+    fn fsync(
+        &self,
+        request: &Request,
+        id: INodeNo,
+        handle: FileHandle,
+        is_data_only: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.sync(id.0, caller(request, handle), is_data_only, reply);
     }
 
-    fn fsyncdir(&self, _: &Request, id: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer!(reply, self.sync(id.0));
+    fn fsyncdir(&self, request: &Request, id: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.sync(id.0, caller(request, handle), false, reply);
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        reply.opened(FileHandle(self.next_handle.fetch_add(1, Ordering::Relaxed)), FopenFlags::empty());
+        reply.opened(self.new_handle(), FopenFlags::empty());
     }
 
     fn readdir(&self, _: &Request, id: INodeNo, handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        let mut listings = self.listings.lock().unwrap_or_else(PoisonError::into_inner);
-        let listing = listings.entry(handle.0).or_default();
+        let mut mount = self.mount();
+        let listing = mount.listings.entry(handle.0).or_default();
         if offset == 0 || listing.is_empty() {
             match self.with(|model| list(model, id.0)) {
                 Ok(entries) => *listing = entries,
@@ -302,7 +323,7 @@ impl Filesystem for Session {
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.listings.lock().unwrap_or_else(PoisonError::into_inner).remove(&handle.0);
+        self.mount().listings.remove(&handle.0);
         reply.ok();
     }
 

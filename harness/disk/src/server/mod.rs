@@ -2,6 +2,9 @@
 
 mod session;
 
+mod cache;
+mod syncs;
+
 mod calls;
 mod fuse;
 
@@ -23,6 +26,9 @@ use crate::model::{Attributes, Model};
 use crate::points::Points;
 use crate::protocol::{Message, Request, receive_device, send};
 use session::Session;
+use syncs::SyncFaults;
+
+const NOT_POISONED: &str = "no thread of the disk has panicked";
 
 struct Shared {
     state: Mutex<State>,
@@ -36,6 +42,7 @@ struct State {
     points: Points,
     trace: Trace,
     gate: Gate,
+    syncs: SyncFaults,
     power_failures: u64,
     /// The first failure of the disk itself.
     failure: Option<String>,
@@ -48,7 +55,7 @@ enum Gate {
     Open,
     /// An operation waits at a crash point.
     Holding,
-    /// The program was killed at a crash point, so its operations fail.
+    /// The program was killed while it waited for the disk, so its operations fail.
     Closed,
 }
 
@@ -71,6 +78,7 @@ pub fn serve(folder: &Path, redact: fn(&str) -> String) -> io::Result<()> {
         points: Points::default(),
         trace: Trace::default(),
         gate: Gate::Open,
+        syncs: SyncFaults::default(),
         power_failures: 0,
         failure: None,
         harness: io::stdin().as_fd().try_clone_to_owned()?.into(),
@@ -90,7 +98,7 @@ pub fn serve(folder: &Path, redact: fn(&str) -> String) -> io::Result<()> {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no thread of the disk has panicked")
+        self.state.lock().expect(NOT_POISONED)
     }
 
     fn answer(self: &Arc<Self>, state: &mut State, request: Request) -> io::Result<Value> {
@@ -101,8 +109,10 @@ impl Shared {
             Request::MarkDown => {
                 (state.points.phase, state.points.next_phase) = (None, None);
                 state.move_gate(Gate::Closed, Gate::Open);
-                return Ok(json!(state.gate == Gate::Holding));
+                return Ok(json!(state.gate == Gate::Holding || state.syncs.waiting > 0));
             }
+            Request::DelaySyncs(limits, seed) => state.syncs.set_delay(limits, seed),
+            Request::FailSyncs(fail) => state.syncs.set_failing(fail),
             Request::MarkFailedSync => state.model.has_failed_sync = true,
             Request::Classes => return Ok(json!(state.points.counts.iter().collect::<Vec<_>>())),
             Request::Arm(patterns) => state.points.arm(patterns),
@@ -110,8 +120,9 @@ impl Shared {
                 state.points.arm(Vec::new());
                 state.move_gate(Gate::Holding, Gate::Open);
             }
-            Request::Interrupt => state.move_gate(Gate::Holding, Gate::Closed),
+            Request::Interrupt => state.gate = Gate::Closed,
             Request::Crash(seed) => {
+                state.model.now = SystemTime::now();
                 state.power_failures += u64::from(seed.is_some());
                 let outcome = match seed {
                     Some(seed) => state.model.power_off(seed).inspect_err(|error| state.fail(error))?,
@@ -120,6 +131,7 @@ impl Shared {
                 return Ok(json!(state.trace.crash(&outcome, state.model.window().start, seed.is_some())));
             }
             Request::SetFull(is_full) => return Ok(json!(state.model.set_full(is_full))),
+            Request::ProcessId => return Ok(json!(std::process::id())),
             Request::Check => {
                 state.failure.clone().map_or(Ok(()), |failure| Err(io::Error::other(failure)))?;
             }
@@ -129,10 +141,10 @@ impl Shared {
 
     /// Serves a new mount until it is unmounted.
     fn start_session(self: &Arc<Self>, power_failures: u64) -> io::Result<()> {
-        let (session, device) =
-            (Session::new(Arc::clone(self), power_failures), receive_device(io::stdout())?);
-        let session =
-            fuser::Session::from_fd(session, device, fuser::SessionACL::All, fuser::Config::default())?;
+        let (files, device) = (Session::new(Arc::clone(self), power_failures), receive_device(io::stdout())?);
+        let (acl, config) = (fuser::SessionACL::All, fuser::Config::default());
+        let session = fuser::Session::from_fd(files.clone(), device, acl, config)?;
+        files.notifier.get_or_init(|| session.notifier());
         let shared = Arc::clone(self);
         let run = move || session.run().unwrap_or_else(|error| shared.lock().fail(&error));
         std::thread::Builder::new().spawn(run).map(drop)

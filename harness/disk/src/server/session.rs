@@ -3,26 +3,38 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
-use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::SystemTime;
 
-use fuser::{Errno, FileType};
+use fuser::{Errno, FileHandle, FileType, Notifier};
 
-use super::{Gate, Shared, State};
+use super::cache::Cache;
+use super::syncs::OpenFiles;
+use super::{Gate, NOT_POISONED, Shared, State};
 use crate::model::{InodeId, Model, Name};
 use crate::protocol::{Message, send};
-use crate::{Fate, Operation};
+use crate::{Event, Fate, Operation};
 
 pub(super) type Listing = Vec<(OsString, InodeId, FileType)>;
 
+/// Clones serve the same mount.
+#[derive(Clone)]
 pub(super) struct Session {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     /// The number of power failures before the mount.
     power_failures: u64,
+    pub(super) notifier: Arc<OnceLock<Notifier>>,
+    mount: Arc<Mutex<Mount>>,
+}
+
+/// The state that ends with a mount.
+#[derive(Default)]
+pub(super) struct Mount {
+    pub(super) last_handle: u64,
     /// The entries of each open folder, as they were when the program began to read them.
-    pub(super) listings: Mutex<BTreeMap<u64, Listing>>,
-    pub(super) next_handle: AtomicU64,
+    pub(super) listings: BTreeMap<u64, Listing>,
+    pub(super) files: OpenFiles,
+    pub(super) cache: Cache,
 }
 
 /// What an operation changes.
@@ -36,14 +48,36 @@ pub(super) enum Subject<'a> {
 
 impl Session {
     pub(super) fn new(shared: Arc<Shared>, power_failures: u64) -> Session {
-        Session { shared, power_failures, listings: Mutex::default(), next_handle: AtomicU64::new(0) }
+        Session { shared, power_failures, notifier: Arc::default(), mount: Arc::default() }
+    }
+
+    pub(super) fn mount(&self) -> MutexGuard<'_, Mount> {
+        self.mount.lock().expect(NOT_POISONED)
+    }
+
+    pub(super) fn new_handle(&self) -> FileHandle {
+        let mut mount = self.mount();
+        mount.last_handle += 1;
+        FileHandle(mount.last_handle)
+    }
+
+    /// Runs a part of a request in a thread of its own.
+    pub(super) fn in_background(&self, rest: impl FnOnce(&Session) + Send + 'static) {
+        let session = self.clone();
+        // Dropping a reply sends an error.
+        if let Err(error) = std::thread::Builder::new().spawn(move || rest(&session)) {
+            self.shared.lock().fail(&error);
+        }
     }
 
     pub(super) fn state(&self) -> Result<MutexGuard<'_, State>, Errno> {
         self.if_current(self.shared.lock())
     }
 
-    fn if_current<'a>(&self, state: MutexGuard<'a, State>) -> Result<MutexGuard<'a, State>, Errno> {
+    pub(super) fn if_current<'a>(
+        &self,
+        state: MutexGuard<'a, State>,
+    ) -> Result<MutexGuard<'a, State>, Errno> {
         if state.power_failures == self.power_failures { Ok(state) } else { Err(Errno::EIO) }
     }
 
@@ -60,33 +94,58 @@ impl Session {
         detail: String,
         act: impl FnOnce(&mut Model) -> io::Result<T>,
     ) -> Result<T, Errno> {
+        let (mut state, operation) = self.admit(call, subject, detail)?;
+        state.record(operation, matches!(subject, Subject::Mapping(_)), act)
+    }
+
+    /// Counts an operation, and holds it if it is an armed crash point.
+    pub(super) fn admit(
+        &self,
+        call: &str,
+        subject: Subject<'_>,
+        detail: String,
+    ) -> Result<(MutexGuard<'_, State>, Operation), Errno> {
         let mut state = self.state()?;
         let path = match subject {
             Subject::Name(name) => state.model.path_of(name),
             Subject::Inode(id) | Subject::Mapping(id) => state.model.path(id),
         };
         if let Some(class) = state.points.observe(call, &(self.shared.redact)(&path)) {
-            send(&state.harness, &Message::Held(class))?;
+            send(&state.harness, &Message::Event(Event::Held(class)))?;
             state.gate = Gate::Holding;
             // A mount has one thread, so all other requests wait as well.
             let released = self.shared.gate_changed.wait_while(state, |state| state.gate == Gate::Holding);
-            state = self.if_current(released.map_err(|_| Errno::EIO)?)?;
+            state = self.if_current(released.expect(NOT_POISONED))?;
         }
-        let operation = |fate| Operation { call: call.to_owned(), path, detail, fate };
-        let start = state.model.window().end;
-        if state.gate == Gate::Closed && !matches!(subject, Subject::Mapping(_)) {
-            state.trace.record(operation(Fate::Interrupted), start..start);
-            return Err(Errno::EIO);
-        }
-        let result = state.apply(act)?;
-        let end = state.model.window().end;
-        state.trace.record(operation(Fate::Kept), start..end);
-        Ok(result)
+        Ok((state, Operation { call: call.to_owned(), path, detail, fate: Fate::Kept }))
     }
 }
 
 impl State {
-    fn apply<T>(&mut self, act: impl FnOnce(&mut Model) -> io::Result<T>) -> Result<T, Errno> {
+    /// Applies and records an operation, unless its program was killed.
+    pub(super) fn record<T>(
+        &mut self,
+        operation: Operation,
+        outlives_kill: bool,
+        act: impl FnOnce(&mut Model) -> io::Result<T>,
+    ) -> Result<T, Errno> {
+        if self.gate == Gate::Closed && !outlives_kill {
+            return Err(self.refuse(operation));
+        }
+        let start = self.model.window().end;
+        let result = self.apply(act)?;
+        self.trace.record(operation, start..self.model.window().end);
+        Ok(result)
+    }
+
+    /// Records an operation that takes no effect, and returns its error.
+    pub(super) fn refuse(&mut self, operation: Operation) -> Errno {
+        let end = self.model.window().end;
+        self.trace.record(Operation { fate: Fate::Interrupted, ..operation }, end..end);
+        Errno::EIO
+    }
+
+    pub(super) fn apply<T>(&mut self, act: impl FnOnce(&mut Model) -> io::Result<T>) -> Result<T, Errno> {
         self.model.now = SystemTime::now();
         act(&mut self.model).map_err(|error| {
             if let Some(number) = error.raw_os_error() {

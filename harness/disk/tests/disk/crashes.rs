@@ -5,8 +5,9 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use rashomon_disk::{Fate, Pattern, Phase};
+use rashomon_disk::{Fate, Phase};
 use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::{Disk, command, with_mapping};
@@ -35,6 +36,13 @@ pub(crate) fn each_way_to_sync_keeps_data_and_nothing_else_does() {
     assert!(written(0, File::sync_all) && written(0, File::sync_data));
     let flags = [0, libc::O_DIRECT, libc::O_SYNC, libc::O_DSYNC, libc::O_DIRECT | libc::O_DSYNC];
     assert_eq!(flags.map(|flags| written(flags, |_| Ok(()))), [false, false, true, true, true]);
+
+    assert!(!is_durable(&|bytes, power_off| {
+        disk.open("file").write_all(bytes).unwrap();
+        let header = File::options().write(true).custom_flags(libc::O_DSYNC).open(&path);
+        header.and_then(|mut file| file.write_all(&bytes[..8])).unwrap();
+        power_off();
+    }));
 
     let mapped = |sync: &dyn Fn(&mut [u8])| {
         is_durable(&|bytes, power_off| {
@@ -71,18 +79,10 @@ pub(crate) fn a_full_disk_refuses_only_new_blocks() {
     disk.open("file").write_all_at(&[2], 8192).unwrap();
 }
 
-fn arm(disk: &Disk, operation: &str) {
-    disk.control.expect_start(Phase::Recovery).unwrap();
-    rashomon_disk::announce_start(&disk.root).unwrap();
-    disk.control
-        .arm(vec![Pattern { phase: None, operation: operation.to_owned(), after: Vec::new(), skip: 0 }])
-        .unwrap();
-}
-
 pub(crate) fn a_held_operation_continues_or_never_takes_effect() {
     let disk = Disk::new();
     let rename = |from, to| {
-        arm(&disk, "rename log.#");
+        disk.arm("rename log.#");
         let program = Command::new("mv").args([from, to]).current_dir(&disk.root).spawn().unwrap();
         assert_eq!(disk.held.recv().unwrap().phase, Phase::Recovery);
         program
@@ -92,12 +92,8 @@ pub(crate) fn a_held_operation_continues_or_never_takes_effect() {
     disk.control.disarm().unwrap();
     assert!(program.wait().unwrap().success());
 
-    let mut program = rename("log.2", "log.3");
-    assert!(disk.control.mark_down().unwrap());
-    program.kill().and_then(|()| disk.control.interrupt()).unwrap();
-    program.wait().and_then(|_| disk.control.mark_down()).unwrap();
-    let fates: Vec<Fate> =
-        disk.control.killed().unwrap().operations.iter().map(|operation| operation.fate).collect();
+    let crash = disk.kill(rename("log.2", "log.3"));
+    let fates: Vec<Fate> = crash.operations.iter().map(|operation| operation.fate).collect();
     assert_eq!(fates, [Fate::Synced, Fate::Synced, Fate::Kept, Fate::Interrupted]);
     assert!(disk.root.join("log.2").exists());
 
@@ -112,10 +108,44 @@ pub(crate) fn a_held_operation_continues_or_never_takes_effect() {
     }
 }
 
+pub(crate) fn a_slow_sync_delays_no_other_file_and_no_kill() {
+    let (disk, hour) = (Disk::new(), Duration::from_hours(1));
+    disk.open("log").write_all(b"entry").unwrap();
+    disk.control.delay_syncs(Some((hour, hour)), 0).unwrap();
+    disk.arm("fsync log");
+    let program = Command::new("sync").arg(disk.root.join("log")).spawn().unwrap();
+    disk.held.recv().unwrap();
+    disk.control.disarm().unwrap();
+    disk.open("other").write_all(b"entry").unwrap();
+    let operations = disk.kill(program).operations;
+    assert_eq!([operations[1].fate, operations[4].fate], [Fate::Kept, Fate::Interrupted], "{operations:?}");
+}
+
+pub(crate) fn a_failed_sync_drops_its_pages_and_is_reported_once_to_each_handle() {
+    let disk = Disk::new();
+    let (file, other) = (disk.open("log"), disk.open("log"));
+    let read = || fs::read(disk.root.join("log")).unwrap();
+    file.write_all_at(b"old", 0).and_then(|()| file.sync_all()).unwrap();
+    assert_eq!(read(), b"old");
+    disk.start();
+    disk.control.fail_syncs(true).unwrap();
+    file.write_all_at(b"new!", 0).unwrap();
+    assert_eq!(
+        [&file, &file, &other, &other].map(|file| file.sync_data().is_ok()),
+        [false, true, false, true]
+    );
+    disk.open("log").sync_data().unwrap();
+    assert_eq!(read(), b"old\0");
+    assert!((0..20).map(|_| file.sync_data()).skip(10).all(|result| result.is_err()));
+    drop((file, other));
+    assert_eq!(disk.power_off(0).operations[3].fate, Fate::Lost);
+    assert_eq!(read(), b"old\0");
+}
+
 /// A harness with a thread and a child that both wait for its disk.
 pub(crate) fn run_harness(folder: &Path) {
     let (disk, path) = (Disk::at(folder), folder.join("held"));
-    arm(&disk, "mkdir held");
+    disk.arm("mkdir held");
     let mut program = Command::new("mkdir").arg(&path).spawn().unwrap();
     std::thread::spawn(|| fs::create_dir(path));
     disk.held.recv().unwrap();

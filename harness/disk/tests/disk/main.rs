@@ -2,18 +2,20 @@
 
 #![expect(unsafe_code, reason = "`unshare` and `mmap` have no safe wrappers")]
 
+mod cache;
 mod crashes;
 mod differential;
+mod ext4;
 
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::{Child, Command, ExitCode};
 use std::sync::mpsc::{Receiver, channel};
 
 use libtest_mimic::{Arguments, Trial};
-use rashomon_disk::{Class, Control, Crash, Rules, Server};
+use rashomon_disk::{Class, Control, Crash, Event, Pattern, Phase, Rules, Server};
 use rustix::mount::{MountPropagationFlags, UnmountFlags, mount_change, unmount};
 use rustix::process::{getegid, geteuid};
 
@@ -41,18 +43,25 @@ fn run_tests() -> ExitCode {
         crashes::a_held_operation_continues_or_never_takes_effect,
         crashes::a_harness_that_is_killed_during_a_held_request_leaves_nothing,
         crashes::memory_is_bounded_without_syncs,
+        crashes::a_slow_sync_delays_no_other_file_and_no_kill,
+        crashes::a_failed_sync_drops_its_pages_and_is_reported_once_to_each_handle,
+        cache::what_a_process_has_read_and_synced_survives,
     ];
+    let has_ext4 = ext4::check().inspect_err(|error| eprintln!("SKIPPED the comparison with ext4: {error}"));
+    let with_ext4 = tests![ext4::a_sync_keeps_what_it_keeps_on_ext4];
     let possible = acquire().inspect_err(|error| eprintln!("SKIPPED the mounted disk: {error}"));
     let is_ignored = possible.is_err() && std::env::var_os("RASHOMON_NO_SKIPS").is_none();
-    let trials = tests.map(|(name, test)| {
+    let trial = |(name, test): (&str, fn()), is_ignored| {
         // Each test has a thread, for its mount namespace.
         let run = move || std::thread::spawn(test).join().map_err(|_| "it panicked".into());
         Trial::test(name, run).with_ignored_flag(is_ignored)
-    });
+    };
+    let mut trials = Vec::from(tests.map(|test| trial(test, is_ignored)));
+    trials.extend(with_ext4.map(|test| trial(test, is_ignored || has_ext4.is_err())));
     let mut arguments = Arguments::from_args();
     // A new process briefly inherits the open files of other tests, with their locks.
     arguments.test_threads = Some(1);
-    libtest_mimic::run(&arguments, trials.into()).exit_code()
+    libtest_mimic::run(&arguments, trials).exit_code()
 }
 
 /// Gets the permission to mount.
@@ -100,9 +109,12 @@ impl Disk {
 
     fn at(root: &Path) -> Disk {
         let (sender, held) = channel();
-        let server =
-            Server::start(command("serve", root), Rules::Default, move |class| drop(sender.send(class)))
-                .unwrap();
+        let on_event = move |event| {
+            if let Event::Held(class) = event {
+                drop(sender.send(class));
+            }
+        };
+        let server = Server::start(command("serve", root), Rules::Default, on_event).unwrap();
         unshare(libc::CLONE_NEWNS).unwrap();
         server.control().mount(root).unwrap();
         Disk { root: root.to_owned(), control: server.control().clone(), held, _server: server, folder: None }
@@ -116,6 +128,26 @@ impl Disk {
             .truncate(false)
             .open(self.root.join(name))
             .unwrap()
+    }
+
+    /// Lets the disk treat the test as a program that has just restarted.
+    fn start(&self) {
+        self.control.expect_start(Phase::Recovery).unwrap();
+        rashomon_disk::announce_start(&self.root).unwrap();
+    }
+
+    fn arm(&self, operation: &str) {
+        self.start();
+        let pattern = Pattern { phase: None, operation: operation.to_owned(), after: Vec::new(), skip: 0 };
+        self.control.arm(vec![pattern]).unwrap();
+    }
+
+    /// Kills a program that waits for the disk.
+    fn kill(&self, mut program: Child) -> Crash {
+        assert!(self.control.mark_down().unwrap());
+        program.kill().and_then(|()| self.control.interrupt()).unwrap();
+        program.wait().and_then(|_| self.control.mark_down()).unwrap();
+        self.control.killed().unwrap()
     }
 
     fn power_off(&self, seed: u64) -> Crash {

@@ -81,7 +81,8 @@ impl CommandClient {
     ) -> io::Result<CommandClient> {
         let ClientEnvironment { machine, executable, dir, clock, .. } = environment;
         let parent = machine.harness_pid();
-        let program = serde_json::to_string(&PipedProgram { parent, command, detaches: false })?;
+        let program =
+            serde_json::to_string(&PipedProgram { parent, command, detaches: false, disks: Vec::new() })?;
         let words = [executable.into()].into_iter().chain(Subprocess::Pipes(None).arguments());
         let supervisor = words.map(|word| word.to_string_lossy().into_owned()).collect();
         Ok(CommandClient {

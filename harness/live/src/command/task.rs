@@ -60,6 +60,8 @@ pub struct Task {
     pub place: String,
     pub(crate) line: CommandLine,
     pub(crate) processes: Processes,
+    /// The FUSE disks on which its `sync` and `syncfs` take effect.
+    pub(crate) disks: Vec<PathBuf>,
     /// The program that runs its supervisor.
     executable: PathBuf,
 }
@@ -70,6 +72,7 @@ impl Task {
             place: place.to_owned(),
             line,
             processes: Processes::Harness,
+            disks: Vec::new(),
             executable: executable.to_owned(),
         }
     }
@@ -156,7 +159,9 @@ impl Task {
             }
         };
         self.line.prepare_supervisor(&mut command);
-        let program = serde_json::to_string(&PipedProgram { parent, command: self.line.clone(), detaches })?;
+        let program =
+            PipedProgram { parent, command: self.line.clone(), detaches, disks: self.disks.clone() };
+        let program = serde_json::to_string(&program)?;
         command.args(Subprocess::Pipes(None).arguments()).env(PROGRAM_VARIABLE, program).process_group(0);
         let child = command.stdin(stdin).stdout(stdout).stderr(stderr.0.try_clone()?).spawn();
         Ok(TaskProcess {

@@ -18,7 +18,7 @@ use crate::supervisor::check_slow_disks;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskKind {
-    /// FUSE. A power failure does what it may do on ext4, XFS or btrfs.
+    /// FUSE. A power failure does what it may do on ext4 or XFS.
     #[default]
     Default,
     /// FUSE. A power failure does what POSIX allows.

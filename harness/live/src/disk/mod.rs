@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rashomon_core::Seed;
-use rashomon_disk::{Class, Control, Crash, Server};
+use rashomon_disk::{Control, Crash, Event, Server};
 use rashomon_linux::namespace::own_mounts;
 use rashomon_system_file::secrets;
 use rustix::fs::CWD;
@@ -72,12 +72,12 @@ impl FileSystem {
         kind: DiskKind,
         folder: &Path,
         executable: &Path,
-        on_hold: impl Fn(Class) + Send + 'static,
+        on_event: impl Fn(Event) + Send + 'static,
     ) -> io::Result<FileSystem> {
         let Some(rules) = kind.rules() else { return Ext4::create(folder).map(FileSystem::Ext4) };
         let mut command = Command::new(executable);
         command.args(Subprocess::Disk(folder.to_owned()).arguments()).env(SECRETS, secrets::export());
-        Server::start(command, rules, on_hold).map(FileSystem::Fuse)
+        Server::start(command, rules, on_event).map(FileSystem::Fuse)
     }
 }
 

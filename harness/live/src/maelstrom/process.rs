@@ -66,6 +66,7 @@ impl Process {
             parent: std::process::id().cast_signed(),
             command: CommandLine::new(config.command.clone(), std::path::absolute(dir.join("data"))?),
             detaches: false,
+            disks: Vec::new(),
         };
         let path = dir.join("config.json");
         std::fs::write(&path, serde_json::to_vec_pretty(&program)?)?;

@@ -226,7 +226,7 @@ impl NodeProcess {
         Ok((!is_killed).then_some(status))
     }
 
-    /// Fails a request that the disk holds, since its process could not end otherwise.
+    /// Fails the requests that the disk holds or delays, since their processes could not end otherwise.
     fn interrupt_held_request(&self) -> io::Result<()> {
         let Some(disk) = &self.disk else { return Ok(()) };
         if !disk.mark_down()? {

@@ -33,8 +33,8 @@ pub(crate) enum Notice {
     Leads(NodeId, u32, bool),
     /// A line in the log of a program matches one of its `events`, or its SDK has sent an event.
     Event(NodeId, ProbeRecord),
-    /// The disk of this node holds an operation at a crash point.
-    DiskHeld(NodeId, rashomon_disk::Class),
+    /// The FUSE disk of this node reports an operation.
+    Disk(NodeId, rashomon_disk::Event),
     /// A program has violated this assertion.
     Assertion(NodeId, String),
 }

@@ -7,7 +7,7 @@ use rashomon_core::{TRUE_RATE, WallClock};
 use rashomon_linux::tree;
 
 use super::clock::ProgramClock;
-use super::sync_delay::{Event, FuseDisk, Syncs};
+use super::filter::{Event, Filter};
 use crate::clock::Clock;
 use crate::error::Unsupported;
 use crate::process::control::{ClockState, NodeCounters, Order, Report};
@@ -17,7 +17,7 @@ use crate::reference_node::NodeConfig;
 pub fn check_slow_disks() -> Result<(), Unsupported> {
     static RESULT: std::sync::OnceLock<Result<(), String>> = std::sync::OnceLock::new();
     RESULT
-        .get_or_init(|| Syncs::check().map_err(|error| error.to_string()))
+        .get_or_init(|| Filter::check().map_err(|error| error.to_string()))
         .clone()
         .map_err(|error| format!("system calls of programs cannot be filtered (seccomp): {error}"))
         .map_err(Unsupported::Seccomp)
@@ -36,7 +36,7 @@ pub(super) struct MachineFaults {
     root: i32,
     run: Clock,
     wall: WallClock,
-    syncs: Syncs,
+    syncs: Filter,
     clock: ProgramClock,
 }
 
@@ -46,11 +46,11 @@ impl MachineFaults {
     pub(super) fn start(
         command: &mut Command,
         config: &NodeConfig,
-        fuse: Option<FuseDisk>,
+        syncs: Filter,
         root: i32,
         report: fn(&Report),
     ) -> io::Result<(Child, MachineFaults)> {
-        let (syncs, clock) = (Syncs::new(fuse), ProgramClock::new(root, config.clock)?);
+        let clock = ProgramClock::new(root, config.clock)?;
         syncs.set_delay(config.disk_delay);
         syncs.set_failing(config.syncs_fail);
         let seed = config.seed.split("disk").split(&config.me.to_string());
@@ -116,7 +116,7 @@ impl MachineFaults {
     }
 }
 
-fn counters(syncs: &Syncs, clock: &ProgramClock) -> NodeCounters {
+fn counters(syncs: &Filter, clock: &ProgramClock) -> NodeCounters {
     let failed_syncs = syncs.failed();
     let (syncs, slow_syncs) = syncs.counts();
     NodeCounters { syncs, slow_syncs, failed_syncs, clock_reads: clock.reads(), ..NodeCounters::default() }

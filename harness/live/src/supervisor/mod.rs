@@ -25,7 +25,7 @@ pub(crate) mod stdio;
 
 mod faults;
 mod clock;
-mod sync_delay;
+mod filter;
 
 #[cfg(test)]
 mod tests;
@@ -40,6 +40,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use rashomon_core::Seed;
 use rashomon_linux::tree;
 use rashomon_system_file::{DIR, NodeCondition, NodeContext, ProgramError, RenderedFile, describe};
 use rustix::event::{PollFd, PollFlags, poll};
@@ -58,11 +59,12 @@ use crate::process::control::{Order, Report, report};
 use crate::process::sdk;
 use crate::reference_node::{NodeConfig, NodeError, doing};
 use faults::MachineFaults;
+use filter::{Filter, FuseDisks};
 use ready::Ready;
 use stdio::Bridge;
-use sync_delay::FuseDisk;
 
 pub use faults::{check_clocks, check_slow_disks};
+pub use filter::{FILTER_THREAD, Traps};
 
 /// The prefix that distinguishes a supervisor's log lines from its program's output.
 pub(crate) const SUPERVISOR_PREFIX: &str = "[rashomon] ";
@@ -85,6 +87,7 @@ pub(crate) struct SupervisedProgram {
     pub(crate) syncs: bool,
     /// Whether the data folder is a FUSE file system.
     pub(crate) is_fuse: bool,
+    pub(crate) traps: Traps,
     /// The readiness condition; `None` if the harness checks readiness.
     pub(crate) ready: Option<Ready>,
     /// The address for clients, if the program reads their requests on standard input.
@@ -107,6 +110,8 @@ pub(crate) struct PipedProgram {
     pub(crate) command: CommandLine,
     /// Whether the program's background processes keep running after it exits.
     pub(crate) detaches: bool,
+    /// The FUSE disks on which the program's `sync` and `syncfs` take effect.
+    pub(crate) disks: Vec<PathBuf>,
 }
 
 /// Runs a program with inherited standard streams until the program or the harness ends. Without a file,
@@ -116,12 +121,15 @@ pub(crate) fn run_piped(config: Option<&Path>) -> Result<Infallible, NodeError> 
         Some(config) => std::fs::read(config).map_err(doing("reading the configuration"))?,
         None => std::env::var(PROGRAM_VARIABLE).unwrap_or_default().into_bytes(),
     };
-    let PipedProgram { parent, command, detaches } =
+    let PipedProgram { parent, command, detaches, disks } =
         serde_json::from_slice(&text).map_err(|error| NodeError::Config(error.to_string()))?;
     let harness = if parent == 0 { None } else { Some(open_parent(parent)?) };
     set_child_subreaper(Some(getpid())).map_err(|error| doing("becoming a child subreaper")(error.into()))?;
     let mut program = command.command();
-    let child = program.spawn();
+    let traps = Traps { syncs: !disks.is_empty(), clocks: false };
+    let filter = Filter::new(traps, FuseDisks { roots: disks, has_layers: false });
+    // If the filter breaks, the calls fail.
+    let child = filter.spawn(&mut program, Seed(0), drop);
     let child = Pid::from_child(&started(child, &program));
     // The first process of a PID namespace cannot see the harness. It is killed when the harness ends, and
     // all others with it.
@@ -193,9 +201,10 @@ pub(crate) fn run(config: &Path) -> Result<Infallible, NodeError> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
     }
     let has_layers = program.command.container.is_some();
-    let fuse = program.is_fuse.then_some(FuseDisk { root: program.disk, has_layers });
+    let roots = Vec::from_iter(program.is_fuse.then_some(program.disk));
+    let filter = Filter::new(program.traps, FuseDisks { roots, has_layers });
     let (mut child, mut machine) =
-        started(MachineFaults::start(&mut command, &config, fuse, own_pid(), report), &command);
+        started(MachineFaults::start(&mut command, &config, filter, own_pid(), report), &command);
     let pipes = program.stdio.zip(child.stdin.take().zip(child.stdout.take()));
     let bridge = pipes.map(|(address, (stdin, stdout))| Bridge::start(address, stdin, stdout));
     let bridge = bridge.transpose().map_err(doing("starting a thread"))?;
@@ -417,6 +426,7 @@ impl SupervisedProgram {
             runs_once: process.runs_once,
             syncs: false,
             is_fuse: false,
+            traps: Traps::default(),
             ready: Ready::of(context),
             stdio: context.uses_stdio().then(|| stdio::address(context)),
         })

@@ -98,7 +98,7 @@ impl LiveWorld {
         let is_fuse = state.storage.control().is_some();
         watch.follow(context);
         self.state_mut(node).watch = watch;
-        Ok(Some(SupervisedProgram { syncs, is_fuse, ..supervised }))
+        Ok(Some(SupervisedProgram { syncs, is_fuse, traps: self.config.traps, ..supervised }))
     }
 
     fn check(&self, context: NodeContext<'_>, condition: &NodeCondition) -> Option<Check> {
@@ -218,8 +218,13 @@ impl LiveWorld {
         else {
             return Ok(());
         };
+        let on_fuse = self.states.values().filter(|state| state.storage.control().is_some());
+        let disks: Vec<_> = on_fuse.map(|state| state.dir.join("data")).collect();
         let task = |setup: &CommandTemplate| {
-            Task::new(context.client_command(&setup.words), &setup.place, &self.config.executable)
+            let mut task =
+                Task::new(context.client_command(&setup.words), &setup.place, &self.config.executable);
+            task.disks.clone_from(&disks);
+            task
         };
         let tasks: Vec<Task> = context.program.setup.iter().map(task).collect();
         let timeout = context.program.setup_timeout.unwrap_or(context.program.start_timeout);

@@ -20,18 +20,24 @@ impl LiveWorld {
         for (&node, state) in &mut self.states {
             let (data, clients) = (state.dir.join("data"), Arc::clone(&self.clients_machine));
             let notices = self.notices_sender.clone();
-            let on_hold = move |class| {
+            let on_event = move |event| {
                 // The world may be waiting for a reply that this thread delivers.
-                if let Err(TrySendError::Full(notice)) = notices.try_send(Notice::DiskHeld(node, class)) {
+                if let Err(TrySendError::Full(notice)) = notices.try_send(Notice::Disk(node, event)) {
                     let notices = notices.clone();
                     std::thread::spawn(move || drop(notices.blocking_send(notice)));
                 }
             };
-            let disk = FileSystem::create(kind, &data, &self.config.executable, on_hold)
+            let disk = FileSystem::create(kind, &data, &self.config.executable, on_event)
                 .and_then(|file_system| state.machine.run(move || Disk::attach(file_system, data, clients)));
             state.storage.attach(disk.map_err(doing(format!("preparing the disk of {node}")))?);
         }
         Ok(())
+    }
+
+    /// The ids of the processes that serve the disks.
+    pub fn disk_servers(&self) -> Vec<i32> {
+        // A server that has ended is reported at the end of the run.
+        self.states.values().filter_map(|state| state.storage.control()?.process_id().ok()).collect()
     }
 
     /// The seed of what the node's next power failure loses. It stays the same if a plan drops earlier

@@ -107,6 +107,10 @@ impl FaultActions for LiveWorld {
     }
 
     fn set_disk(&mut self, node: NodeId, delay: Option<DurationRange>) {
+        let seed = self.config.seed.split("disk").split_number(node.0.into()).split_number(self.next_order);
+        let limits = delay.map(|delay| (delay.at_least, delay.at_most));
+        self.states[&node].storage.notify(|disk| disk.delay_syncs(limits, seed.0));
+        self.handle_notices();
         self.state_mut(node).syncs.set_delay(delay);
         self.order(node, |id| Order::SlowDisk { id, delay });
     }

@@ -65,6 +65,7 @@ impl LiveWorld {
             FaultKind::BitFlip | FaultKind::Truncate => self.damage(id, kind, node)?,
             FaultKind::FsyncError => {
                 self.state_mut(node).syncs.start_failing();
+                self.states[&node].storage.notify(|disk| disk.fail_syncs(true));
                 self.order(node, |id| Order::FailSyncs { id, fail: true });
             }
             FaultKind::Custom(_) => self.start_command(id, kind, node)?,
@@ -244,6 +245,12 @@ impl LiveWorld {
     /// Stops failing syncs. A node with a failed sync restarts and loses its unsynced data, since Linux does
     /// not retry such writes.
     fn repair_syncs(&mut self, node: NodeId, impact: &mut Impact) -> Result<(), WorldError> {
+        let state = &self.states[&node];
+        if state.syncs.are_failing() {
+            // The reply follows the events of all syncs so far.
+            state.storage.notify(|disk| disk.fail_syncs(false));
+            self.handle_notices();
+        }
         let state = self.state_mut(node);
         let Some(failed) = state.syncs.stop_failing() else { return Ok(()) };
         let has_disk = state.storage.has_disk();

@@ -148,6 +148,8 @@ impl LiveWorld {
         if let Some(process) = self.state_mut(node).process() {
             process.await_reports();
         }
+        // Restoring a damaged file is not a crash point. The disk's reply follows all of its events.
+        self.states[&node].storage.notify(Control::mark_down);
         self.handle_notices();
         let (state, now) = (&self.states[&node], self.clock.now());
         if state.has_lost_control {
@@ -155,8 +157,6 @@ impl LiveWorld {
             let reason = "the harness lost control of its clock or disk, and ended it; see its log";
             return self.remove_process(node, ProcessState::Crashed(reason.to_owned()));
         }
-        // Restoring a damaged file is not a crash point.
-        state.storage.notify(Control::mark_down);
         let mut exit = ProcessExit {
             node,
             started: state.startup.started_at(),
@@ -233,13 +233,13 @@ impl LiveWorld {
 
     /// Cleans up after a process has ended.
     fn remove_process(&mut self, node: NodeId, next: ProcessState) {
+        self.states[&node].storage.notify(Control::mark_down);
         // Handle the process's last output before its exit event.
         self.handle_notices();
         self.fabric.process_ended(node);
         self.clients.process_ended(node);
         self.set_leads(node, false);
         let state = self.state_mut(node);
-        state.storage.notify(Control::mark_down);
         state.startup.end();
         (state.stopping, state.checks) = (None, None);
         // A pause ends with the process.
@@ -287,7 +287,11 @@ impl LiveWorld {
                     self.set_leads(node, leads);
                 }
             }
-            Notice::DiskHeld(node, class) => self.disk_held(node, class),
+            Notice::Disk(node, rashomon_disk::Event::Held(class)) => self.disk_held(node, class),
+            Notice::Disk(node, rashomon_disk::Event::Sync { is_slow, fails }) => {
+                self.state_mut(node).syncs.count(is_slow, fails);
+                self.emit(node, ProbeKind::SYNC.record());
+            }
             Notice::Event(node, record) => self.emit(node, record),
             Notice::Assertion(node, report) => self.events.push_back(Event::Assertion { node, report }),
             Notice::Output { node, incarnation, line } => match line {

@@ -29,7 +29,7 @@ impl LiveWorld {
                 .iter()
                 .filter_map(move |pids| pids.iter().copied().filter_map(read).reduce(u64::saturating_add))
         };
-        let has_counters = self.ping(LAST_COUNTERS).is_empty();
+        let has_counters = self.ping(LAST_COUNTERS).is_empty() && self.config.traps.syncs;
         Usage {
             messages: between_nodes(|counts| counts.sent),
             bytes: between_nodes(|counts| counts.bytes),

@@ -20,6 +20,8 @@ use crate::verdict::{Evidence, MAX_MATCHED};
 
 /// Maximum length of a fatal line in a verdict, in characters.
 const MAX_LINE: usize = 1000;
+/// Maximum number of lines in which the origin of a crash is searched.
+const BACKTRACE: usize = 300;
 
 pub(super) struct RunEvidence<'a> {
     folder: &'a Path,
@@ -35,6 +37,8 @@ pub(super) struct RunEvidence<'a> {
 struct Cache {
     /// The times of the matching lines, for each node and pattern.
     matches: BTreeMap<(NodeId, String), Vec<Time>>,
+    /// The lines of each node, with their times.
+    lines: BTreeMap<NodeId, Vec<(Time, String)>>,
     /// The time that repeated checks have taken.
     spent: Duration,
 }
@@ -50,14 +54,19 @@ impl<'a> RunEvidence<'a> {
         RunEvidence { folder, plan, rules, logs, limits, cache: RefCell::default() }
     }
 
-    fn matching_lines(&self, node: NodeId, pattern: &Regex) -> impl Iterator<Item = (Time, String)> {
+    fn lines(&self, node: NodeId) -> impl Iterator<Item = (Time, String)> {
         let file = File::open(self.folder.join(format!("nodes/{node}/stderr.log")));
         let lines = file.into_iter().flat_map(|file| BufReader::new(file).split(b'\n').map_while(Result::ok));
         lines.filter_map(|line| {
             let line = String::from_utf8_lossy(&line);
             let (time, text) = logs::split(&line);
-            Some((time.filter(|_| pattern.is_match(text))?, format!("{text:.MAX_LINE$}")))
+            Some((time?, text.to_owned()))
         })
+    }
+
+    fn matching_lines(&self, node: NodeId, pattern: &Regex) -> impl Iterator<Item = (Time, String)> {
+        let matching = self.lines(node).filter(|(_, text)| pattern.is_match(text));
+        matching.map(|(time, text)| (time, format!("{text:.MAX_LINE$}")))
     }
 }
 
@@ -66,6 +75,14 @@ impl Evidence for RunEvidence<'_> {
         let matches = &mut self.cache.borrow_mut().matches;
         let read = || self.matching_lines(node, pattern).map(|(time, _)| time).collect();
         matches.entry((node, pattern.to_string())).or_insert_with(read).iter().any(|time| span.contains(time))
+    }
+
+    fn last_lines(&self, node: NodeId, span: RangeInclusive<Time>) -> Vec<String> {
+        let lines = &mut self.cache.borrow_mut().lines;
+        let lines = lines.entry(node).or_insert_with(|| self.lines(node).collect());
+        let earlier = &lines[..lines.partition_point(|(time, _)| time <= span.end())];
+        let last = &earlier[earlier.len().saturating_sub(BACKTRACE)..];
+        last.iter().filter(|(time, _)| span.contains(time)).map(|(_, text)| text.clone()).collect()
     }
 
     fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>> {

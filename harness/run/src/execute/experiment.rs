@@ -38,7 +38,7 @@ pub(super) fn run(
     observer.event(&Event::Phase(Phase::Repeating));
     let plan = without(&suspects, original, verdict, &schedule.entries);
     let settings = Settings { out: folder.path().join("experiment"), ..settings.clone() };
-    Ok(Some(match super::live::run(&plan, repeats - 1, None, &settings, &mut NoObserver, interrupted) {
+    Ok(Some(match super::live::run(&plan, repeats - 1, &[], None, &settings, &mut NoObserver, interrupted) {
         Ok(outcome) => outcome.verdict,
         Err(error) => crate::search::sweep::not_run(&plan, error.to_string()),
     }))

@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
-use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, RunId, Validity, WorldError};
+use rashomon_core::{
+    AnyProbe, DataLoss, FaultKind, Need, NodeId, ProbeKind, RunId, Seed, Time, Validity, WorldError,
+};
 use rashomon_live::logging::{self, OrLog};
-use rashomon_live::{Config, LiveWorld};
-use rashomon_results::RunFolder;
+use rashomon_live::{Config, DiskKind, LiveWorld, Traps};
+use rashomon_results::{RunFolder, RunVerdict};
 
 use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::SystemKind;
@@ -17,11 +20,17 @@ use crate::custom::CustomTest;
 use crate::execute::follow::Follower;
 use crate::interpreter::Shell;
 use crate::interpreter::shell::language::{Console, Language};
-use crate::plan::Plan;
-use crate::progress::{Logged, Observer};
+use crate::nemesis::Learned;
+use crate::plan::{Nemesis, Plan};
+use crate::progress::{Event, Logged, Observer};
+use crate::verdict::is_cut_short;
 
-/// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its
-/// failure. A run on an exclusive cluster first waits for the end of any other.
+/// Maximum number of fresh clusters that take over after known failures.
+const MAX_CONTINUATIONS: usize = 5;
+
+/// Runs the plan against real processes, and returns the last run. An inconclusive run is repeated without
+/// the suspected cause of its failure. After a known failure has ended a run, a fresh cluster takes over. A
+/// run on an exclusive cluster first waits for the end of any other.
 pub fn live(
     plan: &Plan,
     settings: &Settings,
@@ -30,8 +39,37 @@ pub fn live(
 ) -> Result<FinishedRun, RunError> {
     static CLUSTER: Mutex<()> = Mutex::new(());
     let _exclusive = plan.is_exclusive().then(|| CLUSTER.lock().unwrap_or_else(PoisonError::into_inner));
-    // A failure may have two suspected causes, and each repetition removes one.
-    run(plan, 2, None, settings, &mut Logged(observer), interrupted)
+    let (mut plan, mut earlier, mut learned) = (plan.clone(), Vec::new(), Learned::default());
+    loop {
+        // A failure may have two suspected causes, and each repetition removes one.
+        let mut last = run(&plan, 2, &earlier, None, settings, &mut Logged(observer), interrupted)?;
+        learned.add(&last.learned);
+        let may_go_on = earlier.len() < MAX_CONTINUATIONS && !interrupted.load(Ordering::Relaxed);
+        let Some(next) = continuation(&plan, &last).filter(|_| may_go_on) else {
+            learned.avoided.relax();
+            last.learned = learned;
+            return Ok(last);
+        };
+        observer.event(&Event::Problem("a known failure has ended the run; a fresh cluster takes over"));
+        earlier.push(last.verdict);
+        plan = next;
+    }
+}
+
+/// The plan that continues a run, and avoids the known failure that has ended it. `None` if no such failure
+/// has ended it, or if it cannot be avoided.
+fn continuation(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
+    let Nemesis::Random(mut random) = plan.nemesis.clone() else { return None };
+    random.learned.add(&last.learned);
+    random.kinds.retain(|kind| !random.learned.avoided.has_kind(*kind));
+    let tested = Duration::from_secs(last.verdict.totals.tested.since(Time::ZERO).as_secs());
+    random.at_least = random.at_least.map(|time| time.saturating_sub(tested));
+    let seed = Seed(plan.seed.split("continuation").0 % 1_000_000);
+    (is_cut_short(&last.verdict) && (!random.kinds.is_empty() || plan.kinds().is_empty())).then(|| Plan {
+        nemesis: Nemesis::Random(random),
+        seed,
+        ..plan.clone()
+    })
 }
 
 /// Runs the commands of a console against real processes. Of the plan's workload, only the closing phase and
@@ -44,12 +82,13 @@ pub fn shell(
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
     let shell = Shell::new(console, Language::of(plan));
-    run(plan, 0, Some(shell), settings, &mut Logged(observer), interrupted)
+    run(plan, 0, &[], Some(shell), settings, &mut Logged(observer), interrupted)
 }
 
 pub(super) fn run(
     plan: &Plan,
     repeats: u8,
+    earlier: &[RunVerdict],
     shell: Option<Shell>,
     settings: &Settings,
     observer: &mut dyn Observer,
@@ -61,7 +100,7 @@ pub(super) fn run(
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     // A shell may inject any fault.
     let kinds = if shell.is_some() { plan.possible_kinds().into_iter().collect() } else { plan.kinds() };
-    let subject = Subject { repeats, shell, ..subject };
+    let subject = Subject { repeats, earlier: earlier.to_vec(), shell, ..subject };
     let mut follower;
     let observer = if settings.full_length {
         observer
@@ -91,11 +130,13 @@ pub(super) fn run(
             let attempt = program.timeout;
             (Policy { deadline: attempt, attempt, ..policy }, program.start_timeout)
         });
+        let disk = (program.is_some() && needs_own_disk(plan, &kinds)).then_some(plan.disk);
         let config = Config {
             bugs: plan.bugs.clone(),
             options: plan.options.clone(),
             program: program.cloned(),
-            disk: (program.is_some() && needs_own_disk(plan, &kinds)).then_some(plan.disk),
+            disk,
+            traps: if program.is_some() { traps(plan, &kinds, disk) } else { Traps::ALL },
             copies_crashes: plan.measure.is_none(),
             policy,
             ready_timeout,
@@ -131,12 +172,29 @@ pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::Defau
 fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
     // Without one, the files of containers are in memory.
     let has_images = plan.system.kind.program().is_some_and(|program| !program.images().is_empty());
+    let prefers_fuse = plan.disk != DiskKind::Ext4 && acts_on_syncs(plan, kinds);
     plan.nemesis.has_crash_points()
-        || has_images && plan.disk.check().is_ok()
+        || (has_images || prefers_fuse) && plan.disk.check().is_ok()
         || kinds.iter().copied().map(FaultKind::spec).any(|spec| {
             matches!(spec.needs, Need::Power | Need::Space)
                 || spec.destroys == DataLoss::Unsynced && plan.disk.check().is_ok()
         })
+}
+
+/// Whether a fault delays or fails syncs, or waits for one.
+fn acts_on_syncs(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
+    let steps = if let Nemesis::Script(script) = &plan.nemesis { &script.steps[..] } else { &[] };
+    kinds.iter().any(|kind| kind.spec().needs == Need::Syncs)
+        || steps.iter().flat_map(|step| &step.on).any(|on| on.probe == ProbeKind::SYNC.name)
+}
+
+fn traps(plan: &Plan, kinds: &BTreeSet<FaultKind>, disk: Option<DiskKind>) -> Traps {
+    let counts_syncs = plan.measure.is_some_and(|measure| measure.steady.is_some());
+    let is_fuse = disk.is_some_and(|disk| disk != DiskKind::Ext4);
+    Traps {
+        syncs: acts_on_syncs(plan, kinds) || counts_syncs || is_fuse && kinds.contains(&FaultKind::PowerOff),
+        clocks: kinds.contains(&FaultKind::Clock),
+    }
 }
 
 /// The id of a new run.

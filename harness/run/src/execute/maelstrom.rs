@@ -38,6 +38,7 @@ pub fn maelstrom(
     let subject = Subject {
         rules: None,
         repeats: 0,
+        earlier: Vec::new(),
         shell: None,
         invariants: Vec::new(),
         clients,

@@ -32,12 +32,12 @@ use crate::custom::CustomTest;
 use crate::interpreter::Monitor;
 use crate::interpreter::shell::language::SCRIPT_FILE;
 use crate::interpreter::{Files, Interpreter, InterpreterError, Record, Shell, StateRecorder, event_view};
-use crate::nemesis::Learned;
+use crate::nemesis::{Avoidance, Learned};
 use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, Observer, Phase};
 use crate::schedule::Schedule;
 use crate::verdict::check::{self, HistoryFile, Limits};
-use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide};
+use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide, is_cut_short};
 use crate::{SystemKind, registry};
 pub use live::{live, shell};
 pub use maelstrom::{MaelstromTest, maelstrom};
@@ -207,6 +207,8 @@ pub(crate) struct Subject {
     rules: Option<CustomTest>,
     /// How often an inconclusive run may be repeated, against real processes.
     repeats: u8,
+    /// The runs that this one continues, since known failures ended them.
+    earlier: Vec<RunVerdict>,
     /// The shell that supplies the operations and faults, if there is one.
     shell: Option<Shell>,
 }
@@ -230,6 +232,7 @@ impl Subject {
             availability: None,
             rules: Some(rules),
             repeats: 0,
+            earlier: Vec::new(),
             shell: None,
         }
     }
@@ -270,6 +273,7 @@ impl Subject {
             availability: None,
             rules: None,
             repeats: 0,
+            earlier: Vec::new(),
             shell: None,
         }
     }
@@ -297,11 +301,12 @@ fn execute(
         .map_err(|source| RunError::Start { source, folder: folder.path().to_owned() })?;
     let roles =
         Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
-    let Subject { invariants, clients, mut checkers, availability, rules, repeats, mut shell } = subject;
+    let Subject { invariants, clients, mut checkers, availability, rules, repeats, earlier, mut shell } =
+        subject;
     sink.state = state_recorder(&plan, world.nodes());
     let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
     let mut clients = source.workload(clients);
-    let monitor = world.is_real().then(|| start_monitor(&plan, &folder));
+    let monitor = world.is_real().then(|| start_monitor(&plan, &folder, world.as_ref()));
     let interpreter = Interpreter::new(
         world.as_mut(),
         clients.as_mut(),
@@ -314,7 +319,7 @@ fn execute(
     let (entries, limits) = (settings.known(source.plan()), settings.limits(&plan));
     let (mut record, failure) =
         source.with_clients(interpreter).with_monitor(monitor).with_known(entries).run_with(shell.as_mut());
-    let learned = std::mem::take(&mut record.learned);
+    let mut learned = std::mem::take(&mut record.learned);
     let state = std::mem::take(&mut sink.state).finish();
     drop(sink);
     if let Some(Shell { script, .. }) = shell {
@@ -336,6 +341,9 @@ fn execute(
     }
 
     let mut untested = plan.impossible_faults.clone();
+    if let Nemesis::Random(random) = &plan.nemesis {
+        untested.extend(random.learned.avoided.untested());
+    }
     untested.extend(crate::verdict::untested_data(&record, world.as_mut()));
     write_trace(world.as_mut(), &folder)?;
 
@@ -364,7 +372,16 @@ fn execute(
     let guarantees = Guarantees { availability, ..Guarantees::of(&plan) };
     let again = (!is_excerpt).then_some(limits);
     let evidence = &evidence::RunEvidence::new(folder.path(), &plan, rules.as_ref(), &logs, again);
-    let triage = Triage { entries, faults: &record.faults, history: &history, nodes: plan.nodes, evidence };
+    let triage = Triage {
+        entries,
+        faults: &record.faults,
+        history: &history,
+        nodes: plan.nodes,
+        start: (record.totals.tested > Time::ZERO).then_some(record.totals.start),
+        is_complete: record.is_complete,
+        earlier: &earlier,
+        evidence,
+    };
     let conclude = |experiment: Option<&RunVerdict>| {
         let verdict = decide(verdicts.clone(), record.clone(), guarantees, experiment);
         if plan.system.kind.is_program() { triage.apply(verdict, experiment) } else { verdict }
@@ -373,6 +390,12 @@ fn execute(
     if let Some(second) = experiment::run(&plan, repeats, &verdict, &folder, settings, observer, interrupted)?
     {
         verdict = conclude(Some(&second));
+    }
+    if let Some(anomaly) = verdict.checkers.iter().find_map(|row| row.anomalies.first()) {
+        verdict.notes.extend(folder.losses(anomaly, &history)?);
+    }
+    if is_cut_short(&verdict) {
+        learned.avoided = Avoidance::of_run(&record.faults);
     }
     let info = RunInfo {
         run: Some(folder.path().display().to_string()),
@@ -388,10 +411,13 @@ fn execute(
     Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned })
 }
 
-/// A program could excuse itself by saturating the disk. Other nodes write only through the harness's log.
-fn start_monitor(plan: &Plan, folder: &RunFolder) -> Monitor {
-    let uses_log = matches!(plan.system.kind, SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_));
-    Monitor::start(uses_log.then(|| folder.path()))
+fn start_monitor(plan: &Plan, folder: &RunFolder, world: &dyn RunWorld) -> Monitor {
+    match plan.system.kind {
+        SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_) => Monitor::start(Some(folder.path())),
+        // A program could excuse itself by saturating the host's disk.
+        SystemKind::Program { .. } => Monitor::start(None).with_disk_servers(world.disk_servers()),
+        SystemKind::Maelstrom => Monitor::start(None),
+    }
 }
 
 fn state_recorder(plan: &Plan, nodes: &[NodeId]) -> StateRecorder {

@@ -27,6 +27,11 @@ pub trait RunWorld: World {
         true
     }
 
+    /// The ids of the processes that serve the disks of programs.
+    fn disk_servers(&self) -> Vec<i32> {
+        Vec::new()
+    }
+
     /// The findings in the output of each node.
     fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
         BTreeMap::new()
@@ -77,6 +82,10 @@ impl RunWorld for SimWorld {
 }
 
 impl RunWorld for LiveWorld {
+    fn disk_servers(&self) -> Vec<i32> {
+        LiveWorld::disk_servers(self)
+    }
+
     fn check(&self) -> Result<(), WorldError> {
         self.check_disks().and_then(|()| self.check_jobs())
     }

@@ -14,6 +14,7 @@ use rashomon_core::{
 };
 use rashomon_results::{CrashCoverage, Tries};
 
+use super::Avoidance;
 use super::cycles::{CycleStep, pause};
 use crate::plan::{Random, is_removal};
 
@@ -52,6 +53,7 @@ pub(crate) struct CrashSearch {
     has_other_kinds: bool,
     /// The points of this run and of the earlier runs of its search.
     pub(crate) known: CrashCoverage,
+    avoided: Avoidance,
     /// The misses of this run.
     pub(crate) misses: CrashCoverage,
     /// The largest skip for each class of this run.
@@ -75,6 +77,7 @@ impl CrashSearch {
             has_other_kinds: plan.kinds.iter().any(|kind| !kinds.contains(kind)),
             kinds,
             known: plan.learned.crash_points.clone(),
+            avoided: plan.learned.avoided.clone(),
             misses: CrashCoverage::default(),
             max_skips: BTreeMap::new(),
             attempt: None,
@@ -155,8 +158,11 @@ impl CrashSearch {
             u64::from(if fault.kind() == FaultKind::Kill { tries.kills } else { tries.power_offs })
         };
         let score = |tries: Tries| crashes(tries) + u64::from(tries.misses).pow(2);
-        let candidates =
-            |moment| self.known.iter().filter(move |(point, tries)| is_candidate(moment, point, *tries));
+        let kind = fault.kind();
+        let candidates = |moment| {
+            let all = self.known.iter().filter(move |(point, _)| !self.avoided.has_point(kind, point));
+            all.filter(move |(point, tries)| is_candidate(moment, point, *tries))
+        };
         let lowest = |moment| candidates(moment).map(|(_, tries)| score(tries)).min();
         let level = lowest(moment)?;
         let mut nodes = cluster.roles.fault_targets();

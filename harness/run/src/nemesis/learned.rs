@@ -10,6 +10,8 @@ use rashomon_core::FaultKind;
 use rashomon_results::CrashCoverage;
 use serde::{Deserialize, Serialize};
 
+use super::Avoidance;
+
 /// The observations of one or more runs with a closed loop.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
@@ -20,6 +22,9 @@ pub struct Learned {
     /// The crash points, and how often each was tried.
     #[serde(with = "points", skip_serializing_if = "CrashCoverage::is_empty")]
     pub crash_points: CrashCoverage,
+    /// The faults after which known failures have ended runs.
+    #[serde(skip_serializing_if = "Avoidance::is_empty")]
+    pub avoided: Avoidance,
 }
 
 /// Crash points in a plan. Its keys are kebab-case, unlike those of the same list in a verdict.
@@ -80,6 +85,7 @@ impl Learned {
     /// Adds the observations of another run.
     pub fn add(&mut self, other: &Learned) {
         self.crash_points.add(&other.crash_points);
+        self.avoided.add(&other.avoided);
         for (kind, reaction) in &other.reactions {
             self.record(*kind, *reaction);
         }

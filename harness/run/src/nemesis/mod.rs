@@ -3,6 +3,7 @@
 //! A [`FaultScheduler`] does not know the world. It gets probes and the time, and returns [`FaultCommand`]s,
 //! which the interpreter carries out. So its decisions can be tested without a process.
 
+mod avoidance;
 mod bag;
 mod choices;
 mod closed_loop;
@@ -23,6 +24,7 @@ use rashomon_core::{
 };
 
 use crate::plan::{Nemesis, ProbeMatch};
+pub use avoidance::Avoidance;
 pub use closed_loop::{ClosedLoop, Reached, Timeouts};
 pub(crate) use crashes::{Attempt, CrashSearch, Moment, planned};
 pub use learned::{Learned, Reaction};

@@ -59,10 +59,12 @@ impl Nemesis {
 impl Plan {
     /// Whether the run has crashes before `setup`.
     pub(crate) fn crashes_in_first_start(&self) -> bool {
-        if self.nemesis.closed_loop().is_none() {
+        let Some(random) = self.nemesis.closed_loop() else {
             return !self.nemesis.first_start_crashes().is_empty();
-        }
-        self.nemesis.has_crash_points() && first_start_obstacle(&self.system, self.nodes).is_none()
+        };
+        self.nemesis.has_crash_points()
+            && !random.learned.avoided.has_first_start()
+            && first_start_obstacle(&self.system, self.nodes).is_none()
     }
 }
 

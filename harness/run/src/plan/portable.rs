@@ -2,6 +2,7 @@
 //!
 //! The originals take precedence, so that a repeated plan tests a fix. The copy is for other machines.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use rashomon_results::store::SystemCopy;
@@ -15,6 +16,8 @@ use crate::registry::{read_program, split_variant};
 pub const SHRUNK_PLAN: &str = "shrunk-plan.json";
 /// The name of the copy of a workload's input.
 const INPUT: &str = "input.txt";
+/// Maximum number of missing files in a note.
+const MAX_NAMED: usize = 10;
 
 pub(crate) fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
     if let Some(input) = &plan.input {
@@ -91,12 +94,14 @@ fn locate_system(plan: &mut PlanFile, run: &RunFolder, copy: &SystemCopy) -> Res
         "the run's {named} is not here; executing the commands of its copy {}",
         stored.display()
     )];
-    for (name, reason) in &copy.omitted {
-        let path = stored.with_file_name(name);
-        notes.extend(
-            (!path.exists())
-                .then(|| format!("{} was not copied ({reason}); add it if it is needed", path.display())),
-        );
+    let mut missing = BTreeMap::<_, Vec<_>>::new();
+    for (name, reason) in copy.omitted.iter().filter(|(name, _)| !stored.with_file_name(name).exists()) {
+        missing.entry(reason).or_default().push(name.display().to_string());
+    }
+    for (reason, names) in missing {
+        let more = if names.len() > MAX_NAMED { " and more, see system.json" } else { "" };
+        let names = names[..names.len().min(MAX_NAMED)].join(", ");
+        notes.push(format!("not copied ({reason}): {names}{more}; add what is needed beside that copy"));
     }
     Ok(notes)
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Class, FaultId, FaultKind, NodeId, ProcessExit, Time};
+use rashomon_core::{Anomaly, Class, CrashPoint, FaultId, FaultKind, NodeId, ProcessExit, Time};
 
 /// A failure that an excuse may cover. Safety violations and malformed replies never have an excuse, so they
 /// are not represented here.
@@ -87,6 +87,8 @@ pub(crate) struct InjectedFault {
     pub(crate) id: FaultId,
     pub(crate) kind: FaultKind,
     pub(crate) nodes: Vec<NodeId>,
+    /// The crash point at which it began.
+    pub(crate) point: Option<CrashPoint>,
     pub(crate) from: Time,
     /// [`Time::MAX`] while the fault is active.
     pub(crate) until: Time,

@@ -1,7 +1,7 @@
 //! `[[known]]`: the findings that a user has accepted.
 
 use rashomon_adapters::fields::{Field, ProgramError};
-use rashomon_core::{FaultKind, unknown};
+use rashomon_core::{FaultKind, NodePhase, unknown};
 use regex_lite::Regex;
 
 /// An accepted finding. A failure matches if it meets all conditions.
@@ -11,6 +11,8 @@ pub struct KnownEntry {
     pub anomalies: Vec<String>,
     /// The fault that must come before the anomaly.
     pub fault: Option<FaultKind>,
+    /// The phase in which the failure must occur.
+    pub during: Option<NodePhase>,
     /// The pattern that a line of an affected node must match.
     pub log: Option<Regex>,
     /// Why the finding is accepted.
@@ -41,6 +43,7 @@ impl KnownEntry {
         Ok(KnownEntry {
             anomalies: read_anomalies(&table.need("anomaly")?)?,
             fault: table.read("fault", |field| read_fault(field, custom))?,
+            during: table.read("during", read_phase)?,
             log: table.read("log", read_log)?,
             reason: read_words(&table.need("reason")?, "a link or a sentence")?,
             place: format!("{origin}:{}", line.unwrap_or(1)),
@@ -69,6 +72,12 @@ fn read_fault(field: &Field, custom: &[FaultKind]) -> Result<FaultKind, ProgramE
     let kinds: Vec<FaultKind> = FaultKind::builtin().chain(custom.iter().copied()).collect();
     let found = kinds.iter().find(|kind| kind.name() == name).copied();
     found.ok_or_else(|| field.error(unknown("fault", name, kinds.iter().map(FaultKind::name))))
+}
+
+fn read_phase(field: &Field) -> Result<NodePhase, ProgramError> {
+    let name = field.raw()?;
+    serde_json::from_value(name.into())
+        .map_err(|_| field.error(unknown("phase", name, ["first-start", "recovery", "serving"])))
 }
 
 fn read_log(field: &Field) -> Result<Regex, ProgramError> {

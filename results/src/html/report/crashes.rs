@@ -1,9 +1,10 @@
 //! The last file operations before each crash, and what the crash did to them.
 
 use maud::{Markup, html};
-use rashomon_core::{Anomaly, Time, Validity};
+use rashomon_core::{Anomaly, Validity};
 
 use super::{Parts, logs};
+use crate::model::losses;
 use crate::store::Crash;
 use crate::text::describe;
 
@@ -16,22 +17,8 @@ const CONTEXT: usize = 10;
 const LEGEND: &str = "A synced operation was durable. The others were kept, torn (kept in part) or lost. \
                       An interrupted operation never took effect.";
 
-/// The position of the crash that most likely caused an anomaly. That is the first crash that lost data
-/// between the anomaly's last two operations, or else the last crash before the anomaly.
 fn suspect(parts: &Parts<'_>, anomaly: &Anomaly) -> Option<usize> {
-    let until = logs::moment(anomaly, parts.history).unwrap_or(Time::MAX);
-    let before = &parts.crashes[..parts.crashes.partition_point(|crash| crash.time <= until)];
-    let since = describe::core(parts.history, anomaly)
-        .iter()
-        .nth_back(1)
-        .map_or(Time::MAX, |(invoke, _)| invoke.time);
-    let is_at_node =
-        |crash: &Crash| anomaly.details.get("node").is_some_and(|node| *node == crash.node.to_string());
-    before
-        .iter()
-        .position(|crash| crash.time >= since && crash.lost_bytes > 0)
-        .or_else(|| before.iter().rposition(is_at_node))
-        .or(before.len().checked_sub(1))
+    losses::suspect(parts.crashes, anomaly, parts.history)
 }
 
 fn title(crash: &Crash) -> String {

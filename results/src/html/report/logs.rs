@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use rashomon_core::{Anomaly, History, LaneState, Time, Value};
+use rashomon_core::{Anomaly, History, LaneState, Time};
 
 use super::Parts;
 use super::data::ANOMALIES;
 use crate::ScheduleEvent;
+use crate::model::anomalies::moment;
 use crate::model::faults::{self, FaultSpan};
 use crate::model::logs::{Focus, LogLine, Source};
 use crate::text::describe;
@@ -42,16 +43,6 @@ pub(super) fn injected(parts: &Parts<'_>) -> Vec<FaultSpan> {
     let intents: BTreeMap<_, _> = intents.map(|entry| (entry.id, entry.time)).collect();
     let spans = faults::spans(entries, []).into_iter().filter(FaultSpan::was_injected);
     spans.map(|span| FaultSpan { from: *intents.get(&span.id).unwrap_or(&span.from), ..span }).collect()
-}
-
-/// When an anomaly showed, if that is known.
-pub(super) fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
-    anomaly.details.get("time").and_then(Value::as_u64).map(Time).or_else(|| {
-        let mut core = describe::core(history, anomaly);
-        let impossible = describe::impossible(anomaly, &core);
-        core.retain(|(invoke, _)| impossible.is_empty() || impossible.contains(&invoke.index));
-        core.iter().map(|(invoke, completion)| completion.unwrap_or(invoke).time).max()
-    })
 }
 
 /// The link from an anomaly to its row.

@@ -143,6 +143,10 @@ pub enum NoteKind {
     Exits,
     /// An inconclusive run was repeated without the suspected cause of its failure.
     Experiment,
+    /// A known failure ended an earlier run, which this one continues.
+    Continued,
+    /// The file operations that a power failure before the first anomaly has lost.
+    LostOperations,
     /// A log has the report of a sanitizer, a race detector, a panic or a segmentation fault.
     SuspiciousLog,
     /// The effect of an operational fault on a node, or why it had none.
@@ -360,10 +364,9 @@ impl RunVerdict {
             .unwrap_or(row.valid.into())
     }
 
-    /// The problems to display. Low coverage is omitted if the run found a violation.
+    /// The problems to display. Low coverage is omitted if a violation decides the status.
     pub(crate) fn shown_problems(&self) -> Vec<String> {
-        let is_shown =
-            |problem: &&Problem| self.valid != Validity::Invalid || problem.cause != Cause::Vacuous;
+        let is_shown = |problem: &&Problem| self.class.is_none() || problem.cause != Cause::Vacuous;
         self.problems.iter().filter(is_shown).map(|problem| problem.text.clone()).collect()
     }
 }

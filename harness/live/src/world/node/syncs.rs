@@ -11,9 +11,11 @@ pub(crate) struct Syncs {
     slow_syncs_before: u64,
     /// The number of failed syncs when the fault began; `None` if no such fault is active.
     failed_before: Option<u64>,
-    /// The counters of earlier incarnations.
+    /// The counters of earlier incarnations, and those of a FUSE disk.
     past: NodeCounters,
     latest: NodeCounters,
+    /// Whether that disk has failed a sync of the current process.
+    has_disk_failure: bool,
 }
 
 impl Syncs {
@@ -28,7 +30,16 @@ impl Syncs {
         self.latest = counters;
     }
 
+    /// Counts a sync on a FUSE disk.
+    pub(crate) fn count(&mut self, is_slow: bool, fails: bool) {
+        self.past.syncs += 1;
+        self.past.slow_syncs += u64::from(is_slow);
+        self.past.failed_syncs += u64::from(fails);
+        self.has_disk_failure |= fails;
+    }
+
     pub(crate) fn end_incarnation(&mut self) {
+        self.has_disk_failure = false;
         self.past += std::mem::take(&mut self.latest);
     }
 
@@ -63,6 +74,6 @@ impl Syncs {
 
     /// Whether a sync of the current process has failed.
     pub(crate) fn has_failure(&self) -> bool {
-        self.latest.failed_syncs > 0
+        self.has_disk_failure || self.latest.failed_syncs > 0
     }
 }

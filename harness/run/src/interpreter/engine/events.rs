@@ -15,6 +15,9 @@ use crate::nemesis::{ClosedLoop, FaultCommand};
 use crate::progress::Event;
 use crate::verdict::{Deadline, Symptom};
 
+/// A process may look ready for this long while it still reads its files.
+const STARTING: Duration = Duration::from_secs(5);
+
 impl Interpreter<'_> {
     pub(super) fn check_interruption(&self) -> Step {
         if self.interrupted.load(Ordering::Relaxed) { Err(Halt::Ended(Ended::Interrupted)) } else { Ok(()) }
@@ -215,6 +218,9 @@ impl Interpreter<'_> {
         let mut anomaly = Failure::new(Class::Crash, "crash", &format!("{node} {report}")).anomaly;
         anomaly.details.insert("time".to_owned(), exit.at.0.into());
         anomaly.details.insert("started".to_owned(), exit.started.0.into());
+        let is_restarting =
+            exit.started > self.reporter.record.totals.start && !exit.has_served && exit.ready_for < STARTING;
+        anomaly.details.insert("is_restarting".to_owned(), is_restarting.into());
         anomaly.details.insert("node".to_owned(), node.to_string().into());
         if !self.reporter.observe(self.world, "nodes", Symptom::Exit(exit.clone()), anomaly.clone()) {
             self.reporter.record.crashed.insert(node);

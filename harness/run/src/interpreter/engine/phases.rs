@@ -351,6 +351,7 @@ impl Interpreter<'_> {
         let first = self.history.next_index();
         let reads = health::final_reads(self, &[])
             .inspect(|_| self.reporter.record.final_reads = first..self.history.next_index());
+        self.reporter.record.is_complete = reads.is_ok() && self.reporter.record.crashed.is_empty();
         // Checkers expect that nothing changes after the final reads, so new writes are not in the history.
         let has_writes = !self.is_exhausted && self.reporter.record.ended != Ended::Complete;
         let writes = has_writes.then(|| Load { is_unrecorded: true, ..Load::default() });

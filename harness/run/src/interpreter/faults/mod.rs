@@ -133,11 +133,18 @@ impl Faults {
     }
 
     /// Keeps a fault for the verdict.
-    fn record_injection(&self, id: FaultId, disruption: &Disruption, from: Time, record: &mut Record) {
+    fn record_injection(
+        &self,
+        entry: &ScheduleEntry,
+        disruption: &Disruption,
+        from: Time,
+        record: &mut Record,
+    ) {
         let kind = disruption.kind();
         let mut fault = InjectedFault {
-            id,
+            id: entry.id,
             kind,
+            point: entry.point.clone(),
             nodes: disruption.nodes().to_vec(),
             from,
             until: Time::MAX,
@@ -339,7 +346,7 @@ impl Faults {
                 let begun = op(world.now(), "start", &disruption, &description);
                 // Active from the first attempt: an injection that fails half-way is healed as well.
                 self.active.insert(id, disruption.clone());
-                self.record_injection(id, &disruption, world.now(), record);
+                self.record_injection(&entry, &disruption, world.now(), record);
                 if let Err(error) = world.inject(id, &disruption) {
                     let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Failed);
                     entry.note = Some(error.to_string());

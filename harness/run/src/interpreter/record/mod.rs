@@ -121,6 +121,8 @@ pub struct Record {
     pub(crate) messages: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
     pub(crate) final_reads: std::ops::Range<u64>,
+    /// Whether the final reads succeeded while every node ran.
+    pub(crate) is_complete: bool,
     /// The observations of a closed loop.
     pub(crate) learned: Learned,
     /// The crash points that the run has seen and tried.
@@ -183,6 +185,7 @@ impl Record {
             writes: Work::default(),
             messages: None,
             final_reads: 0..0,
+            is_complete: false,
             problems: Vec::new(),
             is_unsafe: false,
             checks: Vec::new(),

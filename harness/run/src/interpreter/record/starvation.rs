@@ -4,15 +4,19 @@
 //! therefore sleeps again and again, and records how late it wakes up. The system under test can cause such
 //! delays itself, so each delay is reduced by the share of the CPUs that its nodes are using.
 //!
-//! A second thread does the same with small syncs, since other work can block a disk for seconds.
+//! A second thread does the same with small syncs, since other work can block a disk for seconds. A third
+//! measures how long programs wait for the harness's own file system and seccomp filter.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use rashomon_linux::usage::thread_times;
+use rashomon_live::FILTER_THREAD;
 
 /// The length of one sleep.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -46,12 +50,24 @@ impl Monitor {
         Monitor(gauges)
     }
 
+    /// Also measures the waits for these servers of disks, and for the filters of the nodes.
+    pub(crate) fn with_disk_servers(mut self, servers: Vec<i32>) -> Monitor {
+        let mut helpers = Helpers { servers, times: BTreeMap::new() };
+        self.0.push(Gauge::repeat(move |gauge| {
+            let nodes = gauge.samples().nodes.clone();
+            let delay = helpers.delay(&nodes);
+            gauge.samples().add(Instant::now(), delay);
+            thread::sleep(SYNC_INTERVAL);
+        }));
+        self
+    }
+
     /// Sets the processes of the system under test.
     pub(crate) fn set_nodes(&self, pids: &[i32]) {
         self.0.iter().for_each(|gauge| gauge.samples().nodes = pids.to_vec());
     }
 
-    /// The largest total delay in any `window` of the last `period`. One stall may show in both threads, so
+    /// The largest total delay in any `window` of the last `period`. One stall may show in several threads, so
     /// their delays do not add up.
     pub(crate) fn delay(&self, period: Duration, window: Duration) -> Duration {
         self.0.iter().map(|gauge| gauge.delay(period, window)).max().unwrap_or_default()
@@ -86,14 +102,27 @@ struct Samples {
     nodes: Vec<i32>,
 }
 
+impl Samples {
+    fn add(&mut self, end: Instant, delay: Duration) {
+        if self.delays.len() == MAX_DELAYS {
+            self.delays.pop_front();
+        }
+        self.delays.push_back((end, delay));
+    }
+}
+
 impl Gauge {
     fn start(usual: Duration, mut action: impl FnMut() + Send + 'static) -> Gauge {
+        let mut own = OwnShare::default();
+        Gauge::repeat(move |gauge| gauge.sample(usual, &mut action, &mut own))
+    }
+
+    fn repeat(mut sample: impl FnMut(&Gauge) + Send + 'static) -> Gauge {
         let gauge = Gauge(Arc::default());
         let shared = Arc::downgrade(&gauge.0);
         thread::spawn(move || {
-            let mut own = OwnShare::default();
             while let Some(gauge) = shared.upgrade().map(Gauge) {
-                gauge.sample(usual, &mut action, &mut own);
+                sample(&gauge);
             }
         });
         gauge
@@ -113,10 +142,7 @@ impl Gauge {
         if delay.is_zero() {
             return;
         }
-        if samples.delays.len() == MAX_DELAYS {
-            samples.delays.pop_front();
-        }
-        samples.delays.push_back((due + delay, delay.mul_f64(1.0 - own.share)));
+        samples.add(due + delay, delay.mul_f64(1.0 - own.share));
         let nodes = samples.nodes.clone();
         drop(samples);
         own.update(delay, &nodes);
@@ -138,6 +164,26 @@ impl Gauge {
             largest = largest.max(sum);
         }
         largest.min(window)
+    }
+}
+
+/// The threads of the harness that answer the system calls of programs.
+struct Helpers {
+    servers: Vec<i32>,
+    /// The last reading of each thread.
+    times: BTreeMap<u32, Duration>,
+}
+
+impl Helpers {
+    /// The longest time that a program has waited for one thread since the last call.
+    fn delay(&mut self, nodes: &[i32]) -> Duration {
+        let disks = self.servers.iter().flat_map(|pid| thread_times(*pid, None));
+        let filters = nodes.iter().flat_map(|pid| thread_times(*pid, Some(FILTER_THREAD)));
+        // After each reply, the program waits for a CPU about as long as the thread did.
+        let times = disks.chain(filters).map(|(thread, [run, wait])| (thread, run + wait * 2));
+        let before = std::mem::replace(&mut self.times, times.collect());
+        let growth = |(thread, time): (&u32, &Duration)| Some(time.saturating_sub(*before.get(thread)?));
+        self.times.iter().filter_map(growth).max().unwrap_or_default()
     }
 }
 
@@ -183,6 +229,22 @@ mod tests {
     fn the_slower_of_cpu_and_disk_counts() {
         let gauges = [1, 3].into_iter().flat_map(|factor| Monitor::with_delays(&[(0, INTERVAL * factor)]).0);
         assert_eq!(Monitor(gauges.collect()).delay(Duration::MAX, Duration::MAX), INTERVAL * 3);
+    }
+
+    #[test]
+    fn the_work_of_a_disk_server_is_a_delay() {
+        let script = "while read -r line; do i=0; while [ $i -lt 50000 ]; do i=$((i + 1)); done; exit; done";
+        let mut command = std::process::Command::new("sh");
+        let mut server = command.args(["-c", script]).stdin(std::process::Stdio::piped()).spawn().unwrap();
+        let pid = server.id().cast_signed();
+        let mut helpers = Helpers { servers: vec![pid], times: BTreeMap::new() };
+        assert_eq!(helpers.delay(&[]), Duration::ZERO);
+        writeln!(server.stdin.as_ref().unwrap()).unwrap();
+        while rashomon_linux::tree::state(pid) != Some('Z') {
+            thread::sleep(INTERVAL);
+        }
+        assert!(helpers.delay(&[]) > SLACK);
+        server.wait().unwrap();
     }
 
     #[test]

@@ -105,7 +105,7 @@ pub fn is_vacuous(verdict: &RunVerdict) -> bool {
         .iter()
         .filter(|checker| checker.valid == Validity::Unknown)
         .map(|checker| checker.cause);
-    verdict.valid == Validity::Unknown
+    verdict.status == rashomon_results::Status::Unknown
         && verdict.problems.iter().all(|problem| problem.cause == Cause::Vacuous)
         && causes.all(|cause| cause == Some(Cause::Vacuous))
 }

@@ -27,7 +27,12 @@ impl Experience {
     /// Adds a run that took this long in all.
     pub fn add(&mut self, run: &FinishedRun, took: Duration) {
         self.learned.add(&run.learned);
-        if run.verdict.notes.iter().all(|note| note.kind != NoteKind::Experiment) {
+        if run
+            .verdict
+            .notes
+            .iter()
+            .all(|note| !matches!(note.kind, NoteKind::Experiment | NoteKind::Continued))
+        {
             self.overhead =
                 self.overhead.max(took.saturating_sub(run.verdict.totals.tested.since(Time::ZERO)));
         }

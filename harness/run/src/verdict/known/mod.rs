@@ -2,20 +2,22 @@
 //!
 //! An entry must never hide another violation. So a run is `known` only if *every* anomaly matches an entry,
 //! including those that a checker did not report at first ([`remainder`]). If that cannot be established, the
-//! run is `unknown`. The verdicts of the checkers stay `invalid` in any case.
+//! run is `unknown`. So is a run that a known failure ended before its final reads. The verdicts of the
+//! checkers stay `invalid` in any case.
 
 mod occurrence;
+mod origin;
 mod remainder;
 mod signature;
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use rashomon_core::{Anomaly, Cause, History, NodeId, Problem, Time, Validity, Verdict};
-use rashomon_results::{Ended, EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
+use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
@@ -28,11 +30,19 @@ use signature::Signature;
 pub(crate) const MAX_MATCHED: usize = 10_000;
 /// The name of every failure that an experiment has attributed to one fault.
 const NO_RECOVERY: &str = "no-recovery";
+const CUT_SHORT: &str = "vacuous: a known failure ended the run before its final reads under faults";
+
+/// Whether a known failure kept a run from testing anything else.
+pub(crate) fn is_cut_short(verdict: &RunVerdict) -> bool {
+    verdict.problems.iter().any(|problem| problem.text == CUT_SHORT)
+}
 
 /// Access to the files and the checkers of a finished run.
 pub(crate) trait Evidence {
     /// Whether a node printed a matching line in this span of time.
     fn has_line(&self, node: NodeId, pattern: &Regex, span: RangeInclusive<Time>) -> bool;
+    /// The last lines that a node printed in this span of time.
+    fn last_lines(&self, node: NodeId, span: RangeInclusive<Time>) -> Vec<String>;
     /// The first [`MAX_MATCHED`] lines that match `fatal-log`, in the output of all nodes. `None` if there
     /// are more.
     fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>>;
@@ -47,6 +57,12 @@ pub(crate) struct Triage<'a> {
     pub(crate) faults: &'a [InjectedFault],
     pub(crate) history: &'a History,
     pub(crate) nodes: u16,
+    /// When the workload began. `None` if the run ended before that.
+    pub(crate) start: Option<Time>,
+    /// Whether the final reads succeeded.
+    pub(crate) is_complete: bool,
+    /// The runs that this one continues, since known failures ended them.
+    pub(crate) earlier: &'a [RunVerdict],
     pub(crate) evidence: &'a dyn Evidence,
 }
 
@@ -73,11 +89,20 @@ impl Triage<'_> {
                 RunFinding { checkers: [EXPERIMENT.into()].into(), ..finding.clone() },
             );
         }
+        let has_known = verdict.findings.iter().any(|finding| finding.known.is_some());
+        for earlier in self.earlier {
+            verdict.notes.push(continuation_note(earlier));
+            for finding in &earlier.findings {
+                add(&mut verdict.findings, RunFinding { checkers: BTreeSet::new(), ..finding.clone() });
+            }
+        }
         verdict.findings.sort_by_key(|finding| finding.known.is_some());
         let used: Vec<_> = verdict.findings.iter().flat_map(|finding| &finding.known).collect();
         verdict.unused_known = self.entries.iter().map(info).filter(|entry| !used.contains(&entry)).collect();
-        if !used.is_empty() && verdict.valid == Validity::Invalid {
-            conclude(&mut verdict);
+        if has_known && verdict.valid == Validity::Invalid {
+            conclude(&mut verdict, self.is_complete);
+        } else if verdict.valid == Validity::Valid && !self.earlier.is_empty() {
+            (verdict.status, verdict.summary) = (Status::Known, signatures(&verdict));
         }
         verdict
     }
@@ -135,8 +160,17 @@ fn show_new_first(row: &mut Verdict, found: &[Occurrence]) {
     row.anomalies = kept;
 }
 
+fn continuation_note(earlier: &RunVerdict) -> Note {
+    let folder = earlier.info.run.as_deref().unwrap_or_default();
+    Note::new(NoteKind::Continued, format!("a known failure ended {folder}, so a fresh cluster took over"))
+}
+
+fn signatures(verdict: &RunVerdict) -> String {
+    verdict.findings.iter().map(|finding| &*finding.signature).collect::<Vec<_>>().join("; ")
+}
+
 /// Decides the status of a run that has a known finding.
-fn conclude(verdict: &mut RunVerdict) {
+fn conclude(verdict: &mut RunVerdict, is_complete: bool) {
     let mut rows = std::mem::take(&mut verdict.checkers);
     rows.sort_by_key(|row| verdict.status_of(row) != Status::Invalid);
     let new: Vec<_> = rows.iter().filter(|row| verdict.status_of(row) == Status::Invalid).cloned().collect();
@@ -146,20 +180,20 @@ fn conclude(verdict: &mut RunVerdict) {
     let is_undecided = |row: &&Verdict| row.valid == Validity::Unknown && row.cause != Some(Cause::Vacuous);
     let undecided = verdict.checkers.iter().filter(is_undecided).map(|row| row.summary.as_str());
     let doubts: Vec<&str> = problems.map(|problem| problem.text.as_str()).chain(undecided).collect();
+    let has_faults =
+        verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.took_effect > 0);
     (verdict.status, verdict.class, verdict.summary) = if !new.is_empty() {
         let new = RunVerdict::new(new, Vec::new(), Vec::new(), verdict.totals, verdict.ended)
             .with_noun(|_| verdict.noun.as_deref());
         (Status::Invalid, new.class, new.summary)
     } else if verdict.findings[0].known.is_none() {
         (Status::Invalid, verdict.class, verdict.findings[0].sentence.clone())
-    } else if doubts.is_empty() {
-        let signatures: Vec<&str> = verdict.findings.iter().map(|finding| &*finding.signature).collect();
-        (Status::Known, verdict.class, signatures.join("; "))
-    } else {
+    } else if !doubts.is_empty() {
         (Status::Unknown, None, doubts.join("; "))
+    } else if is_complete && has_faults {
+        (Status::Known, verdict.class, signatures(verdict))
+    } else {
+        verdict.problems = vec![Problem::new(Cause::Vacuous, CUT_SHORT)];
+        (Status::Unknown, None, format!("{CUT_SHORT}: {}", signatures(verdict)))
     };
-    if verdict.status == Status::Known && matches!(verdict.ended, Ended::Violation | Ended::Crashed) {
-        let text = "not reached: the rest of the plan, since the known failure ended the run";
-        verdict.notes.push(Note::new(NoteKind::NotReached, text.to_owned()));
-    }
 }

@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, FaultKind, History, Kind, NodeId, Op, Time, Value};
+use rashomon_core::{Anomaly, FaultKind, History, Kind, NodeId, NodePhase, Op, Time, Value};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
+use super::origin::{self, Origin};
 use super::signature::crash_summary;
 use super::{NO_RECOVERY, Triage};
 use crate::verdict::InjectedFault;
 
 /// A node may log a request this long after it has replied.
 const LOG_DELAY: Duration = Duration::from_secs(1);
+/// The backtrace of a crash is at most this old.
+const BACKTRACE_AGE: Duration = Duration::from_secs(5);
 
 /// One anomaly with its circumstances.
 pub(super) struct Occurrence {
@@ -20,6 +23,9 @@ pub(super) struct Occurrence {
     pub(super) anomaly: Anomaly,
     /// The faults that meet the condition `fault`.
     pub(super) faults: BTreeSet<FaultKind>,
+    pub(super) during: NodePhase,
+    /// Where a crash began.
+    pub(super) origin: Option<Origin>,
     /// Whether an experiment has shown that the failure needs its fault.
     pub(super) needs_fault: bool,
     /// The length of the history up to the anomaly.
@@ -31,33 +37,59 @@ pub(super) struct Occurrence {
 impl Triage<'_> {
     /// Matches an anomaly that a checker has found in `history`.
     pub(super) fn occurrence(&self, checker: &str, anomaly: Anomaly, history: &History) -> Occurrence {
-        let span = span(checker, &anomaly, history);
+        let is_restarting = anomaly.name == "not-ready" || detail(&anomaly, "is_restarting") == Some(true);
+        let span = span(checker, &anomaly, history).map(|(from, until)| {
+            (self.last_served(&anomaly, until).filter(|_| is_restarting).unwrap_or(from), until)
+        });
         let before = span.map(|span| faults_at(self.faults, span)).unwrap_or_default();
         let needed: Option<FaultKind> = detail(&anomaly, "needs_fault");
         let faults: BTreeSet<_> =
             needed.map_or_else(|| before.iter().map(|fault| fault.kind).collect(), |kind| [kind].into());
         let at = span.map_or(Time::MAX, |(_, end)| end);
-        let matches = |entry: &KnownEntry| {
-            (entry.names(&anomaly.name) || needed.is_some() && entry.names(NO_RECOVERY))
-                && entry.fault.is_none_or(|fault| faults.contains(&fault))
-                && entry.log.as_ref().is_none_or(|pattern| self.is_logged(pattern, &anomaly, &before, at))
+        let during = match self.start {
+            Some(start) if at >= start && is_restarting => NodePhase::Recovery,
+            Some(start) if at >= start => NodePhase::Serving,
+            _ => NodePhase::FirstStart,
         };
-        let entry = self.entries.iter().position(matches);
         let ops = self.history.ops();
-        let events = ops[..ops.partition_point(|op| op.time <= at)].last().map_or(0, |op| op.index);
-        Occurrence {
+        let found = Occurrence {
             checker: checker.to_owned(),
+            origin: self.origin(&anomaly, at),
             anomaly,
             faults,
+            during,
             needs_fault: needed.is_some(),
-            events,
-            entry,
-        }
+            events: ops[..ops.partition_point(|op| op.time <= at)].last().map_or(0, |op| op.index),
+            entry: None,
+        };
+        let matches = |entry: &KnownEntry| {
+            (entry.names(&found.anomaly.name) || needed.is_some() && entry.names(NO_RECOVERY))
+                && entry.fault.is_none_or(|fault| found.faults.contains(&fault))
+                && entry
+                    .during
+                    .is_none_or(|phase| phase == during || phase == NodePhase::Recovery && is_restarting)
+                && entry.log.as_ref().is_none_or(|pattern| self.is_logged(pattern, &found, &before, at))
+        };
+        Occurrence { entry: self.entries.iter().position(matches), ..found }
     }
 
-    fn is_logged(&self, pattern: &Regex, anomaly: &Anomaly, faults: &[&InjectedFault], at: Time) -> bool {
+    /// When the node of an anomaly last served a request. Any later crash may have kept it from starting.
+    fn last_served(&self, anomaly: &Anomaly, until: Time) -> Option<Time> {
+        let node: String = detail(anomaly, "node")?;
+        let is_served = |op: &&Op| op.kind == Kind::Ok && op.time <= until && op.node.as_ref() == Some(&node);
+        self.history.ops().iter().rfind(is_served).map(|op| op.time)
+    }
+
+    fn origin(&self, crash: &Anomaly, at: Time) -> Option<Origin> {
+        let (node, started) = (node(crash)?, Time(detail(crash, "started")?));
+        let oldest = Time::ZERO + at.since(Time::ZERO).saturating_sub(BACKTRACE_AGE);
+        origin::find(&self.evidence.last_lines(node, started.max(oldest)..=at))
+    }
+
+    fn is_logged(&self, pattern: &Regex, found: &Occurrence, faults: &[&InjectedFault], at: Time) -> bool {
+        let anomaly = &found.anomaly;
         let is_in_evidence = anomaly.evidence.iter().any(|line| pattern.is_match(line.trim()));
-        let node = anomaly.details.get("node").and_then(|node| node.as_str()?.parse::<NodeId>().ok());
+        let node = node(anomaly);
         match anomaly.name.as_str() {
             "fatal-log" => is_in_evidence,
             // The message of an earlier crash must not match, so only the output of this process counts.
@@ -65,7 +97,7 @@ impl Triage<'_> {
                 let has_line = |(node, started)| self.evidence.has_line(node, pattern, Time(started)..=at);
                 is_in_evidence
                     || pattern.is_match(&anomaly.because)
-                    || pattern.is_match(&crash_summary(anomaly))
+                    || pattern.is_match(&crash_summary(found))
                     || node.zip(detail(anomaly, "started")).is_some_and(has_line)
             }
             _ => {
@@ -86,6 +118,10 @@ impl Triage<'_> {
 
 fn detail<T: serde::de::DeserializeOwned>(anomaly: &Anomaly, name: &str) -> Option<T> {
     T::deserialize(anomaly.details.get(name)?).ok()
+}
+
+fn node(anomaly: &Anomaly) -> Option<NodeId> {
+    anomaly.details.get("node")?.as_str()?.parse().ok()
 }
 
 fn completion(history: &History, index: u64) -> Option<&Op> {

@@ -50,7 +50,9 @@ impl Triage<'_> {
     }
 
     fn accepts_all(&self, name: &str) -> bool {
-        self.entries.iter().any(|entry| entry.names(name) && entry.fault.is_none() && entry.log.is_none())
+        self.entries.iter().any(|entry| {
+            entry.names(name) && entry.fault.is_none() && entry.during.is_none() && entry.log.is_none()
+        })
     }
 
     /// An anomaly for each fatal line. The verdict has only one for each node.

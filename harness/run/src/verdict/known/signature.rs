@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use rashomon_core::{Anomaly, FaultKind, Value};
+use rashomon_core::{Anomaly, FaultKind, NodePhase, Value};
 use rashomon_results::{assertions, cause};
 use rashomon_system_file::KnownEntry;
 
@@ -21,13 +21,14 @@ const MAX_WORDS: usize = 12;
 pub(super) struct Signature {
     anomalies: Vec<String>,
     fault: Option<FaultKind>,
+    during: Option<NodePhase>,
     log: Option<String>,
 }
 
 impl Signature {
     pub(super) fn of(entry: &KnownEntry) -> Signature {
         let log = entry.log.as_ref().map(ToString::to_string);
-        Signature { anomalies: entry.anomalies.clone(), fault: entry.fault, log }
+        Signature { anomalies: entry.anomalies.clone(), fault: entry.fault, during: entry.during, log }
     }
 
     fn without_fault(found: &Occurrence) -> Signature {
@@ -37,8 +38,9 @@ impl Signature {
             _ if found.checker == REGISTER && OLD_VALUE.contains(&name) => &OLD_VALUE,
             _ => &[name],
         };
-        let log = if name == "crash" { Some(crash_pattern(&found.anomaly)) } else { message(&found.anomaly) };
-        Signature { anomalies: names.iter().map(ToString::to_string).collect(), fault: None, log }
+        let log = if name == "crash" { Some(crash_pattern(found)) } else { message(&found.anomaly) };
+        let during = (name == "crash" || found.during == NodePhase::FirstStart).then_some(found.during);
+        Signature { anomalies: names.iter().map(ToString::to_string).collect(), fault: None, during, log }
     }
 
     /// The entry as TOML.
@@ -48,8 +50,12 @@ impl Signature {
         let names = self.anomalies.iter().map(quoted).collect::<Vec<_>>().join(", ");
         let names = if self.anomalies.len() == 1 { names } else { format!("[{names}]") };
         let fault = self.fault.map(|fault| format!("fault = \"{fault}\"\n")).unwrap_or_default();
+        let during =
+            self.during.map(|phase| format!("during = {}\n", serde_json::json!(phase))).unwrap_or_default();
         let log = self.log.as_ref().map(|log| format!("log = {}\n", quoted(log))).unwrap_or_default();
-        format!("[[known]]\nanomaly = {names}\n{fault}{log}reason = \"TODO: a link to the bug report\"\n")
+        format!(
+            "[[known]]\nanomaly = {names}\n{fault}{during}{log}reason = \"TODO: a link to the bug report\"\n"
+        )
     }
 }
 
@@ -60,6 +66,12 @@ impl fmt::Display for Signature {
             names => f.write_str(&names.concat())?,
         }
         self.fault.iter().try_for_each(|fault| write!(f, " after {fault}"))?;
+        f.write_str(match self.during {
+            Some(NodePhase::FirstStart) => " in the first start",
+            Some(NodePhase::Recovery) => " during recovery",
+            Some(NodePhase::Serving) => " while serving",
+            None => "",
+        })?;
         self.log.iter().try_for_each(|log| write!(f, " with \"{log}\""))
     }
 }
@@ -74,8 +86,8 @@ pub(super) fn suggest(all: &[Occurrence]) -> Vec<Signature> {
         }
     }
     let with_fault = |(found, signature): (&Occurrence, &Signature)| {
-        // A message or an assertion identifies a bug better than a fault does.
-        let is_specific = found.checker == assertions::CHECK || message(&found.anomaly).is_some();
+        // A fatal line or an assertion identifies a bug better than a fault does.
+        let is_specific = found.checker == assertions::CHECK || found.anomaly.name == "fatal-log";
         let needs_fault = found.needs_fault || !is_specific && !votes.contains_key(&(signature, None));
         let likeliest = found.faults.iter().max_by_key(|fault| {
             let severity = (fault.is_disk_error(), fault.ends_process(), fault.is_outage());
@@ -86,23 +98,32 @@ pub(super) fn suggest(all: &[Occurrence]) -> Vec<Signature> {
     all.iter().zip(&signatures).map(with_fault).collect()
 }
 
-/// One line that says how a process ended, with its last error and the place of that error.
-pub(super) fn crash_summary(crash: &Anomaly) -> String {
+/// One line that says how a process ended, with its last error and the origin of that error.
+pub(super) fn crash_summary(found: &Occurrence) -> String {
+    let crash = &found.anomaly;
     let Some(error) = message(crash).and(cause(crash)) else {
         return format!("{} without an error message", ending(crash));
     };
-    let place = place(crash).map(|place| format!(" at {place}")).unwrap_or_default();
-    format!("{}: {error}{place}", exit(crash))
+    let earlier = earlier_error(found).map(|error| format!(" after {error}")).unwrap_or_default();
+    let frame = found.origin.as_ref().map(|origin| format!(" at {}", origin.frame)).unwrap_or_default();
+    format!("{}: {error}{earlier}{frame}", exit(crash))
 }
 
 /// A pattern for the [`crash_summary`]. The message alone would also match a process that survives this
 /// error and then ends for another reason.
-fn crash_pattern(crash: &Anomaly) -> String {
-    let Some(message) = message(crash) else { return regex_lite::escape(&crash_summary(crash)) };
-    let is_generic = !message.contains(' ') || message.contains("::unwrap");
-    let place =
-        place(crash).filter(|_| is_generic).map(|place| format!(".* at {}", regex_lite::escape(place)));
-    format!("{}: .*{message}{}", regex_lite::escape(exit(crash)), place.unwrap_or_default())
+fn crash_pattern(found: &Occurrence) -> String {
+    let Some(message) = message(&found.anomaly) else { return regex_lite::escape(&crash_summary(found)) };
+    let mut parts = vec![regex_lite::escape(exit(&found.anomaly)) + ": ", message];
+    parts.extend(earlier_error(found).and_then(pattern));
+    parts.extend(found.origin.as_ref().map(|origin| format!(" at {}$", regex_lite::escape(&origin.frame))));
+    parts.join(".*")
+}
+
+/// The error at the origin of a crash, unless it is also the last one.
+fn earlier_error(found: &Occurrence) -> Option<&str> {
+    let (error, last) = (found.origin.as_ref()?.error.as_deref()?, cause(&found.anomaly)?);
+    // The evidence has only the beginning of a long line.
+    (pattern(error) != pattern(&last)).then_some(error)
 }
 
 /// The reason of a crash without its first word, the node.
@@ -116,17 +137,13 @@ fn exit(crash: &Anomaly) -> &str {
     [" while ", " again "].iter().find_map(|when| ending.split_once(when)).map_or(ending, |(how, _)| how)
 }
 
-/// The file of a Rust panic, or the last statement of a Python traceback. Line numbers change too often.
-fn place(crash: &Anomaly) -> Option<&str> {
-    crash.evidence.windows(2).rev().find_map(|pair| match pair[0].split_once(" panicked at ") {
-        Some((_, path)) => path.split(':').next()?.rsplit('/').next(),
-        None => (pair[0].starts_with("    File \"") && pair[1].starts_with("    ")).then(|| pair[1].trim()),
-    })
+/// A pattern for the line in which a node says why it has failed.
+fn message(anomaly: &Anomaly) -> Option<String> {
+    pattern(&cause(anomaly)?)
 }
 
-/// A pattern for the line in which a node says why it has failed. Words with digits differ between runs.
-fn message(anomaly: &Anomaly) -> Option<String> {
-    let line = cause(anomaly)?;
+/// A pattern for a line of a log. Words with digits differ between runs.
+fn pattern(line: &str) -> Option<String> {
     let varies = |word: &&str| word.contains(|c: char| c.is_numeric() || c.is_control() || c == '…');
     let words: Vec<&str> = line.split(' ').collect();
     // A timestamp may have the name of a month among its first words.

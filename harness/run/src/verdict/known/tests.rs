@@ -1,8 +1,8 @@
 use std::time::Duration;
 
 use rashomon_core::FaultKind::{self, FsyncError, Kill, Pause, Restart};
-use rashomon_core::{Class, FaultId, Value};
-use rashomon_results::Totals;
+use rashomon_core::{Class, FaultId, NodePhase, Value};
+use rashomon_results::{Ended, Totals};
 use serde_json::json;
 
 use super::*;
@@ -14,12 +14,16 @@ fn time(seconds: u64) -> Time {
 }
 
 /// The output of n1, with the second of each line. Lines with `FATAL` match `fatal-log`.
-struct Log(&'static [(u64, &'static str)]);
+struct Log<'a>(&'a [(u64, &'a str)]);
 
-impl Evidence for Log {
+impl Evidence for Log<'_> {
     fn has_line(&self, node: NodeId, pattern: &Regex, span: RangeInclusive<Time>) -> bool {
         node == NodeId(1)
             && self.0.iter().any(|(at, line)| span.contains(&time(*at)) && pattern.is_match(line))
+    }
+
+    fn last_lines(&self, _: NodeId, _: RangeInclusive<Time>) -> Vec<String> {
+        self.0.iter().flat_map(|(_, text)| text.lines()).map(str::to_owned).collect()
     }
 
     fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>> {
@@ -49,21 +53,33 @@ fn history(text: &str) -> History {
 fn entry(anomalies: &str, fault: Option<FaultKind>, log: Option<&str>) -> KnownEntry {
     let anomalies = anomalies.split(' ').map(str::to_owned).collect();
     let log = log.map(|log| Regex::new(log).unwrap());
-    KnownEntry { anomalies, fault, log, reason: "reported".into(), place: "kv.toml:9".into() }
+    KnownEntry { anomalies, fault, during: None, log, reason: "reported".into(), place: "kv.toml:9".into() }
 }
 
 /// A run with a failed sync at 10 s, its repair at 14 s, a kill at 20 s and a pause at 30 s.
-fn triage(rows: Vec<Verdict>, history: &History, entry: &KnownEntry, log: &Log) -> RunVerdict {
+fn triage(rows: Vec<Verdict>, history: &History, entry: &KnownEntry, log: &Log<'_>) -> RunVerdict {
+    triage_until(true, rows, history, entry, log)
+}
+
+fn triage_until(
+    is_complete: bool,
+    rows: Vec<Verdict>,
+    history: &History,
+    entry: &KnownEntry,
+    log: &Log<'_>,
+) -> RunVerdict {
     let faults = [(FsyncError, 10), (Restart, 14), (Kill, 20), (Pause, 30)].map(|(kind, at)| InjectedFault {
         id: FaultId(0),
         kind,
+        point: None,
         nodes: vec![NodeId(1)],
         from: time(at),
         until: time(at + 1),
         sets_back: Duration::ZERO,
     });
     let verdict = RunVerdict::new(rows, vec![], vec![], Totals::of(history), Ended::TimeLimit);
-    Triage { entries: std::slice::from_ref(entry), faults: &faults, history, nodes: 2, evidence: log }
+    let (entries, start) = (std::slice::from_ref(entry), Some(time(1)));
+    Triage { entries, faults: &faults, history, nodes: 2, start, is_complete, earlier: &[], evidence: log }
         .apply(verdict, None)
 }
 
@@ -177,11 +193,16 @@ fn the_suggested_pattern_has_no_timestamp_or_number() {
 #[test]
 fn the_suggested_entry_of_a_crash_matches_no_other_crash() {
     let judge = |log: &str, entry: &KnownEntry| {
-        let mut row = failure("crash", "n1 exited with status 1", &json!({}));
+        let details = json!({"node": "n1", "started": 0, "time": time(9).0});
+        let mut row = failure("crash", "n1 exited with status 1", &details);
         row.anomalies[0].evidence = log.lines().map(|line| format!("  {line}")).collect();
-        triage(vec![row], &history(""), entry, &Log(&[]))
+        triage(vec![row], &history(""), entry, &Log(&[(9, log)]))
     };
     let python = |code| format!("  File \"a.py\", line 3\n    assert {code}\nAssertionError");
+    let library =
+        "  File \"/lib/python3/site-packages/b.py\", line 3\n    raise Bad(text)\nBadError: no value";
+    let parse = |file| format!("  File \"a.py\", line 3\n    load({file})\n{library}");
+    let boot = |file| format!("{}\nERROR Worker failed to boot", parse(file));
     let rust = |file| format!("thread 'main' panicked at src/{file}:1:2:\ncalled `Option::unwrap()`");
     for (log, other) in [
         ("error: no plugin", "error: no plugin\npanic: torn index"),
@@ -189,6 +210,8 @@ fn the_suggested_entry_of_a_crash_matches_no_other_crash() {
         ("# Bad file format", "serving"),
         ("\x1b[31mFATAL\x1b[0m page 7", "error: page 7"),
         (&python("a < 0"), &python("b")),
+        (&parse("log"), &parse("state")),
+        (&boot("log"), &boot("state")),
         (&rust("wal.rs"), &rust("index.rs")),
     ] {
         let printed = judge(log, &entry("", None, None)).findings[0].entry.clone().unwrap();
@@ -201,4 +224,27 @@ fn the_suggested_entry_of_a_crash_matches_no_other_crash() {
             "{printed}"
         );
     }
+}
+
+#[test]
+fn an_entry_for_one_phase_accepts_no_other() {
+    let status = |during, second, is_restarting| {
+        let entry = KnownEntry { during: Some(during), ..entry("crash", None, None) };
+        let crash = failure("crash", "", &json!({"time": time(second).0, "is_restarting": is_restarting}));
+        triage(vec![crash], &history(""), &entry, &Log(&[])).status == Status::Known
+    };
+    let phases = [NodePhase::FirstStart, NodePhase::Recovery, NodePhase::Serving];
+    for (own, (second, is_restarting)) in phases.into_iter().zip([(0, false), (21, true), (21, false)]) {
+        assert_eq!(
+            phases.map(|phase| status(phase, second, is_restarting)),
+            phases.map(|phase| phase == own)
+        );
+    }
+}
+
+#[test]
+fn a_run_without_final_reads_is_not_known() {
+    let (crash, entry) = (failure("crash", "", &json!({})), entry("crash", None, None));
+    let verdict = triage_until(false, vec![crash], &history(""), &entry, &Log(&[]));
+    assert_eq!((verdict.status, is_cut_short(&verdict)), (Status::Unknown, true));
 }

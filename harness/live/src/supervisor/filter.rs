@@ -1,12 +1,8 @@
-//! Delays the syncs of a program, as a slow disk does, or lets them fail.
+//! The seccomp filter of a program. It passes to a FUSE disk the calls that the kernel does not send there,
+//! delays and fails syncs on other disks, and reports when the program calls `exec` or reads a wrong clock.
 //!
-//! Each `fsync`, `fdatasync`, `msync`, `sync_file_range`, `sync` and `syncfs` waits until a thread of this
-//! process lets it continue. So the count of delayed syncs is exact, and other system calls cost nothing.
-//! Writes to files that were opened with `O_SYNC` or `O_DSYNC`, and syncs through `io_uring`, are not
-//! delayed.
-//!
-//! The same seccomp filter reports when the program calls `exec` or reads a wrong clock. It also passes to a
-//! FUSE disk the calls that the kernel does not send there.
+//! A trapped call waits until a thread of this process lets it continue. A signal can end that wait with
+//! `EINTR`, which a real disk never returns. So the filter traps only the calls that the plan needs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,25 +19,49 @@ use rashomon_core::{DurationRange, Seed};
 use rashomon_linux::seccomp::{Condition, Observation, Observer, PendingCall, Rule};
 use rashomon_linux::vdso::MARK;
 use rustix::fs::FsWord;
+use serde::{Deserialize, Serialize};
 
 /// With these flags, `sync_file_range` waits for the disk.
 const WAITS: u32 = 1 | 4;
 /// The modes of `fallocate` that ext4 has and FUSE lacks.
 const MOVES_DATA: u32 = (libc::FALLOC_FL_COLLAPSE_RANGE | libc::FALLOC_FL_INSERT_RANGE) as u32;
 
-/// The system calls that are observed.
-const RULES: [Rule; 10] = [
-    Rule { call: libc::SYS_fsync, argument: None },
-    Rule { call: libc::SYS_fdatasync, argument: None },
-    Rule { call: libc::SYS_sync, argument: None },
-    Rule { call: libc::SYS_syncfs, argument: None },
-    Rule { call: libc::SYS_msync, argument: Some((2, Condition::AnyBit(libc::MS_SYNC as u32))) },
-    Rule { call: libc::SYS_sync_file_range, argument: Some((3, Condition::AnyBit(WAITS))) },
-    Rule { call: libc::SYS_fallocate, argument: Some((1, Condition::AnyBit(MOVES_DATA))) },
-    Rule { call: libc::SYS_execve, argument: None },
-    Rule { call: libc::SYS_execveat, argument: None },
-    Rule { call: libc::SYS_clock_gettime, argument: Some((2, Condition::Equals(MARK))) },
-];
+/// The name of the thread that answers trapped calls.
+pub const FILTER_THREAD: &str = "filter";
+
+/// What the plan of a run needs to observe or change in its programs.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Traps {
+    /// Syncs. A FUSE disk handles those of single files without a trap.
+    pub syncs: bool,
+    /// The wall clock.
+    pub clocks: bool,
+}
+
+impl Traps {
+    /// Supports every fault.
+    pub const ALL: Traps = Traps { syncs: true, clocks: true };
+
+    fn rules(self, is_fuse: bool) -> Vec<Rule> {
+        let of_files = self.syncs && !is_fuse;
+        let all = [
+            (of_files, libc::SYS_fsync, None),
+            (of_files, libc::SYS_fdatasync, None),
+            (of_files, libc::SYS_msync, Some((2, Condition::AnyBit(libc::MS_SYNC as u32)))),
+            (of_files, libc::SYS_sync_file_range, Some((3, Condition::AnyBit(WAITS)))),
+            (self.syncs, libc::SYS_sync, None),
+            (self.syncs, libc::SYS_syncfs, None),
+            (is_fuse, libc::SYS_fallocate, Some((1, Condition::AnyBit(MOVES_DATA)))),
+            (self.clocks, libc::SYS_execve, None),
+            (self.clocks, libc::SYS_execveat, None),
+            (self.clocks, libc::SYS_clock_gettime, Some((2, Condition::Equals(MARK)))),
+        ];
+        all.into_iter()
+            .filter(|(is_needed, ..)| *is_needed)
+            .map(|(_, call, argument)| Rule { call, argument })
+            .collect()
+    }
+}
 
 /// An observed action of a program.
 #[derive(Debug)]
@@ -60,21 +80,22 @@ pub(super) enum Event {
     Broken(io::Error),
 }
 
-/// The syncs of a program and everything that it starts.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Syncs(Arc<Shared>);
+/// The filter of a program and of everything that it starts.
+#[derive(Clone, Debug)]
+pub(super) struct Filter(Arc<Shared>);
 
-/// The disk of a program, if it is a FUSE file system.
-#[derive(Debug)]
-pub(super) struct FuseDisk {
-    pub(super) root: PathBuf,
-    /// Whether the program also writes to the disk through overlayfs.
+/// The FUSE disks that a program can write to.
+#[derive(Debug, Default)]
+pub(super) struct FuseDisks {
+    pub(super) roots: Vec<PathBuf>,
+    /// Whether the program also writes to them through overlayfs.
     pub(super) has_layers: bool,
 }
 
 #[derive(Debug, Default)]
 struct Shared {
-    fuse: Option<FuseDisk>,
+    traps: Traps,
+    fuse: FuseDisks,
     delay: Mutex<Option<DurationRange>>,
     syncs: AtomicU64,
     slow_syncs: AtomicU64,
@@ -85,38 +106,39 @@ struct Shared {
 impl Shared {
     /// Lets a call continue, after reporting it to a FUSE disk that would otherwise miss it.
     fn proceed(&self, observer: &Observer, call: PendingCall) -> io::Result<()> {
-        let Some(FuseDisk { root, has_layers }) = &self.fuse else { return observer.proceed(call) };
         let device = |path: &Path| path.metadata().ok().map(|file| file.dev());
-        let is_on_disk = || {
+        let is_on_disk = |root| {
             let file = format!("/proc/{}/fd/{}", call.thread, call.first_argument as i32);
-            *has_layers
+            self.fuse.has_layers
                 && rustix::fs::statfs(&file)
                     .is_ok_and(|system| system.f_type == libc::OVERLAYFS_SUPER_MAGIC as FsWord)
                 || device(file.as_ref()).is_none_or(|own| Some(own) == device(root))
         };
-        match call.call {
-            libc::SYS_sync => rashomon_disk::sync(root)?,
-            libc::SYS_syncfs if is_on_disk() => rashomon_disk::sync(root)?,
-            libc::SYS_fallocate if is_on_disk() => rashomon_disk::report_unsupported_fallocate(root)?,
-            _ => {}
+        for root in &self.fuse.roots {
+            match call.call {
+                libc::SYS_sync => rashomon_disk::sync(root)?,
+                libc::SYS_syncfs if is_on_disk(root) => rashomon_disk::sync(root)?,
+                libc::SYS_fallocate if is_on_disk(root) => rashomon_disk::report_unsupported_fallocate(root)?,
+                _ => {}
+            }
         }
         observer.proceed(call)
     }
 }
 
-impl Syncs {
-    pub(super) fn new(fuse: Option<FuseDisk>) -> Syncs {
-        Syncs(Arc::new(Shared { fuse, ..Shared::default() }))
+impl Filter {
+    pub(super) fn new(traps: Traps, fuse: FuseDisks) -> Filter {
+        Filter(Arc::new(Shared { traps, fuse, ..Shared::default() }))
     }
 
     /// Returns an error if this machine cannot observe system calls.
     pub(super) fn check() -> io::Result<()> {
         // The filter ends with the thread.
-        let install = Builder::new().spawn(|| Observer::install(&RULES).map(drop))?;
+        let install = Builder::new().spawn(|| Observer::install(&Traps::ALL.rules(false)).map(drop))?;
         install.join().unwrap_or_else(|_| Err(io::Error::other("a thread has panicked")))
     }
 
-    /// Starts a program whose syncs can be delayed. `seed` determines the delays, and `notify` is called for
+    /// Starts a program with the filter. `seed` determines the delays, and `notify` is called for
     /// each event.
     ///
     /// If the kernel refuses to filter system calls, the program runs without the filter.
@@ -126,19 +148,23 @@ impl Syncs {
         seed: Seed,
         notify: impl FnMut(Event) + Send + 'static,
     ) -> io::Result<Child> {
+        let rules = self.0.traps.rules(!self.0.fuse.roots.is_empty());
+        if rules.is_empty() {
+            return command.spawn();
+        }
         let (sender, receiver) = sync_channel::<Observer>(1);
         let shared = Arc::clone(&self.0);
-        Builder::new().name("syncs".to_owned()).spawn(move || {
+        Builder::new().name(FILTER_THREAD.to_owned()).spawn(move || {
             if let Ok(observer) = receiver.recv() {
                 Delays { observer, shared, seed, waiting: BTreeMap::new(), notify }.run();
             }
         })?;
         // The filter belongs to this thread, and the program inherits it.
         let start = move || {
-            match Observer::install(&RULES) {
+            match Observer::install(&rules) {
                 // The other thread needs the observer first: it must let the program's own `exec` continue.
                 Ok(observer) => drop(sender.send(observer)),
-                Err(error) => log!("the syncs of the program cannot be delayed: {error}"),
+                Err(error) => log!("the system calls of the program cannot be observed: {error}"),
             }
             command.spawn()
         };
@@ -276,10 +302,10 @@ mod tests {
     fn run(delay: Option<DurationRange>) -> ((u64, u64), Vec<String>) {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
-            .args(["--exact", "supervisor::sync_delay::tests::syncs_files_for_another_test"])
+            .args(["--exact", "supervisor::filter::tests::syncs_files_for_another_test"])
             .env(ROLE, "1")
             .stdout(Stdio::null());
-        let syncs = Syncs::default();
+        let syncs = Filter::new(Traps::ALL, FuseDisks::default());
         syncs.set_delay(delay);
         let (sender, events) = std::sync::mpsc::channel();
         let notify = move |event| sender.send(format!("{event:?}")).unwrap();
@@ -290,7 +316,7 @@ mod tests {
 
     #[test]
     fn each_sync_of_a_program_is_counted_and_delayed() {
-        Syncs::check().unwrap();
+        Filter::check().unwrap();
         assert_eq!(
             run(None),
             ((3, 0), ["Execute", "Sync", "Sync", "Sync", "Execute"].map(String::from).to_vec())

@@ -1,0 +1,148 @@
+//! Syncs, which a fault can delay or fail.
+//!
+//! A failing disk shows both behaviours of Linux. Its first sync fails and drops the file's dirty pages, so a
+//! second attempt succeeds without writing them. Soon after that, every sync fails.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use fuser::{Errno, ReplyEmpty};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::session::{Session, Subject};
+use super::{Gate, NOT_POISONED};
+use crate::model::{InodeId, Scope};
+use crate::protocol::{Message, send};
+use crate::{Event, Operation};
+
+/// The number of syncs that succeed after the first failure.
+const SUCCESSES: u32 = 8;
+
+#[derive(Default)]
+pub(super) struct SyncFaults {
+    delay: Option<(Duration, Duration, ChaCha8Rng)>,
+    /// The number of syncs since the disk began to fail.
+    since_failure: Option<u32>,
+    /// The number of delayed syncs that still wait.
+    pub(super) waiting: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Succeeds,
+    DropsPages,
+    Fails,
+}
+
+impl SyncFaults {
+    pub(super) fn set_delay(&mut self, limits: Option<(Duration, Duration)>, seed: u64) {
+        self.delay = limits.map(|(min, max)| (min, max.max(min), ChaCha8Rng::seed_from_u64(seed)));
+    }
+
+    pub(super) fn set_failing(&mut self, fail: bool) {
+        self.since_failure = fail.then_some(0);
+    }
+
+    /// The outcome and the delay of the next sync.
+    fn next(&mut self) -> (Outcome, Option<Duration>) {
+        let outcome = match self.since_failure {
+            Some(0) => Outcome::DropsPages,
+            None | Some(1..=SUCCESSES) => Outcome::Succeeds,
+            Some(_) => Outcome::Fails,
+        };
+        self.since_failure = self.since_failure.map(|count| count.saturating_add(1));
+        let delay = self.delay.as_mut().filter(|_| outcome == Outcome::Succeeds);
+        (outcome, delay.map(|(min, max, rng)| rng.random_range(*min..=*max)))
+    }
+}
+
+/// A thread and the handle of its open file.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Caller {
+    pub(super) thread: u32,
+    pub(super) handle: u64,
+}
+
+/// What a sync needs to know about the files that are open.
+#[derive(Default)]
+pub(super) struct OpenFiles {
+    /// The bytes of each write with `O_SYNC` or `O_DSYNC`. The kernel follows it with a sync that has no
+    /// range.
+    written: BTreeMap<Caller, Range<u64>>,
+    /// For each file that has lost pages: the last handle at that time, and the handles that got the error.
+    errors: BTreeMap<InodeId, (u64, BTreeSet<u64>)>,
+}
+
+impl OpenFiles {
+    /// Records a part of a synchronous write.
+    pub(super) fn add_written(&mut self, caller: Caller, part: Range<u64>) {
+        let all = self.written.entry(caller).or_insert(part.clone());
+        *all = all.start.min(part.start)..all.end.max(part.end);
+    }
+
+    /// Linux reports lost pages once to each handle that was open.
+    fn take_error(&mut self, id: InodeId, handle: u64) -> bool {
+        self.errors.get_mut(&id).is_some_and(|(last, reported)| handle <= *last && reported.insert(handle))
+    }
+}
+
+impl Session {
+    pub(super) fn sync(&self, id: InodeId, caller: Caller, is_data_only: bool, reply: ReplyEmpty) {
+        let scope = Scope { is_data_only, range: self.mount().files.written.remove(&caller) };
+        let (operation, outcome, delay) = match self.begin_sync(id) {
+            Ok(begun) => begun,
+            Err(error) => return reply.error(error),
+        };
+        let finish =
+            move |session: &Session| match session.finish_sync(id, caller, &scope, operation, outcome) {
+                Ok(()) => reply.ok(),
+                Err(error) => reply.error(error),
+            };
+        let Some(delay) = delay else { return finish(self) };
+        self.in_background(move |session| {
+            let shared = &session.shared;
+            let woken = shared
+                .gate_changed
+                .wait_timeout_while(shared.lock(), delay, |state| state.gate != Gate::Closed);
+            woken.expect(NOT_POISONED).0.syncs.waiting -= 1;
+            finish(session);
+        });
+    }
+
+    fn begin_sync(&self, id: InodeId) -> Result<(Operation, Outcome, Option<Duration>), Errno> {
+        let (mut state, operation) = self.admit("fsync", Subject::Inode(id), String::new())?;
+        if state.points.phase.is_none() {
+            return Ok((operation, Outcome::Succeeds, None));
+        }
+        let (outcome, delay) = state.syncs.next();
+        let event = Event::Sync { is_slow: delay.is_some(), fails: outcome != Outcome::Succeeds };
+        send(&state.harness, &Message::Event(event))?;
+        state.syncs.waiting += usize::from(delay.is_some());
+        Ok((operation, outcome, delay))
+    }
+
+    fn finish_sync(
+        &self,
+        id: InodeId,
+        caller: Caller,
+        scope: &Scope,
+        operation: Operation,
+        outcome: Outcome,
+    ) -> Result<(), Errno> {
+        let mut mount = self.mount();
+        let mut state = self.state()?;
+        if outcome == Outcome::DropsPages {
+            let dropped = state.apply(|model| model.drop_writes(id))?;
+            state.trace.lose(&dropped);
+            mount.cache.mark_stale(id);
+            let last = mount.last_handle;
+            mount.files.errors.insert(id, (last, BTreeSet::new()));
+        }
+        if mount.files.take_error(id, caller.handle) || outcome != Outcome::Succeeds {
+            return Err(state.refuse(Operation { detail: "failed with EIO".to_owned(), ..operation }));
+        }
+        state.record(operation, false, |model| model.sync(id, scope))
+    }
+}

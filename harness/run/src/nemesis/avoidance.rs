@@ -1,0 +1,96 @@
+//! What a run leaves out, because known failures have ended earlier runs.
+//!
+//! At first, only the crash point of the failure is left out. If failures keep coming, so are the whole first
+//! start or the whole kind of fault. After a run has reached its end, those two get another chance.
+
+use rashomon_core::{CrashPoint, FaultKind};
+use rashomon_results::{UntestedFault, counted};
+use serde::{Deserialize, Serialize};
+
+use crate::plan::is_first_start;
+use crate::verdict::InjectedFault;
+
+/// The number of failures in a row after which the first start, or a kind of fault, is left out.
+const FIRST_STARTS: usize = 2;
+const FAULTS: usize = 3;
+/// Maximum number of points that a verdict names.
+const NAMED: usize = 3;
+
+/// The faults after which known failures have ended runs.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Avoidance(Vec<Failure>);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct Failure {
+    fault: FaultKind,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    point: Option<CrashPoint>,
+    /// Whether no run has reached its end since.
+    is_recent: bool,
+}
+
+impl Avoidance {
+    /// The last fault of a run that a known failure has ended.
+    pub(crate) fn of_run(faults: &[InjectedFault]) -> Avoidance {
+        // These only prepare or follow another fault.
+        let is_main =
+            |fault: &&InjectedFault| !matches!(fault.kind, FaultKind::SlowDisk | FaultKind::Restart);
+        let failure = faults.iter().rfind(is_main).or(faults.last()).map(|fault| Failure {
+            fault: fault.kind,
+            point: fault.point.as_ref().map(|point| point.skipping(0)),
+            is_recent: true,
+        });
+        Avoidance(failure.into_iter().collect())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn add(&mut self, other: &Avoidance) {
+        self.0.extend_from_slice(&other.0);
+    }
+
+    /// Keeps avoiding only the points.
+    pub(crate) fn relax(&mut self) {
+        self.0.retain(|failure| failure.point.is_some());
+        self.0.iter_mut().for_each(|failure| failure.is_recent = false);
+    }
+
+    pub(super) fn has_point(&self, kind: FaultKind, point: &CrashPoint) -> bool {
+        self.0.iter().any(|failure| failure.fault == kind && failure.point.as_ref() == Some(point))
+    }
+
+    fn recent(&self, in_first_start: bool) -> impl Iterator<Item = &Failure> {
+        let all = self.0.iter().filter(|failure| failure.is_recent);
+        all.filter(move |failure| is_first_start(failure.point.as_ref()) == in_first_start)
+    }
+
+    pub(crate) fn has_first_start(&self) -> bool {
+        self.recent(true).count() >= FIRST_STARTS
+    }
+
+    pub(crate) fn has_kind(&self, kind: FaultKind) -> bool {
+        self.recent(false).filter(|failure| failure.fault == kind).count() >= FAULTS
+    }
+
+    /// Describes what is left out.
+    pub(crate) fn untested(&self) -> impl Iterator<Item = UntestedFault> {
+        self.0.iter().filter_map(|failure| {
+            let kind = failure.fault;
+            let own = self.0.iter().filter(|other| other.fault == kind);
+            let points: Vec<String> = own.flat_map(|other| &other.point).map(ToString::to_string).collect();
+            let what = match points.len() {
+                _ if self.has_kind(kind) => "all faults of this kind".to_owned(),
+                _ if self.has_first_start() => "crashes in the first start".to_owned(),
+                0 => return None,
+                1..=NAMED => format!("crashes at {}", points.join("; ")),
+                count => counted(count as u64, "crash point", "crash points"),
+            };
+            let reason = format!("left out after known failures: {what}");
+            Some(UntestedFault { kind, possible: true, partial: true, reason })
+        })
+    }
+}

@@ -1,0 +1,71 @@
+//! The crash behind an anomaly, and the file operations that it lost.
+
+use rashomon_core::{Anomaly, History, Time};
+
+use crate::model::anomalies::moment;
+use crate::store::{Crash, FileOperation};
+use crate::text::describe;
+use crate::{Note, NoteKind, RunFolder, StoreError};
+
+/// Maximum number of operations in a note.
+const MAX_LISTED: usize = 8;
+
+/// The position of the crash that most likely caused an anomaly. That is the first crash that lost data
+/// between the anomaly's last two operations, or else the last crash before the anomaly.
+pub(crate) fn suspect(crashes: &[Crash], anomaly: &Anomaly, history: &History) -> Option<usize> {
+    let until = moment(anomaly, history).unwrap_or(Time::MAX);
+    let before = &crashes[..crashes.partition_point(|crash| crash.time <= until)];
+    let since =
+        describe::core(history, anomaly).iter().nth_back(1).map_or(Time::MAX, |(invoke, _)| invoke.time);
+    before
+        .iter()
+        .position(|crash| crash.time >= since && crash.lost_bytes > 0)
+        .or_else(|| before.iter().rposition(|crash| is_at_node(crash, anomaly)))
+        .or(before.len().checked_sub(1))
+}
+
+fn is_at_node(crash: &Crash, anomaly: &Anomaly) -> bool {
+    anomaly.details.get("node").is_some_and(|node| *node == crash.node.to_string())
+}
+
+fn is_damaged(operation: &&FileOperation) -> bool {
+    matches!(operation.fate.as_str(), "lost" | "torn")
+}
+
+impl RunFolder {
+    /// A note that lists what the power failure before an anomaly has lost. `None` if it lost nothing.
+    pub fn losses(&self, anomaly: &Anomaly, history: &History) -> Result<Option<Note>, StoreError> {
+        let crashes = self.crashes()?;
+        let Some(last) = suspect(&crashes, anomaly, history) else { return Ok(None) };
+        // A kill during the recovery may have followed.
+        let crash =
+            crashes[..=last].iter().rfind(|crash| crash.power_failed && crash.node == crashes[last].node);
+        let Some(crash) =
+            crash.filter(|crash| crash.time == crashes[last].time || is_at_node(crash, anomaly))
+        else {
+            return Ok(None);
+        };
+        // Many writes must not hide a lost rename.
+        let mut groups: Vec<Vec<&FileOperation>> = Vec::new();
+        for lost in crash.operations.iter().filter(is_damaged) {
+            match groups.iter_mut().find(|group| (&group[0].call, &group[0].path) == (&lost.call, &lost.path))
+            {
+                Some(group) => group.push(lost),
+                None => groups.push(vec![lost]),
+            }
+        }
+        let mut excerpt: Vec<String> = groups.iter().map(|group| line(group)).collect();
+        if excerpt.len() > MAX_LISTED {
+            excerpt.splice(MAX_LISTED.., ["and more; see the report".to_owned()]);
+        }
+        let text = format!("{} lost power at {}", crash.node, describe::instant(crash.time));
+        Ok((!excerpt.is_empty()).then_some(Note { kind: NoteKind::LostOperations, text, excerpt }))
+    }
+}
+
+/// Describes operations with the same call and path.
+fn line(similar: &[&FileOperation]) -> String {
+    let FileOperation { fate, call, path, detail } = similar[0];
+    let more = if similar.len() > 1 { format!(", and {} more", similar.len() - 1) } else { String::new() };
+    describe::clean(format!("{fate}: {call} {path} {detail}").trim_end(), 200) + &more
+}
