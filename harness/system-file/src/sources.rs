@@ -153,6 +153,7 @@ impl Sources {
             let is_root = name.as_os_str().is_empty();
             if !is_root
                 && (has("schedule.jsonl")
+                    || has("harness.log")
                     || has("latest") && has("index.html")
                     || name.ends_with("__pycache__"))
             {

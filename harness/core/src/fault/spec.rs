@@ -321,7 +321,7 @@ impl FaultKind {
             },
             FaultKind::FsyncError => FaultSpec {
                 name: "fsync-error",
-                summary: "let every fsync of programs fail with EIO",
+                summary: "let syncs of programs fail with EIO, and drop their data",
                 downtime: Downtime::DiskError,
                 destroys: DataLoss::Unsynced,
                 is_operational: true,

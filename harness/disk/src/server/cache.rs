@@ -4,15 +4,16 @@
 //! the write fails. A process could then read and sync data that the model never had.
 //!
 //! Evicting a page waits for the page's lock, which an unanswered request may hold. A server that is killed
-//! during that wait hangs forever. So the server evicts only pages that no request can have locked, and
-//! otherwise lets the next `open` empty the cache of the file.
+//! during that wait hangs forever. So the server evicts only pages that no request can have locked.
+//! Besides, each `open` empties the cache of its file: the server never sees a write whose process is killed
+//! while the request is still in the kernel's queue.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use fuser::{Errno, FopenFlags, INodeNo};
+use fuser::{Errno, INodeNo};
 
 use super::session::Session;
 use crate::model::{InodeId, PAGE};
@@ -25,8 +26,6 @@ const EVICTION_TIMEOUT: Duration = Duration::from_millis(200);
 pub(super) struct Cache {
     /// The end of the last page that the kernel has read, for each file.
     read_until: BTreeMap<InodeId, u64>,
-    /// The files with cached data that the model lacks.
-    stale: BTreeSet<InodeId>,
 }
 
 impl Cache {
@@ -35,18 +34,8 @@ impl Cache {
         *until = end.next_multiple_of(PAGE).max(*until);
     }
 
-    pub(super) fn mark_stale(&mut self, id: InodeId) {
-        self.stale.insert(id);
-    }
-
-    /// The flags for opening a file.
-    pub(super) fn open(&mut self, id: InodeId) -> FopenFlags {
-        if self.stale.remove(&id) { FopenFlags::empty() } else { FopenFlags::FOPEN_KEEP_CACHE }
-    }
-
     pub(super) fn forget(&mut self, id: InodeId) {
         self.read_until.remove(&id);
-        self.stale.remove(&id);
     }
 }
 

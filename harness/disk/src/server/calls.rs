@@ -116,8 +116,7 @@ impl Session {
             (Subject::Inode(id), self.room(id, offset..offset + length)?)
         };
         let detail = extent(&(offset..offset + length));
-        self.change("write", subject, detail, |model| model.write(id, offset, &bytes[..length as usize]))
-            .inspect_err(|_| self.mount().cache.mark_stale(id))?;
+        self.change("write", subject, detail, |model| model.write(id, offset, &bytes[..length as usize]))?;
         Ok(length as u32)
     }
 

@@ -22,7 +22,6 @@ use crate::model::{Attributes, CAPACITY, MAX_INODES, MAX_NAME, PAGE, unsupported
 
 /// The kernel may cache everything, since all changes pass through it.
 const TTL: Duration = Duration::from_hours(24);
-const CACHED: FopenFlags = FopenFlags::FOPEN_KEEP_CACHE;
 
 /// Replies with the error of a result, or with the given call.
 macro_rules! answer {
@@ -42,7 +41,7 @@ fn entry(reply: ReplyEntry, result: Result<FileAttr, Errno>) {
 }
 
 fn created(reply: ReplyCreate, handle: FileHandle, result: Result<FileAttr, Errno>) {
-    answer!(reply, result, |file| reply.created(&TTL, &file, Generation(0), handle, CACHED));
+    answer!(reply, result, |file| reply.created(&TTL, &file, Generation(0), handle, FopenFlags::empty()));
 }
 
 fn caller(request: &Request, handle: FileHandle) -> Caller {
@@ -231,9 +230,9 @@ impl Filesystem for Session {
         answer!(reply, self.move_name(&(from.0, old.into()), (to.0, new.into()), flags.bits()));
     }
 
-    fn open(&self, _: &Request, id: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        let flags = self.mount().cache.open(id.0);
-        reply.opened(self.new_handle(), flags);
+    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+        // Without `FOPEN_KEEP_CACHE`, the kernel drops any cached data that the model lacks.
+        reply.opened(self.new_handle(), FopenFlags::empty());
     }
 
     fn read(

@@ -136,7 +136,6 @@ impl Session {
         if outcome == Outcome::DropsPages {
             let dropped = state.apply(|model| model.drop_writes(id))?;
             state.trace.lose(&dropped);
-            mount.cache.mark_stale(id);
             let last = mount.last_handle;
             mount.files.errors.insert(id, (last, BTreeSet::new()));
         }

@@ -23,6 +23,7 @@ use crate::interpreter::shell::language::{Console, Language};
 use crate::nemesis::Learned;
 use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, Logged, Observer};
+use crate::search::sweep::SHORTEST_RUN;
 use crate::verdict::is_cut_short;
 
 /// Maximum number of fresh clusters that take over after known failures.
@@ -64,9 +65,11 @@ fn continuation(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
     random.kinds.retain(|kind| !random.learned.avoided.has_kind(*kind));
     let tested = Duration::from_secs(last.verdict.totals.tested.since(Time::ZERO).as_secs());
     random.at_least = random.at_least.map(|time| time.saturating_sub(tested));
+    let took = Duration::from_secs(last.verdict.info.seconds as u64);
     let seed = Seed(plan.seed.split("continuation").0 % 1_000_000);
     (is_cut_short(&last.verdict) && (!random.kinds.is_empty() || plan.kinds().is_empty())).then(|| Plan {
         nemesis: Nemesis::Random(random),
+        time_limit: plan.time_limit.saturating_sub(took).max(SHORTEST_RUN).min(plan.time_limit),
         seed,
         ..plan.clone()
     })

@@ -99,7 +99,7 @@ pub struct PlanFile {
     pub fabric: Option<FabricKind>,
     /// What a power failure may do to the files of a program: `default`, `strict` or `ext4`.
     ///
-    /// `default` allows what ext4, XFS or btrfs may do, and `strict` what POSIX allows. Both need /dev/fuse.
+    /// `default` allows what ext4 or XFS may do, and `strict` what POSIX allows. Both need /dev/fuse.
     /// `ext4` is the real file system, and needs root. It is the default without FUSE, and for `compare`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[arg(long, help_heading = "Faults")]

@@ -100,5 +100,9 @@ pub(crate) fn seen_instead_of(record: &Record, point: &CrashPoint) -> String {
     let seen = record.crash_points.iter().filter(|(seen, _)| seen.during == point.during);
     let mut names: Vec<&str> = seen.map(|(seen, _)| seen.operation.as_str()).collect();
     names.dedup();
+    if names.contains(&point.operation.as_str()) {
+        return " (that operation was seen, but not after these others, or not while the step waited)"
+            .to_owned();
+    }
     if names.is_empty() { String::new() } else { format!(" (seen: {:.500})", names.join(", ")) }
 }

@@ -9,7 +9,7 @@ use crate::nemesis::Learned;
 use crate::{FinishedRun, Nemesis, Plan};
 
 /// A shorter run has no time for its faults.
-const SHORTEST_RUN: Duration = Duration::from_secs(15);
+pub(crate) const SHORTEST_RUN: Duration = Duration::from_secs(15);
 /// The time for the cycle of one kind of fault, without the reaction of the system.
 const CYCLE: Duration = Duration::from_secs(3);
 /// The time to start, recover and check may exceed that of earlier runs by this much.

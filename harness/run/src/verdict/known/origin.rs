@@ -13,16 +13,19 @@ const GO_LIBRARIES: [&str; 5] = ["panic(", "runtime.", "runtime/", "log.", "go.u
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Origin {
-    /// The exception of a Python traceback. A server such as gunicorn then exits with a message of its own.
+    /// The exception of a Python traceback, or the panic of Go. A server's own message or a dump of all
+    /// threads may follow it.
     pub(super) error: Option<String>,
     pub(super) frame: String,
 }
 
 pub(super) fn find(lines: &[String]) -> Option<Origin> {
     let other = || rust(lines).or_else(|| go(lines)).or_else(|| java_or_node(lines));
+    let is_panic = |line: &&String| ["panic: ", "fatal error: "].iter().any(|start| line.starts_with(start));
+    let error = || lines.iter().find(is_panic).cloned();
     python(lines, |path| !path.contains(PYTHON_PACKAGES) && !is_python_library(path))
         .or_else(|| python(lines, |path| path.contains(PYTHON_PACKAGES)))
-        .or_else(|| Some(Origin { error: None, frame: other()?.to_owned() }))
+        .or_else(|| Some(Origin { error: error(), frame: other()?.to_owned() }))
 }
 
 fn is_python_library(path: &str) -> bool {

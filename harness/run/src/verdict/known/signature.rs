@@ -101,7 +101,7 @@ pub(super) fn suggest(all: &[Occurrence]) -> Vec<Signature> {
 /// One line that says how a process ended, with its last error and the origin of that error.
 pub(super) fn crash_summary(found: &Occurrence) -> String {
     let crash = &found.anomaly;
-    let Some(error) = message(crash).and(cause(crash)) else {
+    let Some(error) = last_error(found) else {
         return format!("{} without an error message", ending(crash));
     };
     let earlier = earlier_error(found).map(|error| format!(" after {error}")).unwrap_or_default();
@@ -112,16 +112,24 @@ pub(super) fn crash_summary(found: &Occurrence) -> String {
 /// A pattern for the [`crash_summary`]. The message alone would also match a process that survives this
 /// error and then ends for another reason.
 fn crash_pattern(found: &Occurrence) -> String {
-    let Some(message) = message(&found.anomaly) else { return regex_lite::escape(&crash_summary(found)) };
+    let Some(message) = last_error(found).as_deref().and_then(pattern) else {
+        return regex_lite::escape(&crash_summary(found));
+    };
     let mut parts = vec![regex_lite::escape(exit(&found.anomaly)) + ": ", message];
     parts.extend(earlier_error(found).and_then(pattern));
     parts.extend(found.origin.as_ref().map(|origin| format!(" at {}$", regex_lite::escape(&origin.frame))));
     parts.join(".*")
 }
 
+/// The error at the end of a crashed process's log, or else that at the origin of the crash.
+fn last_error(found: &Occurrence) -> Option<String> {
+    let at_origin = || found.origin.as_ref()?.error.clone();
+    cause(&found.anomaly).or_else(at_origin).filter(|error| pattern(error).is_some())
+}
+
 /// The error at the origin of a crash, unless it is also the last one.
 fn earlier_error(found: &Occurrence) -> Option<&str> {
-    let (error, last) = (found.origin.as_ref()?.error.as_deref()?, cause(&found.anomaly)?);
+    let (error, last) = (found.origin.as_ref()?.error.as_deref()?, last_error(found)?);
     // The evidence has only the beginning of a long line.
     (pattern(error) != pattern(&last)).then_some(error)
 }
