@@ -22,12 +22,12 @@ pub use model::verdict::{
     Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenControl, Totals, UsedExcuse,
     UsedImage,
 };
-pub use model::{assertions, comparison, logs, measurement, untested, verdict};
+pub use model::{assertions, comparison, logs, measurement, services, untested, verdict};
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, LinkReport, Network, NodeReport, RunFolder, Schedule, ScheduleEntry,
     ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
 };
 pub use text::describe::counted;
-pub use text::headline::{cause, headline};
+pub use text::headline::{cause, headline, is_error};
 pub use text::{disruption, junit, markdown, terminal};

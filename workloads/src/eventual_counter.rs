@@ -5,8 +5,8 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Op, Value};
 
-use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use crate::{Backlog, Field};
 
 /// The workloads `g-counter` and `pn-counter`: one counter, whose sum every node returns once the faults are
 /// healed and the system had time to settle. Both have the messages of Maelstrom, which has no keys.
@@ -16,6 +16,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 pub struct EventualCounter {
     /// The smallest number that is added.
     least: i64,
+    backlog: Option<Backlog>,
 }
 
 impl EventualCounter {
@@ -30,7 +31,7 @@ impl EventualCounter {
             RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok","value":12}"# },
         ],
         checkers: &["g-counter", "stats", "availability"],
-        make: || Box::new(EventualCounter { least: 1 }),
+        make: || Box::new(EventualCounter { least: 1, backlog: None }),
         ..WorkloadInfo::DEFAULT
     };
 
@@ -39,7 +40,7 @@ impl EventualCounter {
         name: "pn-counter",
         summary: "add positive and negative amounts to one counter, whose sum all nodes must return in the end",
         checkers: &["pn-counter", "stats", "availability"],
-        make: || Box::new(EventualCounter { least: -5 }),
+        make: || Box::new(EventualCounter { least: -5, backlog: None }),
         fields: &[Field::required("delta").signed()],
         ..EventualCounter::GROW_ONLY
     };
@@ -59,7 +60,9 @@ impl Generator<Invocation> for EventualCounter {
         Next::Do(context.thread(), invocation)
     }
 
-    fn update(&mut self, _thread: usize, _op: &Op) {}
+    fn update(&mut self, _thread: usize, op: &Op) {
+        self.backlog.iter_mut().for_each(|backlog| backlog.observe_counter(op));
+    }
 }
 
 impl Workload for EventualCounter {
@@ -81,6 +84,15 @@ impl Workload for EventualCounter {
             Some(Value::Null) => Ok(0.into()),
             _ => Err("`value` is not an integer".to_owned()),
         }
+    }
+
+    fn track_backlog(&mut self, _has_settle: bool) {
+        // A sum that also goes down does not show which adds it contains.
+        self.backlog = (self.least > 0).then(Backlog::default);
+    }
+
+    fn backlog(&mut self) -> Option<&mut Backlog> {
+        self.backlog.as_mut()
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

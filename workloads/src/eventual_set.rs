@@ -5,8 +5,8 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Op, Value};
 
-use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
+use crate::{Backlog, Field};
 
 /// The workloads `g-set` and `broadcast`: one set, which every node shows completely once the faults are
 /// healed and the system had time to settle. Both have the messages of Maelstrom, which has no keys.
@@ -20,6 +20,7 @@ pub struct EventualSet {
     /// The name of the operation that adds, and of the field with the element.
     add: &'static str,
     element: &'static str,
+    backlog: Option<Backlog>,
 }
 
 /// The mean number of elements that an operation reads when the set is large.
@@ -37,7 +38,7 @@ impl EventualSet {
             RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok","value":[5,7]}"# },
         ],
         checkers: &["g-set", "stats", "availability"],
-        make: || Box::new(EventualSet { last_added: 0, add: "add", element: "element" }),
+        make: || Box::new(EventualSet { last_added: 0, add: "add", element: "element", backlog: None }),
         fields: &[Field::unique("element")],
         ..WorkloadInfo::DEFAULT
     };
@@ -57,7 +58,7 @@ impl EventualSet {
             RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok","value":[5,7]}"# },
         ],
         checkers: &["broadcast", "stats", "availability"],
-        make: || Box::new(EventualSet { last_added: 0, add: "broadcast", element: "message" }),
+        make: || Box::new(EventualSet { last_added: 0, add: "broadcast", element: "message", backlog: None }),
         fields: &[Field::unique("message")],
         ..WorkloadInfo::DEFAULT
     };
@@ -79,7 +80,9 @@ impl Generator<Invocation> for EventualSet {
         Next::Do(context.thread(), invocation)
     }
 
-    fn update(&mut self, _thread: usize, _op: &Op) {}
+    fn update(&mut self, _thread: usize, op: &Op) {
+        self.backlog.iter_mut().for_each(|backlog| backlog.observe_set(op));
+    }
 }
 
 impl Workload for EventualSet {
@@ -97,6 +100,14 @@ impl Workload for EventualSet {
         expect_type(reply, "read_ok")?;
         let field = if reply.contains_key("messages") { "messages" } else { "value" };
         list(reply, field, "integers", Value::is_i64)
+    }
+
+    fn track_backlog(&mut self, _has_settle: bool) {
+        self.backlog = Some(Backlog::default());
+    }
+
+    fn backlog(&mut self) -> Option<&mut Backlog> {
+        self.backlog.as_mut()
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

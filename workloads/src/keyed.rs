@@ -4,11 +4,14 @@ use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Ne
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 
-use crate::{Request, Workload};
+use crate::{Backlog, Request, Workload};
 
 /// A workload whose operations each use one key, and do not depend on replies. See [`Workload`] for the
 /// methods.
 pub(crate) trait KeyedWorkload: Default + Send + 'static {
+    /// Whether each key is a set of unique integers, which may become visible late.
+    const IS_SET: bool = false;
+
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation>;
 
     fn request(&self, invocation: &Invocation) -> Request;
@@ -33,13 +36,14 @@ pub(crate) trait KeyedWorkload: Default + Send + 'static {
 
     /// The workload for one run. It retires keys with many indeterminate operations.
     fn over(keys: Keys) -> Box<dyn Workload> {
-        Box::new(Keyed { keys, inner: Self::default() })
+        Box::new(Keyed { keys, inner: Self::default(), backlog: None })
     }
 }
 
 struct Keyed<W> {
     keys: Keys,
     inner: W,
+    backlog: Option<Backlog>,
 }
 
 impl<W: KeyedWorkload> Generator<Invocation> for Keyed<W> {
@@ -48,6 +52,7 @@ impl<W: KeyedWorkload> Generator<Invocation> for Keyed<W> {
     }
 
     fn update(&mut self, _thread: usize, op: &Op) {
+        self.backlog.iter_mut().for_each(|backlog| backlog.observe_set(op));
         if let (Kind::Info, Some(key)) = (op.kind, &op.key) {
             self.keys.info(key);
         }
@@ -73,6 +78,14 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
 
     fn final_reads(&self) -> Vec<Invocation> {
         self.inner.final_reads(&self.keys)
+    }
+
+    fn track_backlog(&mut self, has_settle: bool) {
+        self.backlog = (W::IS_SET && has_settle).then(Backlog::default);
+    }
+
+    fn backlog(&mut self) -> Option<&mut Backlog> {
+        self.backlog.as_mut()
     }
 
     fn keys(&mut self) -> Option<&mut Keys> {

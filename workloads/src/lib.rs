@@ -15,6 +15,7 @@
 
 mod ack_queue;
 mod append_only;
+mod backlog;
 mod bank;
 mod batch;
 mod cluster;
@@ -48,6 +49,7 @@ mod znodes;
 
 pub use ack_queue::AckQueue;
 pub use append_only::AppendOnly;
+pub use backlog::Backlog;
 pub use bank::Bank;
 pub use batch::{Batch, SerialRun};
 pub use cluster::Cluster;

@@ -45,6 +45,8 @@ impl Set {
 }
 
 impl KeyedWorkload for Set {
+    const IS_SET: bool = true;
+
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let key = keys.draw(context.rng);
         let invocation = if context.rng.random_range(0..4_u8) == 0 {

@@ -8,7 +8,7 @@ pub use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Kind, NodeId, Op, ParseError, Value};
 
 use crate::{
-    AckQueue, AppendOnly, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
+    AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
     EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Register, RemovalSet, Set,
     Stream, Transactions, UniqueIds, Watch, Znodes,
 };
@@ -67,6 +67,15 @@ pub trait Workload: Generator<Invocation> {
     /// Adapts the workload to a program with its own storage, before the first operation. A workload that
     /// overwrites values then draws numbers of mixed length, and keeps overwrites from hiding a lost write.
     fn test_storage(&mut self) {}
+
+    /// Begins to keep a [`backlog`](Self::backlog), if writes may take a while to become visible. For some
+    /// workloads, only a system's `settle` says that they may.
+    fn track_backlog(&mut self, _has_settle: bool) {}
+
+    /// The acknowledged writes that no read has shown yet. The operation `read` shows those of its key.
+    fn backlog(&mut self) -> Option<&mut Backlog> {
+        None
+    }
 
     /// Learns that a node may just have crashed or restarted. One crash can cause several calls.
     fn observe_crash(&mut self) {}

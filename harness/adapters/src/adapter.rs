@@ -20,6 +20,11 @@ pub trait Adapter: Debug + Send + Sync {
     /// Whether clients can send requests like this one. An error says what is missing.
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError>;
 
+    /// How the program's own developers would call requests of this type, such as `GET /items/{key}`.
+    fn describe(&self, _kind: &str) -> Option<String> {
+        None
+    }
+
     /// The TLS configuration, which HTTPS checks of nodes also use.
     fn tls(&self) -> Option<&Tls> {
         None

@@ -63,7 +63,7 @@ impl Serialize for NodeId {
 
 impl<'de> Deserialize<'de> for NodeId {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
+        NodeId::from_document(&String::deserialize(deserializer)?).map_err(de::Error::custom)
     }
 }
 

@@ -282,6 +282,12 @@ pub trait World {
         Vec::new()
     }
 
+    /// The links on which TCP connections were opened so far, each with a port of its receiver. Empty if
+    /// packets bypass the harness.
+    fn connections(&self) -> Vec<(Link, u16)> {
+        Vec::new()
+    }
+
     /// The [status](crate::Node::status) of every node that runs and reports one. Empty if the world cannot
     /// ask.
     fn status(&self) -> BTreeMap<NodeId, AnyProbe> {

@@ -47,4 +47,4 @@ pub use process::log_watch::{LogFindings, LogMatches};
 pub use process::sdk::{FalseAssertion, SdkFindings};
 pub use subprocess::Subprocess;
 pub use supervisor::{FILTER_THREAD, Traps, check_clocks, check_slow_disks};
-pub use world::{LiveWorld, Network};
+pub use world::{DataOutside, LiveWorld, Network};

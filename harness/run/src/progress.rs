@@ -1,6 +1,6 @@
 //! The progress of a run as events: the terminal and the log of a CI job show the same ones.
 
-use rashomon_core::{FaultId, FaultKind, Op, Time};
+use rashomon_core::{FaultId, FaultKind, NodeNames, Op, Time};
 
 /// The parts of a run, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,8 +86,9 @@ impl Observer for NoObserver {
     fn event(&mut self, _event: &Event<'_>) {}
 }
 
-/// Writes phases, faults and problems to the log of the harness, and passes all events on.
-pub(crate) struct Logged<'a>(pub(crate) &'a mut dyn Observer);
+/// Writes phases, faults and problems to the log of the harness, and passes all events on, with the
+/// names of the nodes.
+pub(crate) struct Logged<'a>(pub(crate) &'a mut dyn Observer, pub(crate) NodeNames);
 
 impl Observer for Logged<'_> {
     fn event(&mut self, event: &Event<'_>) {
@@ -99,7 +100,14 @@ impl Observer for Logged<'_> {
             Event::Problem(text) => tracing::warn!("{text}"),
             Event::Op(_) | Event::Tick(_) => {}
         }
-        self.0.event(event);
+        match event {
+            Event::Injected(id, kind, target) => {
+                self.0.event(&Event::Injected(*id, *kind, &self.1.apply(target)))
+            }
+            Event::Violation(text) => self.0.event(&Event::Violation(&self.1.apply(text))),
+            Event::Problem(text) => self.0.event(&Event::Problem(&self.1.apply(text))),
+            _ => self.0.event(event),
+        }
     }
 
     fn has_violation(&self) -> bool {

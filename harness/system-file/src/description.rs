@@ -48,6 +48,12 @@ impl Program {
         self.roles.iter().enumerate().map(info).collect()
     }
 
+    /// How the program's developers would call requests of this type, if its protocol has a name for them.
+    pub fn describe(&self, kind: &str) -> Option<String> {
+        let rashomon_adapters::ClientProtocol::Adapter(adapter) = &self.client else { return None };
+        adapter.describe(kind)
+    }
+
     /// The faults that its file defines.
     pub fn custom_faults(&self) -> Vec<FaultKind> {
         self.faults.iter().map(|fault| fault.kind).collect()

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use rashomon_core::{Cause, Class, Validity};
+use rashomon_core::{Cause, Class, FaultId, Validity};
 use serde::{Deserialize, Serialize};
 
 use crate::model::assertions;
@@ -65,13 +65,21 @@ impl EntryInfo {
     }
 }
 
-/// The failures of one run that have the same signature.
+/// The failures of one run that have the same symptom.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunFinding {
-    /// A description that does not depend on the seed.
+    /// The title. It does not depend on the seed.
     pub signature: String,
-    /// The first failure in one sentence.
+    /// The title without a fault. Runs with the same symptom have the same finding.
+    pub symptom: String,
+    /// The first failure in one sentence, after the faults that may have caused it.
     pub sentence: String,
+    /// The fault that the sentence names, if it names only one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<FaultId>,
+    /// The lines that nodes have logged only under or after faults, each with its node and count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub new_lines: Vec<String>,
     /// The checkers that reported the failures. Empty for a problem of the test itself.
     pub checkers: BTreeSet<String>,
     /// The length of the history up to the first failure. Fewer events mean a simpler run.
@@ -115,6 +123,11 @@ impl RunFinding {
         lines
     }
 
+    /// The sentence and the new lines of the logs.
+    pub(crate) fn story(&self) -> String {
+        self.new_lines.iter().fold(self.sentence.clone(), |text, line| text + "\n  " + line)
+    }
+
     /// The findings of a case. Only the verdicts on programs list their own.
     pub(crate) fn of(verdict: &RunVerdict) -> Vec<RunFinding> {
         let mut findings = verdict.findings.clone();
@@ -124,6 +137,7 @@ impl RunFinding {
         let problem = verdict.problems.iter().find(|problem| problem.cause != Cause::Vacuous);
         findings.extend(problem.filter(|_| verdict.status == Status::Unknown).map(|problem| RunFinding {
             signature: pattern(&problem.text),
+            symptom: pattern(&problem.text),
             sentence: problem.text.clone(),
             events: verdict.totals.ops,
             ..RunFinding::default()
@@ -144,6 +158,7 @@ impl RunFinding {
             events => format!("{checker}: {} of {events} events", anomaly.name),
         };
         Some(RunFinding {
+            symptom: signature.clone(),
             signature,
             sentence: crate::headline(anomaly),
             checkers: [checker.clone()].into(),
@@ -165,6 +180,8 @@ fn pattern(text: &str) -> String {
 /// One finding in all cases of a system.
 #[derive(Clone, Debug)]
 pub struct FindingGroup<'a> {
+    /// The title. It names a fault only if all cases agree on it.
+    pub title: &'a str,
     /// The finding in the simplest case.
     pub finding: &'a RunFinding,
     /// The cases that have the finding, the simplest first.
@@ -182,10 +199,15 @@ impl<'a> FindingGroup<'a> {
         let mut groups = BTreeMap::new();
         for (case, finding) in found {
             let system = &case.info.system;
-            let group = groups.entry((system, &finding.signature, finding.status())).or_insert_with(|| {
-                let total = cases.iter().filter(|other| other.info.system == *system).count();
-                FindingGroup { finding, cases: Vec::new(), total }
-            });
+            let reason = finding.known.as_ref().map(|entry| &entry.reason);
+            let group =
+                groups.entry((system, &finding.symptom, reason, finding.status())).or_insert_with(|| {
+                    let total = cases.iter().filter(|other| other.info.system == *system).count();
+                    FindingGroup { title: &finding.signature, finding, cases: Vec::new(), total }
+                });
+            if finding.signature != group.finding.signature {
+                group.title = &finding.symptom;
+            }
             group.cases.push(case);
         }
         let mut groups: Vec<_> = groups.into_values().collect();

@@ -201,7 +201,7 @@ fn excerpt(run: &Path, file: &str, source: Source, kept: &[bool]) -> Vec<LogLine
 }
 
 /// Removes the escape sequences that set the colours of a terminal.
-pub(crate) fn without_colours(text: &str) -> String {
+pub fn without_colours(text: &str) -> String {
     let mut parts = text.split("\x1b[");
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| {

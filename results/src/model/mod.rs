@@ -11,5 +11,6 @@ pub(crate) mod losses;
 pub mod measurement;
 pub(crate) mod plan;
 pub(crate) mod suite;
+pub mod services;
 pub mod untested;
 pub mod verdict;

@@ -14,6 +14,7 @@ use std::time::SystemTime;
 use rashomon_core::{Assertion, FaultKind, Map, ParseError, Validity, Value};
 use serde::{Deserialize, Serialize};
 
+use crate::model::services::ServiceTable;
 use crate::model::{assertions, findings, untested};
 use crate::store::document::{self, VERSION};
 use crate::text::describe;
@@ -133,6 +134,9 @@ pub struct Case {
     /// The crash points that were seen and tried.
     #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
     pub crash_points: CrashCoverage,
+    /// What the faults did to each service of a program.
+    #[serde(default, skip_serializing_if = "ServiceTable::is_empty")]
+    pub services: ServiceTable,
     /// The tested and untested kinds of fault.
     #[serde(flatten)]
     pub faults: CaseFaults,
@@ -150,6 +154,7 @@ impl Case {
             unused_known: verdict.unused_known.clone(),
             crash_points: verdict.crash_points.clone(),
             assertions: verdict.assertions.clone(),
+            services: verdict.services.clone(),
             faults: CaseFaults::new(verdict),
             ..Case::plain(name.into(), verdict.valid, verdict.summary.clone(), verdict.info.clone())
         }
@@ -289,6 +294,12 @@ impl Suite {
             errors,
             cases,
         }
+    }
+
+    /// The table of services against faults over all cases. It is empty if they have several systems.
+    pub fn services(&self) -> ServiceTable {
+        let is_one = self.cases.iter().all(|case| case.info.system == self.cases[0].info.system);
+        ServiceTable::merged(self.cases.iter().filter(|_| is_one).map(|case| &case.services))
     }
 
     /// The cases, the worst first.
@@ -486,15 +497,25 @@ mod tests {
     #[test]
     fn invalid_cases_are_grouped_by_what_is_wrong_and_the_simplest_comes_first() {
         let found = |seed, finding: &str, events| Case {
-            findings: vec![RunFinding { signature: finding.to_owned(), events, ..RunFinding::default() }],
+            findings: vec![RunFinding {
+                signature: finding.to_owned(),
+                symptom: finding[..1].to_owned(),
+                events,
+                ..RunFinding::default()
+            }],
             ..case(seed, Invalid)
         };
-        let cases = vec![found(1, "b", 9), found(2, "a", 7), found(3, "b", 4), case(4, Valid)];
+        let cases = vec![
+            found(1, "b after kill", 9),
+            found(2, "a after kill", 7),
+            found(3, "b after pause", 4),
+            case(4, Valid),
+        ];
         let suite = Suite::new("x", RunInfo::default(), 4, cases, vec![]);
         let seeds = |cases: &[&Case]| cases.iter().filter_map(|case| case.info.seed).collect::<Vec<_>>();
         let groups: Vec<_> =
-            suite.findings().iter().map(|group| (&*group.finding.signature, seeds(&group.cases))).collect();
-        assert_eq!(groups, [("b", vec![3, 1]), ("a", vec![2])]);
+            suite.findings().iter().map(|group| (group.title, seeds(&group.cases))).collect();
+        assert_eq!(groups, [("b", vec![3, 1]), ("a after kill", vec![2])]);
         let text = serde_json::to_string(&suite).unwrap();
         assert_eq!(serde_json::from_str::<Suite>(&text).unwrap(), suite);
     }
@@ -547,8 +568,7 @@ mod tests {
             Case::new("", &RunVerdict::new(Vec::new(), Vec::new(), problems, totals, crate::Ended::TimeLimit))
         });
         let suite = Suite::new("sim", RunInfo::default(), 4, cases.to_vec(), Vec::new());
-        let found: Vec<_> =
-            suite.findings().iter().map(|group| (&*group.finding.signature, group.cases.len())).collect();
+        let found: Vec<_> = suite.findings().iter().map(|group| (group.title, group.cases.len())).collect();
         assert_eq!(found, [("\"not recovered after * s: *\"", 2), ("\"* crashed: no\"", 1)]);
     }
 }

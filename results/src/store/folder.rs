@@ -5,7 +5,7 @@ use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rashomon_core::{History, NodeId, RecordedView, Trace};
+use rashomon_core::{History, NodeId, NodeNames, RecordedView, Trace};
 use serde_json::Value;
 
 use super::{
@@ -191,6 +191,21 @@ impl RunFolder {
     /// Starts `schedule.jsonl`.
     pub fn schedule_writer(&self) -> Result<ScheduleWriter, StoreError> {
         ScheduleWriter::create(&self.schedule_file())
+    }
+
+    /// Stores the names of the nodes, if they have any.
+    pub fn write_names(&self, names: &NodeNames) -> Result<(), StoreError> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let text = serde_json::to_string(names).expect("names are plain data") + "\n";
+        document::write_whole(&self.path().join("nodes/names.json"), text.as_bytes())
+    }
+
+    /// The names of the nodes. There are none if the file is missing or cannot be read.
+    pub fn names(&self) -> NodeNames {
+        let text = fs::read(self.path().join("nodes/names.json")).unwrap_or_default();
+        serde_json::from_slice(&text).unwrap_or_default()
     }
 
     /// Writes the plan: an object with `version` 1.

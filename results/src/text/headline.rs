@@ -49,6 +49,12 @@ pub fn cause(anomaly: &Anomaly) -> Option<String> {
     }
 }
 
+/// Whether a line of a log looks like an error.
+pub fn is_error(line: &str) -> bool {
+    let line = line.to_lowercase();
+    FATAL.iter().chain(&ERRORS).any(|word| line.contains(word))
+}
+
 /// Summarizes an invalid verdict. The standard name of a safety anomaly already says what went wrong.
 pub(crate) fn of_checker(verdict: &Verdict, noun: &str) -> String {
     match (verdict.anomalies.first().filter(|_| verdict.class != Class::Safety), anomalies::total(verdict)) {

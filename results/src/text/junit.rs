@@ -56,8 +56,12 @@ struct Problem {
 /// The XML for the run called `id`.
 pub fn render(id: &str, verdict: &RunVerdict) -> String {
     let outcome = |row: &Verdict| {
-        let own = verdict.findings.iter().filter(|finding| finding.checkers.contains(&row.checker));
-        if verdict.status_of(row) == Status::Known { known(own) } else { checked(row, &verdict.noun()) }
+        let mut own = verdict.findings.iter().filter(|finding| finding.checkers.contains(&row.checker));
+        match checked(row, &verdict.noun()) {
+            _ if verdict.status_of(row) == Status::Known => known(own),
+            Outcome::Failure(problem) => Outcome::Failure(with_story(problem, own.next())),
+            other => other,
+        }
     };
     let mut cases: Vec<TestCase> =
         verdict.checkers.iter().map(|row| case(&row.checker, outcome(row))).collect();
@@ -97,6 +101,13 @@ pub fn render_suite(suite: &Suite) -> String {
 /// The property `status`, if `[[known]]` entries have changed the result.
 fn status(status: Status, valid: Validity) -> Option<(&'static str, String)> {
     (status != valid.into()).then(|| ("status", status.to_string()))
+}
+
+/// Begins a failure with the story of a program's finding.
+fn with_story(problem: Problem, finding: Option<&RunFinding>) -> Problem {
+    let Some(finding) = finding.filter(|finding| finding.entry.is_some()) else { return problem };
+    let text = format!("{}\n\n{}", finding.story(), problem.text);
+    Problem { message: finding.sentence.clone(), text, ..problem }
 }
 
 fn known<'a>(findings: impl Iterator<Item = &'a RunFinding>) -> Outcome {
@@ -208,7 +219,9 @@ fn of_suite(result: &Case) -> TestCase {
         Status::Known => known(result.findings.iter()),
         Status::Unknown if result.vacuous => Outcome::Skipped(result.summary.clone()),
         Status::Unknown => Outcome::Error(problem("unknown", &result.summary, &text)),
-        Status::Invalid => Outcome::Failure(problem("invalid", &result.summary, &text)),
+        Status::Invalid => {
+            Outcome::Failure(with_story(problem("invalid", &result.summary, &text), result.findings.first()))
+        }
     };
     let class: Vec<&str> =
         [&result.info.system, &result.info.workload].into_iter().flatten().map(String::as_str).collect();

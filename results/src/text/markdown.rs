@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rashomon_core::Validity;
 
+use crate::model::services::LEGEND;
 use crate::model::{assertions, untested};
 use crate::text::describe;
 use crate::{Case, Status, Suite};
@@ -14,12 +15,26 @@ const CASES: usize = 100;
 
 /// The verdict, and a table of cases with the command that repeats each.
 pub fn render(suite: &Suite) -> String {
-    let mut page = format!("## {}: {}\n\n{}", word(suite.status), text(&suite.name), text(&suite.summary));
+    let mut page = format!("## {}: {}\n\n", word(suite.status), text(&suite.name));
+    if let Some(group) = suite.findings().first().filter(|group| group.finding.entry.is_some()) {
+        let _ = writeln!(page, "**{}**\n", text(&group.finding.sentence));
+        for line in &group.finding.new_lines {
+            let _ = writeln!(page, "- {}\n", text(line));
+        }
+    }
+    page.push_str(&text(&suite.summary));
     let _ = writeln!(page, ", in {}", describe::span(Duration::from_secs_f64(suite.info.seconds)));
     for problem in &suite.problems {
         let _ = writeln!(page, "\n**{}**", text(problem));
     }
     findings(suite, &mut page);
+    for (number, row) in suite.services().rows().iter().enumerate() {
+        let cells = row.iter().fold("|".to_owned(), |line, cell| format!("{line} {} |", text(cell)));
+        let _ = match number {
+            0 => writeln!(page, "\nEach cell has {LEGEND}.\n\n{cells}\n|{}", "---|".repeat(row.len())),
+            _ => writeln!(page, "{cells}"),
+        };
+    }
     for (label, line) in untested::listed(&suite.untested_faults) {
         let _ = writeln!(page, "\n**{}** {}", label.trim_end(), text(&line));
     }
@@ -62,8 +77,7 @@ pub fn render(suite: &Suite) -> String {
 fn findings(suite: &Suite, page: &mut String) {
     for group in suite.findings().iter().take(CASES) {
         let (finding, frequency) = (group.finding, group.frequency());
-        let (label, signature, sentence) =
-            (finding.label(), text(&finding.signature), text(&finding.sentence));
+        let (label, signature, sentence) = (finding.label(), text(group.title), text(&finding.sentence));
         let _ = writeln!(page, "\n**{label}: {signature}**, in {frequency}: {sentence}");
         if let Some(entry) = &finding.known {
             let _ = writeln!(page, "\nReason: {}", text(&entry.reason_line()));

@@ -195,6 +195,12 @@ impl Adapter for HttpClient {
             .map_err(AdapterError::Request)
     }
 
+    fn describe(&self, kind: &str) -> Option<String> {
+        let request = self.requests.get(kind)?;
+        let path = request.path.expand(|name| format!("{{{name}}}"));
+        Some(format!("{} {}", request.method, if path.is_empty() { "/" } else { &path }))
+    }
+
     fn tls(&self) -> Option<&Tls> {
         self.tls.as_ref()
     }

@@ -4,8 +4,8 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 
 use clap::Args;
-use rashomon_core::NodeId;
 use rashomon_live::command::exec;
+use rashomon_results::RunFolder;
 
 use crate::exit::{Exit, fail};
 
@@ -16,10 +16,10 @@ use crate::exit::{Exit, fail};
 #[command(after_help = "\
 Examples:
   rashomon exec n1 -- redis-cli -h {ip} info replication
-  rashomon exec n2 -- bash")]
+  rashomon exec db -- bash")]
 pub(crate) struct ExecArguments {
-    /// The node, such as n1.
-    pub(crate) node: NodeId,
+    /// The node, such as n1, or the name of its service.
+    pub(crate) node: String,
     /// The run's folder.
     #[arg(long, value_name = "RUN", default_value = "runs/latest")]
     pub(crate) run: PathBuf,
@@ -29,7 +29,11 @@ pub(crate) struct ExecArguments {
 }
 
 pub(crate) fn run(ExecArguments { node, run, command }: &ExecArguments) -> Exit {
-    let folder = run.join(format!("nodes/{node}"));
+    let names = RunFolder::open(run).map(|run| run.names()).unwrap_or_default();
+    let folder = match names.parse(node) {
+        Ok(id) => run.join(format!("nodes/{id}")),
+        Err(error) => return fail(Exit::Usage, &error),
+    };
     if !folder.is_dir() {
         return fail(Exit::Usage, &format!("{} is no run with a node {node}", run.display()));
     }

@@ -33,7 +33,7 @@ impl PlanRequest {
         if path.is_some_and(schedule::is_schedule) {
             return Err(wrong("--plan", "only `sim` and `test` can repeat a shrunk simulation".to_owned()));
         }
-        let read = path.map(plan::read).transpose()?;
+        let read = path.map(plan::read_with_names).transpose()?;
         let replayed = replay.map(rashomon_run::replay).transpose()?.map(|file| (file, String::new()));
         let origin = path.or(replay).map(|path| path.display().to_string()).unwrap_or_default();
         let mut file = read.or(replayed).map(|(file, text)| (file, origin, text));
@@ -60,6 +60,10 @@ impl PlanRequest {
             }
         }
         let system = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
+        if let Some((file, origin, text)) = file.as_mut().filter(|_| path.is_some()) {
+            let names = system.as_ref().map(|system| system.names()).unwrap_or_default();
+            plan::resolve_names(file, origin, text, names)?;
+        }
         let program = system.as_ref().and_then(|system| system.kind.program());
         let custom = program.map(registry::Program::custom_faults).unwrap_or_default();
         let kinds = arguments.nemesis.as_ref().map(|text| plan::parse_kinds(text, &custom));

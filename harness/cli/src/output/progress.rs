@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use rashomon_core::{FaultId, Kind, NodeId, Roles, Time};
+use rashomon_core::{FaultId, Kind, Time};
 use rashomon_results::counted;
 use rashomon_run::progress::{Event, Observer, Phase};
 use rashomon_run::{DiskKind, FabricKind, Plan};
@@ -13,14 +13,8 @@ use super::terminal::is_terminal;
 
 /// Prints which nodes have which role, if a program has several.
 pub(crate) fn list_roles(plan: &Plan) {
-    if plan.system.kind.is_program()
-        && plan.system.roles.len() > 1
-        && let Ok(roles) = Roles::assign(&plan.system.roles, &NodeId::first(plan.nodes))
-    {
-        let nodes = roles
-            .iter()
-            .flat_map(|(role, nodes)| nodes.iter().map(move |node| format!("{node} {}", role.name)));
-        errln!("nodes: {}", nodes.collect::<Vec<_>>().join(", "));
+    if let Some(legend) = plan.system.names().legend() {
+        errln!("nodes: {legend}");
     }
 }
 
@@ -45,10 +39,7 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
     );
     list_roles(plan);
     if plan.nemesis.closed_loop().is_some_and(|random| random.at_least.is_some()) {
-        errln!(
-            "runs until each kind of fault has had its cycle, for at most {} s",
-            plan.time_limit.as_secs()
-        );
+        errln!("runs until each service has had its trials, for at most {} s", plan.time_limit.as_secs());
     }
     if !shows_bars() {
         return Box::new(Log { status, last: Time::ZERO });

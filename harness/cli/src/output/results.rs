@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 
 use rashomon_core::Validity;
-use rashomon_results::terminal::{Shown, render, wrap};
+use rashomon_results::terminal::{Shown, render, services, wrap};
 use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdown, untested};
 use rashomon_run::search::sweep::{describe, is_vacuous};
 use rashomon_run::{FinishedRun, Plan, RunError};
@@ -102,7 +102,7 @@ pub(crate) fn print_suite(suite: &Suite) {
     }
     let findings = suite.findings();
     for group in findings.iter().take(FAILURES) {
-        let text = format!("{}, in {}; the simplest:", group.finding.signature, group.frequency());
+        let text = format!("{}, in {}; the simplest:", group.title, group.frequency());
         print_paragraph(&format!("{}: ", group.finding.label()), &text);
         print_case(group.cases[0], &group.finding.sentence);
         for line in group.finding.advice() {
@@ -119,6 +119,10 @@ pub(crate) fn print_suite(suite: &Suite) {
     match findings.len().saturating_sub(FAILURES) + others.len().saturating_sub(FAILURES) {
         0 => {}
         more => outln!("  and {more} more"),
+    }
+    let table = services(&suite.services());
+    if !table.is_empty() {
+        outln!("{}\n", table.join("\n"));
     }
     if !suite.never_held.is_empty() {
         outln!("  assertions that held in no run:");

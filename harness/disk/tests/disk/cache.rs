@@ -1,14 +1,17 @@
 //! The page cache and the model agree after kills and refused writes.
 
 use std::fs;
+use std::io::Read;
 use std::os::unix::fs::FileExt;
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
+use rustix::process::Signal;
 
-use crate::Disk;
+use crate::{Disk, with_mapping};
 
 /// Starts a write, and kills its process when the write reaches the disk.
 fn interrupt_write(disk: &Disk, offset: u64, length: usize) {
@@ -21,6 +24,38 @@ fn interrupt_write(disk: &Disk, offset: u64, length: usize) {
     let program = dd.spawn().unwrap();
     disk.held.recv().unwrap();
     disk.kill(program);
+}
+
+pub(crate) fn a_write_that_never_leaves_the_kernel_is_not_read_later() {
+    let disk = Disk::new();
+    let file = disk.open("file");
+    file.write_all_at(&[0; 4096], 0).unwrap();
+    let server = rustix::process::Pid::from_raw(disk.control.process_id().unwrap()).unwrap();
+    let signal = |signal| rustix::process::kill_process(server, signal).unwrap();
+    // The kernel drops the page of a failed write, unless it is mapped.
+    let interrupt = |page: &mut [u8]| {
+        assert_eq!(page[0], 0);
+        let mut writer = Command::new("sh");
+        writer.args(["-c", "echo >&2; read -r go; echo new"]).stdout(disk.open("file"));
+        let mut writer = writer.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        writer.stderr.take().unwrap().read_exact(&mut [0]).unwrap();
+        file.write_all_at(&[0], 0).unwrap();
+        assert_eq!(page[0], 0);
+        signal(Signal::STOP);
+        std::thread::sleep(Duration::from_millis(100));
+        drop(writer.stdin.take());
+        std::thread::sleep(Duration::from_millis(300));
+        writer.kill().unwrap();
+        std::thread::sleep(Duration::from_millis(100));
+        signal(Signal::CONT);
+        writer.wait().unwrap();
+    };
+    with_mapping(&file, interrupt).unwrap();
+    drop(file);
+    let seen = fs::read(disk.root.join("file")).unwrap();
+    disk.open("file").sync_data().unwrap();
+    disk.power_off(0);
+    assert_eq!(fs::read(disk.root.join("file")).unwrap()[..4], seen[..4]);
 }
 
 pub(crate) fn what_a_process_has_read_and_synced_survives() {

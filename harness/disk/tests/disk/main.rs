@@ -45,6 +45,7 @@ fn run_tests() -> ExitCode {
         crashes::memory_is_bounded_without_syncs,
         crashes::a_slow_sync_delays_no_other_file_and_no_kill,
         crashes::a_failed_sync_drops_its_pages_and_is_reported_once_to_each_handle,
+        cache::a_write_that_never_leaves_the_kernel_is_not_read_later,
         cache::what_a_process_has_read_and_synced_survives,
     ];
     let has_ext4 = ext4::check().inspect_err(|error| eprintln!("SKIPPED the comparison with ext4: {error}"));

@@ -12,7 +12,7 @@ use rashomon_disk::Phase;
 use rashomon_system_file::{CommandTemplate, NodeCondition, NodeContext, secrets};
 
 use super::job::{Job, JobResult};
-use super::node::NodeState;
+use super::node::{NodeState, ProcessState};
 use super::redactor::Redactor;
 use super::{LiveWorld, POLL};
 use crate::clock::Clock;
@@ -32,6 +32,9 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 const PORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// An earlier health check could get the process id that a program finds in its old lock file.
 const FIRST_HEALTH_CHECK: Duration = Duration::from_secs(1);
+
+/// A client may notice a broken connection this long after its server is back.
+const JUST_RETURNED: Duration = Duration::from_secs(5);
 
 type Check = Box<dyn Fn(&AtomicBool) -> Result<(), String> + Send>;
 
@@ -77,6 +80,54 @@ impl LiveWorld {
             return self.launch_unblocked();
         }
         Ok(())
+    }
+
+    /// The nodes of the roles in this node's `after`.
+    pub(super) fn starts_after(&self, node: NodeId) -> Vec<NodeId> {
+        let Some(own) = self.context(node).map(NodeContext::role) else { return Vec::new() };
+        let is_earlier = |other: &NodeContext<'_>| {
+            own.after.iter().chain(&own.after_start).any(|role| *role == other.position().0)
+        };
+        self.contexts().filter(is_earlier).map(|other| other.node).collect()
+    }
+
+    /// Whether a node will get ready without the end of another fault.
+    pub(super) fn is_coming_back(&self, node: NodeId) -> bool {
+        let state = &self.states[&node];
+        state.is_starting() || state.restart_at().is_some() || self.returning.contains(&node)
+    }
+
+    /// Starts the returning nodes that wait for no other. A node that a fault keeps down holds up none.
+    pub(super) fn launch_returning(&mut self) {
+        for node in self.returning.clone() {
+            if self.starts_after(node).into_iter().any(|other| self.is_coming_back(other)) {
+                continue;
+            }
+            self.returning.retain(|other| *other != node);
+            if matches!(self.states[&node].process, ProcessState::Killed)
+                && !self.faults.keeps_dead(node)
+                && let Err(error) = self.launch(node)
+            {
+                tracing::error!("{error}");
+                self.events.push_back(Event::LostControl { node });
+            }
+        }
+    }
+
+    /// The role of a node that this one needs, and that is away or has just returned.
+    pub(super) fn absent_dependency(&self, node: NodeId) -> Option<&str> {
+        let called = self.fabric.connections().into_iter().filter(|(link, _)| link.from == node);
+        let role = |node| self.context(node).map(|context| context.role().name.as_str());
+        let is_cut = self.faults.active().any(|(_, kind)| kind.is_link() && kind.is_outage());
+        let is_away = |other: &NodeId| {
+            let state = &self.states[other];
+            let has_returned =
+                state.startup.incarnation() > 1 && state.startup.ready_for(self.clock.now()) < JUST_RETURNED;
+            role(*other) != role(node)
+                && (is_cut || !state.is_up() || !state.startup.is_ready() || has_returned)
+        };
+        let needed = self.starts_after(node).into_iter().chain(called.map(|(link, _)| link.to));
+        needed.filter(|other| self.states.contains_key(other)).find(is_away).and_then(role)
     }
 
     /// The program for the node's next supervisor; `None` for a reference system and for a host.
@@ -280,7 +331,6 @@ mod tests {
 
     use super::*;
     use crate::Config;
-    use crate::world::node::ProcessState;
 
     #[test]
     fn a_process_that_has_ended_cannot_claim_to_lead() {

@@ -13,6 +13,15 @@ use crate::disk::{Disk, DiskKind, FileSystem};
 use crate::logging::OrLog;
 use crate::process::notice::Notice;
 
+/// A sign that a node keeps data where no power failure can lose it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DataOutside {
+    /// The node wrote to no file on its disk. It may also have no data at all.
+    NoFiles,
+    /// The node uses another place, which the text describes.
+    Elsewhere(String),
+}
+
 impl LiveWorld {
     /// Gives each node a disk of its own, which the clients see as well.
     pub(super) fn create_disks(&mut self, kind: DiskKind) -> Result<(), WorldError> {
@@ -86,7 +95,7 @@ impl LiveWorld {
     }
 
     /// A sign that this node keeps data where no power failure can lose it. Removes its crash points.
-    pub fn data_outside_disk(&mut self, node: NodeId) -> std::io::Result<Option<String>> {
+    pub fn data_outside_disk(&mut self, node: NodeId) -> std::io::Result<Option<DataOutside>> {
         if let Some(context) = self.context(node).filter(|context| context.container().is_some()) {
             // All other files of a container are on its disk, or in memory that a restart loses.
             let shared = context
@@ -95,7 +104,8 @@ impl LiveWorld {
                 .iter()
                 .find(|mount| !mount.is_read_only && self.home(node, mount).is_none());
             return Ok(shared.map(|mount| {
-                secrets::redact(&format!("{node} shares {} with other nodes", mount.target.display()))
+                let sign = format!("{node} shares {} with other nodes", mount.target.display());
+                DataOutside::Elsewhere(secrets::redact(&sign))
             }));
         }
         let Some(state) = self.states.get_mut(&node).filter(|state| state.storage.has_disk()) else {
@@ -109,12 +119,12 @@ impl LiveWorld {
         let survey = state.with_disk(|disk| disk.survey())?;
         if let Some(link) = survey.outward_link {
             let link = secrets::redact(&link.to_string_lossy());
-            return Ok(Some(format!("the link `{link}` of {node} leads outside")));
+            return Ok(Some(DataOutside::Elsewhere(format!("the link `{link}` of {node} leads outside"))));
         }
         let has_written = classes.map_or(survey.has_data, |classes| {
             classes.iter().any(|(class, _)| class.operation.starts_with("write "))
         });
-        Ok((!has_written).then(|| format!("{node} wrote to no file in {{dir}}")))
+        Ok((!has_written).then_some(DataOutside::NoFiles))
     }
 
     /// Returns an error if a disk has failed a request that a real disk would have served. Then the run says

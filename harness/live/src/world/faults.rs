@@ -33,6 +33,7 @@ impl FaultActions for LiveWorld {
         let state = &self.states[&node];
         let (log, was_paused) = (state.dir.join("wal"), state.paused);
         let mut killed = Killed::default();
+        self.returning.retain(|other| *other != node);
         if power_fails && self.config.program.is_some() {
             // A machine without power does not close its connections. Killing a process would close them, so
             // cut the links first.
@@ -73,7 +74,12 @@ impl FaultActions for LiveWorld {
     fn start_process(&mut self, node: NodeId) -> Result<(), WorldError> {
         self.fabric.remove(without_power(node));
         match self.states[&node].process {
-            ProcessState::Killed => self.launch(node),
+            ProcessState::Killed if self.starts_after(node).is_empty() => self.launch(node),
+            // The same fault may be about to release a node that comes first.
+            ProcessState::Killed => {
+                self.returning.push(node);
+                Ok(())
+            }
             ProcessState::Running(_)
             | ProcessState::Crashed(_)
             | ProcessState::Exited(_)
@@ -224,8 +230,7 @@ impl LiveWorld {
         // Wait until each node is ready or is killed for missing its deadline.
         let mut starting = self.nodes.clone();
         loop {
-            starting
-                .retain(|node| self.states[node].is_starting() || self.states[node].restart_at().is_some());
+            starting.retain(|node| self.is_coming_back(*node));
             // The other nodes may be waiting for a node that the caller has yet to revive.
             if self.events.iter().any(|event| matches!(event, Event::Exit { exit, .. } if !exit.restarts)) {
                 return not_healed("a program has exited".to_owned());

@@ -47,6 +47,7 @@ use crate::process::control::NodeCounters;
 use crate::process::log_watch::LogFindings;
 use crate::process::machine::Machine;
 use crate::process::notice::{Notice, Notices};
+pub use disks::DataOutside;
 use node::{NodeState, ProcessState};
 use redactor::Redactor;
 
@@ -82,6 +83,8 @@ pub struct LiveWorld {
     exited: Vec<NodeId>,
     /// The nodes whose first start has not begun.
     unstarted: Vec<NodeId>,
+    /// The nodes that a healed fault has released, and that wait for the roles in their `after`.
+    returning: Vec<NodeId>,
     /// Runs the clients.
     runtime: Runtime,
     clients: ClientPool,
@@ -246,6 +249,7 @@ impl LiveWorld {
             events: VecDeque::new(),
             exited: Vec::new(),
             unstarted: nodes.clone(),
+            returning: Vec::new(),
             threads: Vec::new(),
             faults: FaultRecord::default(),
             latest_fault: FaultId(0),
@@ -329,6 +333,7 @@ impl LiveWorld {
 
     /// Waits for reports at most until `until`, and handles all pending reports.
     fn pump(&mut self, until: Time) {
+        self.launch_returning();
         let until = self
             .states
             .values()
@@ -484,6 +489,10 @@ impl World for LiveWorld {
         // An error in reading the counters is reported at the end of the run.
         let links = self.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
         links.map(|(link, counts)| (link, counts.delivered)).collect()
+    }
+
+    fn connections(&self) -> Vec<(Link, u16)> {
+        self.fabric.connections()
     }
 
     fn report_events(&mut self) {

@@ -25,6 +25,9 @@ use crate::process::control::Order;
 /// How long a node serves before a rolling restart stops the next one.
 const ROLLING_PAUSE: Duration = Duration::from_millis(500);
 
+/// How long a program may take to stop if its file promises nothing. Docker waits as long.
+const GRACE: Duration = Duration::from_secs(10);
+
 /// The operational faults that are active.
 #[derive(Debug, Default)]
 pub(super) struct OperationalFaults {
@@ -41,7 +44,8 @@ pub(super) struct OperationalFaults {
 pub(super) struct Stopping {
     pub(super) fault: FaultId,
     pub(super) signal: i32,
-    timeout: Duration,
+    /// The `stop-timeout` of the system file.
+    timeout: Option<Duration>,
     sent: Time,
     /// Whether the process was still starting when it got the signal, or another fault was active since.
     was_disturbed: bool,
@@ -147,7 +151,8 @@ impl LiveWorld {
         let has_other_fault = self.faults.active().any(|(id, _)| !self.is_in_progress(id));
         let Some(stopping) = &mut self.state_mut(node).stopping else { return };
         stopping.was_disturbed |= has_other_fault;
-        let Stopping { signal, timeout, sent, was_disturbed, .. } = *stopping;
+        let Stopping { fault, signal, timeout: promised, sent, was_disturbed } = *stopping;
+        let timeout = promised.unwrap_or(GRACE);
         if now < sent + timeout {
             return;
         }
@@ -155,9 +160,17 @@ impl LiveWorld {
             (stopping.sent, stopping.was_disturbed) = (now, false);
             return self.signal(node, signal);
         }
-        let log = self.last_output(node);
-        let report = format!("{node} did not stop within {timeout:?} (`stop-timeout`), and was killed{log}");
-        self.events.push_back(Event::NotStopped { timeout, report });
+        if promised.is_some() {
+            let log = self.last_output(node);
+            let report =
+                format!("{node} did not stop within {timeout:?} (`stop-timeout`), and was killed{log}");
+            self.events.push_back(Event::NotStopped { timeout, report });
+        } else {
+            let advice =
+                "set `stop-signal` if it expects another, or `stop-timeout` to make this a violation";
+            let detail = format!("{node} did not stop within {timeout:?}, and was killed; {advice}");
+            self.count(fault, |impact| impact.details.push(detail));
+        }
         // If the node stays down, `verify_healed` reports it.
         self.kill_process(node, false)
             .and_then(|_| self.start_unless_down(node))

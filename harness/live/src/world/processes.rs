@@ -180,6 +180,11 @@ impl LiveWorld {
             && self.state_mut(node).repair_files();
         let (restarts, timeout) = (self.restarts_after(node, status), self.restart_timeout);
         let has_faults = self.faults.is_disruptive();
+        // A program that exits without its dependency usually relies on a supervisor.
+        let alone = self.absent_dependency(node).filter(|_| !restarts && exit.signal.is_none()).map(|role| {
+            let policy = if status.success() { "always" } else { "on-failure" };
+            format!(" while it had lost `{role}` (if a supervisor restarts it, set `restart = \"{policy}\"`)")
+        });
         let state = self.state_mut(node);
         if state.startup.is_ready() || is_restored || state.stopping.is_some() {
             state.startup.set_deadline(now + timeout);
@@ -190,14 +195,8 @@ impl LiveWorld {
         } else if state.stopping.is_some() {
             (Some(ProcessState::Exited(now)), " while it stopped")
         } else if !restarts || state.storage.is_beyond_repair() {
-            (
-                None,
-                if state.startup.is_ready() || state.startup.incarnation() == 1 {
-                    ""
-                } else {
-                    " while it restarted"
-                },
-            )
+            let is_restarting = !state.startup.is_ready() && state.startup.incarnation() > 1;
+            (None, alone.as_deref().unwrap_or(if is_restarting { " while it restarted" } else { "" }))
         } else if has_faults || now + timeout / 4 < state.startup.deadline() {
             exit.restarts = true;
             (Some(ProcessState::Exited(now + RESTART_DELAY)), "")

@@ -85,6 +85,10 @@ impl Evidence for RunEvidence<'_> {
         last.iter().filter(|(time, _)| span.contains(time)).map(|(_, text)| text.clone()).collect()
     }
 
+    fn for_each_line(&self, node: NodeId, visit: &mut dyn FnMut(Time, &str)) {
+        self.lines(node).for_each(|(time, text)| visit(time, &text));
+    }
+
     fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>> {
         let mut lines = Vec::new();
         for (node, log) in self.logs.iter().filter(|(_, log)| log.fatal.count > 0) {

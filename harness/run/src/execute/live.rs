@@ -43,7 +43,8 @@ pub fn live(
     let (mut plan, mut earlier, mut learned) = (plan.clone(), Vec::new(), Learned::default());
     loop {
         // A failure may have two suspected causes, and each repetition removes one.
-        let mut last = run(&plan, 2, &earlier, None, settings, &mut Logged(observer), interrupted)?;
+        let mut last =
+            run(&plan, 2, &earlier, None, settings, &mut Logged(observer, plan.system.names()), interrupted)?;
         learned.add(&last.learned);
         let may_go_on = earlier.len() < MAX_CONTINUATIONS && !interrupted.load(Ordering::Relaxed);
         let Some(next) = continuation(&plan, &last).filter(|_| may_go_on) else {
@@ -85,7 +86,7 @@ pub fn shell(
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
     let shell = Shell::new(console, Language::of(plan));
-    run(plan, 0, &[], Some(shell), settings, &mut Logged(observer), interrupted)
+    run(plan, 0, &[], Some(shell), settings, &mut Logged(observer, plan.system.names()), interrupted)
 }
 
 pub(super) fn run(
@@ -167,6 +168,7 @@ pub(super) fn run(
 /// Logs to the run's folder until the guard is dropped.
 pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::DefaultGuard, RunError> {
     logging::start(folder.path()).map_err(|source| RunError::Start {
+        names: rashomon_core::NodeNames::default(),
         source: WorldError::Io { context: "creating harness.log".to_owned(), source },
         folder: folder.path().to_owned(),
     })

@@ -45,9 +45,17 @@ pub fn maelstrom(
         checkers,
         availability,
     };
-    execute(Source::Plan(&plan), subject, folder, settings, &mut Logged(observer), interrupted, |folder| {
-        let (seed, run, dir) = (plan.seed, fresh_id(&plan), folder.to_owned());
-        let executable = settings.executable.clone();
-        Ok(Box::new(MaelstromWorld::start(MaelstromConfig { executable, seed, run, dir, ..config })?))
-    })
+    execute(
+        Source::Plan(&plan),
+        subject,
+        folder,
+        settings,
+        &mut Logged(observer, plan.system.names()),
+        interrupted,
+        |folder| {
+            let (seed, run, dir) = (plan.seed, fresh_id(&plan), folder.to_owned());
+            let executable = settings.executable.clone();
+            Ok(Box::new(MaelstromWorld::start(MaelstromConfig { executable, seed, run, dir, ..config })?))
+        },
+    )
 }

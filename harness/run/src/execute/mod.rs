@@ -20,9 +20,10 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{
-    AnyProbe, Cause, FaultKind, History, Invariant, NodeId, Problem, Roles, Setup, Time, Value, Verdict,
-    WorldError,
+    AnyProbe, Cause, FaultKind, History, Invariant, NodeId, NodeNames, Problem, Roles, Setup, Time, Value,
+    Verdict, WorldError,
 };
+use rashomon_results::services::ServiceTable;
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, index};
 use rashomon_system_file::{KnownEntry, secrets};
 use rashomon_workloads::Workload;
@@ -37,7 +38,7 @@ use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, Observer, Phase};
 use crate::schedule::Schedule;
 use crate::verdict::check::{self, HistoryFile, Limits};
-use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide, is_cut_short};
+use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide, is_cut_short, services};
 use crate::{SystemKind, registry};
 pub use live::{live, shell};
 pub use maelstrom::{MaelstromTest, maelstrom};
@@ -111,8 +112,10 @@ pub enum RunError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The system did not start. The output of its nodes is in the folder.
-    #[error("the system did not start: {source}\nits output is in {}", folder.display())]
+    #[error("the system did not start: {}\nits output is in {}", names.apply(&source.to_string()), folder.display())]
     Start {
+        /// The names of the nodes.
+        names: NodeNames,
         /// The cause.
         source: WorldError,
         /// The folder with the nodes' output.
@@ -260,6 +263,7 @@ impl Subject {
         }
         if plan.system.kind.is_program() {
             clients.test_storage();
+            clients.track_backlog(!plan.system.settle.is_zero());
         }
         if let (Some(keys), Some(sizes)) = (clients.keys(), plan.key_sizes()) {
             keys.resize(sizes);
@@ -297,8 +301,13 @@ fn execute(
     let mut sink = Files { history, schedule, state: StateRecorder::default() };
 
     observer.event(&Event::Phase(Phase::Starting));
-    let mut world = start(folder.path())
-        .map_err(|source| RunError::Start { source, folder: folder.path().to_owned() })?;
+    let names = &plan.system.names();
+    let mut world = start(folder.path()).map_err(|source| RunError::Start {
+        names: names.clone(),
+        source,
+        folder: folder.path().to_owned(),
+    })?;
+    folder.write_names(names)?;
     let roles =
         Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
     let Subject { invariants, clients, mut checkers, availability, rules, repeats, earlier, mut shell } =
@@ -337,14 +346,15 @@ fn execute(
     }
     world.check().map_err(|source| RunError::World { source, folder: folder.path().to_owned() })?;
     if let Some(InterpreterError::NoService(reason)) = failure {
-        return Err(RunError::NoService { reason, folder: folder.path().to_owned() });
+        return Err(RunError::NoService { reason: names.apply(&reason), folder: folder.path().to_owned() });
     }
 
     let mut untested = plan.impossible_faults.clone();
     if let Nemesis::Random(random) = &plan.nemesis {
         untested.extend(random.learned.avoided.untested());
     }
-    untested.extend(crate::verdict::untested_data(&record, world.as_mut()));
+    untested.extend(crate::verdict::untested_data(&mut record, !names.is_empty(), world.as_mut()));
+    let connections = world.connections();
     write_trace(world.as_mut(), &folder)?;
 
     observer.event(&Event::Phase(Phase::Stopping));
@@ -375,7 +385,9 @@ fn execute(
     let triage = Triage {
         entries,
         faults: &record.faults,
+        checkpoints: &record.checkpoints,
         history: &history,
+        names,
         nodes: plan.nodes,
         start: (record.totals.tested > Time::ZERO).then_some(record.totals.start),
         is_complete: record.is_complete,
@@ -403,8 +415,13 @@ fn execute(
         system_version: Some(settings.system_version.clone()),
         ..notes::with_seeded_bugs(info(source.plan()), &plan)
     };
+    if plan.system.kind.is_program() {
+        let own = services::table(&record, plan.kinds(), &roles, &connections, &verdict.findings);
+        verdict.services = ServiceTable::merged(earlier.iter().map(|run| &run.services).chain([&own]));
+    }
     let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);
-    let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict };
+    let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict }
+        .with_names(names.clone());
 
     observer.event(&Event::Phase(Phase::Reporting));
     write_results(&folder, &verdict, is_excerpt.then_some(&history), &settings.out)?;

@@ -14,7 +14,10 @@ use crate::plan::{Nemesis, Plan};
 /// Adds a note with advice if the system served clients for less than half of the run.
 pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
     let (served, tested) = (record.totals.served.since(Time::ZERO), record.totals.tested.since(Time::ZERO));
+    // Most services have no copy that could serve during their trials.
+    let has_all_trials = record.ended == Ended::FaultsDone && plan.system.roles.len() > 1;
     if !matches!(record.ended, Ended::TimeLimit | Ended::FaultsDone)
+        || has_all_trials
         || 2 * served >= tested
         || tested < Duration::from_secs(2)
     {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{NodeId, Trace, World, WorldError};
 use rashomon_live::maelstrom::MaelstromWorld;
-use rashomon_live::{JournalSummary, LiveWorld, LogFindings};
+use rashomon_live::{DataOutside, JournalSummary, LiveWorld, LogFindings};
 use rashomon_results::{Network, NodeReport};
 use rashomon_sim::SimWorld;
 
@@ -43,7 +43,7 @@ pub trait RunWorld: World {
     }
 
     /// A sign that this node keeps data where no power failure can lose it.
-    fn data_outside_disk(&mut self, _node: NodeId) -> Option<String> {
+    fn data_outside_disk(&mut self, _node: NodeId) -> Option<DataOutside> {
         None
     }
 
@@ -90,9 +90,10 @@ impl RunWorld for LiveWorld {
         self.check_disks().and_then(|()| self.check_jobs())
     }
 
-    fn data_outside_disk(&mut self, node: NodeId) -> Option<String> {
-        LiveWorld::data_outside_disk(self, node)
-            .unwrap_or_else(|error| Some(format!("the files of {node} could not be listed: {error}")))
+    fn data_outside_disk(&mut self, node: NodeId) -> Option<DataOutside> {
+        LiveWorld::data_outside_disk(self, node).unwrap_or_else(|error| {
+            Some(DataOutside::Elsewhere(format!("the files of {node} could not be listed: {error}")))
+        })
     }
 
     fn logs(&self) -> BTreeMap<NodeId, LogFindings> {

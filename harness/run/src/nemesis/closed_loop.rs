@@ -1,5 +1,5 @@
-//! Faults for a system whose timing is unknown: each lasts until the system has reacted, and the next waits
-//! for its recovery.
+//! Faults for a system whose timing is unknown: each trial lasts until the system has reacted, and the next
+//! waits for a checkpoint, at which the system is healthy.
 //!
 //! This nemesis knows no program. It sees only acknowledged writes, ready nodes, events and the leader. So it
 //! also runs in a simulation, where it is tested.
@@ -7,35 +7,34 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use rand::seq::{IndexedRandom, SliceRandom};
-use rashomon_core::{AnyProbe, Cluster, Fault, FaultId, FaultKind, NodeId, Rng, Shape, Target, Time};
+use rand::seq::IndexedRandom;
+use rashomon_core::{AnyProbe, Cluster, Fault, FaultId, FaultKind, NodeId, Rng, Roles, Shape, Target, Time};
 
 use super::FaultCommand;
 use super::crashes::{CrashSearch, Moment};
-use super::cycles::{CycleStep, Cycles};
 use super::learned::{Learned, Reaction};
 use super::outage::{can_fail_over, hit};
+use super::patterns::{Patterns, Step};
 use super::stalls::{Keys, Stalls, Write};
+use super::trials::{Trial, Trials};
 use crate::plan::Random;
 
 /// Polling interval while waiting for the system.
 const POLL: Duration = Duration::from_millis(20);
 /// For how long a system works undisturbed after it has recovered, and before the first fault.
 const CALM: Duration = Duration::from_millis(500);
-/// The longest rest of a single node after a cycle.
+/// The longest rest of a single node after a trial.
 const MAX_REST: Duration = Duration::from_secs(5);
 /// The longest wait for an event.
 const EVENT_LIMIT: Duration = Duration::from_secs(2);
 /// Maximum number of event kinds that trigger faults.
 const MAX_EVENTS: usize = 100;
-/// The time reserved for each fault kind that has not had its cycle, if the run is long enough.
+/// The time reserved for each fault kind that has not had its trial, if the run is long enough.
 const RESERVE: Duration = Duration::from_secs(4);
-/// Minimum number of mixed cycles per run.
-const MIXED_CYCLES: u32 = 3;
-/// How often a kind that has not taken effect gets another cycle.
+/// Minimum number of trials that a run of a search has after its agenda.
+const FURTHER_TRIALS: u32 = 3;
+/// How often a kind that has not taken effect gets another trial.
 const RETRIES: usize = 2;
-/// Extra power failures of a single node. Each has about an even chance to show a lost last write.
-const EXTRA_POWER_FAILURES: usize = 3;
 
 /// The initial timeouts of a closed loop.
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +45,17 @@ pub struct Timeouts {
     pub recovery: Duration,
     /// How long a client waits.
     pub request: Duration,
+}
+
+/// The state of a system at a checkpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Health {
+    /// Some node is not ready, or some requests still fail.
+    Failing,
+    /// It serves, but some acknowledged work is not visible yet.
+    Behind,
+    /// The next trial can begin.
+    Good,
 }
 
 /// The system's reactions to the faults.
@@ -82,16 +92,17 @@ pub struct ClosedLoop {
     last_unsettled: Time,
     at_least: Option<Duration>,
     reserve: Duration,
-    cycles: Cycles,
+    patterns: Patterns,
     pub(super) crashes: CrashSearch,
-    /// The kinds that have not had their plain cycle, those that get another one, and the retries that are
-    /// left.
-    pending: Vec<FaultKind>,
-    again: Vec<FaultKind>,
+    pub(super) trials: Trials,
+    trial: Option<Trial>,
+    /// The extra trials that are left for kinds that take no effect.
     retries: Vec<FaultKind>,
-    mixed: u32,
-    /// The rest of the cycle, and when its first step began.
-    steps: VecDeque<CycleStep>,
+    /// The trials that must still follow the agenda.
+    further: u32,
+    pub(super) health: Health,
+    /// The rest of the trial, and when its first step began.
+    steps: VecDeque<Step>,
     since: Time,
     /// Whether commands were just carried out, which may have taken a while.
     has_acted: bool,
@@ -104,13 +115,13 @@ pub struct ClosedLoop {
     pub(super) stalls: Stalls,
     /// When the latest acknowledged write was invoked.
     pub(super) progress: Time,
-    /// When a fault of this cycle first stopped the service of a node.
+    /// When a fault of this trial first stopped the service of a node.
     down_since: Option<Time>,
     /// The nodes that have finished starting, and that no fault is still working on.
     pub(crate) ready: Vec<NodeId>,
     /// The nodes that were not restarted since their disks failed.
     broken: Vec<NodeId>,
-    /// The leader, if a fault of this cycle has hit it.
+    /// The leader, if a fault of this trial has hit it.
     hit_leader: Option<NodeId>,
     /// One event of each kind, and how often a fault has waited for it.
     events: Vec<(AnyProbe, u32)>,
@@ -121,23 +132,23 @@ pub struct ClosedLoop {
 }
 
 impl ClosedLoop {
-    pub(super) fn new(plan: &Random, timeouts: Timeouts, rng: &mut Rng) -> ClosedLoop {
-        let mut pending = plan.kinds.clone();
-        pending.shuffle(rng);
+    pub(super) fn new(plan: &Random, roles: &Roles, timeouts: Timeouts, rng: &mut Rng) -> ClosedLoop {
         ClosedLoop {
             timeouts,
             recovery_timeout: timeouts.recovery,
             is_settled: true,
             last_unsettled: Time::ZERO,
             at_least: plan.at_least,
-            reserve: RESERVE.min(timeouts.run / (pending.len() as u32 + 1)),
-            cycles: Cycles::new(plan),
+            reserve: RESERVE.min(timeouts.run / (plan.kinds.len() as u32 + 1)),
+            patterns: Patterns::new(plan),
             crashes: CrashSearch::new(plan),
-            retries: pending.repeat(RETRIES),
-            pending,
-            again: Vec::new(),
-            mixed: 0,
-            steps: [CycleStep::Sleep((CALM * 3).min(timeouts.run / 3))].into(),
+            trials: Trials::new(plan, roles, rng),
+            trial: None,
+            retries: plan.kinds.repeat(RETRIES),
+            further: if plan.search { FURTHER_TRIALS } else { 0 },
+            health: Health::Good,
+            // The first trial has no fault.
+            steps: [Step::Sleep((CALM * 3).min(timeouts.run / 3)), Step::Checkpoint].into(),
             since: Time::ZERO,
             has_acted: false,
             wake: Some(Time::ZERO),
@@ -167,12 +178,12 @@ impl ClosedLoop {
         self.wake.is_none()
     }
 
-    /// Gives another cycle to a kind that has not taken effect.
+    /// Gives another trial to a kind that has not taken effect.
     pub(super) fn retry(&mut self, kind: FaultKind) {
-        if !self.again.contains(&kind)
+        if !self.trials.plans(kind)
             && let Some(turn) = self.retries.iter().position(|other| *other == kind)
         {
-            self.again.push(self.retries.swap_remove(turn));
+            self.trials.retry(self.retries.swap_remove(turn));
         }
     }
 
@@ -195,14 +206,24 @@ impl ClosedLoop {
     /// Handles a node that waits at a crash point.
     pub(super) fn observe_crash_point(&mut self, now: Time, node: NodeId) {
         if let (Some(attempt), Some(step)) = (self.crashes.attempt.take(), self.steps.front_mut()) {
-            *step = CycleStep::Inject(attempt.fault);
+            *step = Step::Inject(attempt.fault);
             (self.source, self.wake) = (Some(node), Some(now));
         }
     }
 
-    /// Whether the next step begins a cycle.
-    pub(crate) fn is_between_cycles(&self) -> bool {
+    /// Whether the next step begins a trial.
+    pub(crate) fn is_between_trials(&self) -> bool {
         self.steps.is_empty()
+    }
+
+    /// Whether the next step needs the health of the system.
+    pub(crate) fn is_at_checkpoint(&self) -> bool {
+        matches!(self.steps.front(), Some(Step::Checkpoint))
+    }
+
+    /// Ends the faults, since another could repair the system and hide its failure from the final check.
+    pub(super) fn give_up(&mut self) {
+        (self.reached.gave_up, self.wake) = (true, None);
     }
 
     fn next_step(&mut self, now: Time) {
@@ -226,38 +247,38 @@ impl ClosedLoop {
         }
         self.wake = Some(now);
         let Some(step) = self.steps.front().cloned() else {
-            if cluster.nodes.len() == 1
-                && self.crashes.known.is_empty()
-                && self.pending.last() == Some(&FaultKind::PowerOff)
-            {
-                self.again.extend([FaultKind::PowerOff; EXTRA_POWER_FAILURES]);
-            }
-            self.begin_cycle(now, cluster.nodes.len(), rng);
+            self.begin_trial(now, cluster, rng);
             return Vec::new();
         };
         let (mut commands, mut until) = (Vec::new(), now);
         match step {
-            CycleStep::Inject(fault) if fault.kind().is_disk_error() && now >= self.last_repair() => {}
-            CycleStep::Inject(fault) => commands.push(self.inject(fault, false, cluster, rng)),
-            CycleStep::Background(fault) => commands.push(self.inject(fault, true, cluster, rng)),
-            CycleStep::Heal => {
+            Step::Inject(fault) if fault.kind().is_disk_error() && now >= self.last_repair() => {}
+            Step::Inject(fault) => commands.push(self.inject(fault, false, cluster, rng)),
+            Step::Background(fault) => commands.push(self.inject(fault, true, cluster, rng)),
+            Step::Heal => {
                 let oldest = self.active.iter().position(|active| !active.is_background);
                 commands.extend(oldest.map(|position| self.heal(position)));
             }
-            CycleStep::HealAll => commands.extend((0..self.active.len()).map(|_| self.heal(0))),
-            CycleStep::Sleep(duration) => until = self.deadline(duration),
-            CycleStep::Linger(percent) => until = self.deadline(self.linger(percent, cluster)),
-            CycleStep::React { may_repeat } => until = self.await_reaction(now, may_repeat, cluster),
-            CycleStep::Event => until = self.await_event(now, rng),
-            CycleStep::Rest => until = self.deadline(self.rest(cluster)),
-            CycleStep::Repair if self.broken.is_empty() => {}
-            CycleStep::Repair => {
+            Step::HealAll => commands.extend((0..self.active.len()).map(|_| self.heal(0))),
+            Step::Sleep(duration) => until = self.deadline(duration),
+            Step::Linger(percent) => until = self.deadline(self.linger(percent, cluster)),
+            Step::React { may_repeat } => until = self.await_reaction(now, may_repeat, cluster),
+            Step::Event => until = self.await_event(now, rng),
+            Step::Rest => until = self.deadline(self.rest(cluster)),
+            Step::Repair if self.broken.is_empty() => {}
+            Step::Repair => {
                 let target = Target::Nodes(std::mem::take(&mut self.broken));
                 commands.push(self.inject(Fault::Restart { target }, false, cluster, rng));
             }
-            CycleStep::Arm(moment) => self.crashes.attempt = self.crashes.choose(moment, cluster, rng),
-            CycleStep::Point(moment) => until = self.await_point(now, moment, cluster),
-            CycleStep::Recover => until = self.await_recovery(now, cluster),
+            Step::Arm(moment) => self.crashes.attempt = self.crashes.choose(moment, cluster, rng),
+            Step::Point(moment) => until = self.await_point(now, moment, cluster),
+            Step::Recover => until = self.await_recovery(now, cluster),
+            Step::Checkpoint => match self.health {
+                Health::Failing => until = self.await_service(now),
+                // The interpreter limits this wait, since it sees the progress.
+                Health::Behind => until = self.deadline(self.timeouts.run),
+                Health::Good => {}
+            },
         }
         if until > now {
             self.wake = Some(until.min(now + POLL));
@@ -268,35 +289,42 @@ impl ClosedLoop {
         commands
     }
 
-    fn begin_cycle(&mut self, now: Time, nodes: usize, rng: &mut Rng) {
-        self.crashes.end_cycle(now);
+    fn begin_trial(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) {
+        let (nodes, left) = (cluster.nodes.len(), (Time::ZERO + self.timeouts.run).since(now));
+        self.crashes.end_trial(now);
         (self.hit_leader, self.source, self.down_since) = (None, None, None);
-        self.stalls.begin_cycle();
-        let is_enough =
-            self.mixed >= MIXED_CYCLES && self.at_least.is_some_and(|time| now >= Time::ZERO + time);
-        self.steps = match self.pending.pop().or_else(|| self.again.pop()) {
-            Some(kind) => self.cycles.plain(kind, rng).into(),
+        self.stalls.begin_trial();
+        let is_enough = self.further == 0 && self.at_least.is_some_and(|time| now >= Time::ZERO + time);
+        let is_short = left < self.reserve * (self.trials.pending.len() as u32 + 2);
+        let trial = match self.trials.required(is_short) {
+            Some(trial) => trial,
             None if is_enough => return self.wake = None,
-            None if let Some(steps) = self.crashes.cycle(now, nodes, rng) => {
-                self.mixed += u32::from(self.crashes.replaces_mixed_cycles(nodes));
+            None if let Some(steps) = self.crashes.trial(now, nodes, rng) => {
+                self.further = self.further.saturating_sub(self.crashes.replaces_mixed_trials(nodes).into());
                 return self.steps = steps.into();
             }
             None => {
-                self.mixed += 1;
-                self.cycles.mixed(rng).into()
+                self.further = self.further.saturating_sub(1);
+                self.trials.further(left, rng)
             }
         };
-        self.steps.extend([CycleStep::HealAll, CycleStep::Recover]);
-        self.steps.extend((!self.crashes.replaces_mixed_cycles(nodes)).then_some(CycleStep::Rest));
+        self.trials.begin(&trial);
+        *self.reached.learned.trials.entry(trial.to_string()).or_default() += 1;
+        let leader = cluster.leader.or(self.stalls.owners().first().copied());
+        self.steps = self.patterns.steps(&trial, &Cluster { leader, ..cluster.clone() }, rng).into();
+        self.steps.extend([Step::HealAll, Step::Recover]);
+        self.steps.extend((!self.crashes.replaces_mixed_trials(nodes)).then_some(Step::Rest));
+        self.steps.push_back(Step::Checkpoint);
+        self.trial = Some(trial);
     }
 
-    /// When a wait of this length ends. It is cut short if some kind would otherwise miss its cycle.
+    /// When a wait of this length ends. It is cut short if some kind would otherwise miss its trial.
     fn deadline(&self, length: Duration) -> Time {
-        let latest =
-            Time::ZERO + self.timeouts.run.saturating_sub(self.reserve * (self.pending.len() as u32 + 1));
+        let pending = self.trials.pending.len() as u32;
+        let latest = Time::ZERO + self.timeouts.run.saturating_sub(self.reserve * (pending + 1));
         let end = self.since + length;
         let end = if self.broken.is_empty() { end } else { end.min(self.last_repair()) };
-        if self.pending.is_empty() { end } else { end.min(latest.max(self.since + self.reserve / 6)) }
+        if pending == 0 { end } else { end.min(latest.max(self.since + self.reserve / 6)) }
     }
 
     /// The latest time to restart the nodes whose disks have failed.
@@ -320,7 +348,7 @@ impl ClosedLoop {
         self.pace() * if is_idle && percent < 125 { 10 + percent / 5 } else { percent } / 100
     }
 
-    /// The time without faults after a cycle. A single node did no work during the cycle, so it gets longer.
+    /// The time without faults after a trial. A single node did no work during the trial, so it gets longer.
     fn rest(&self, cluster: &Cluster<'_>) -> Duration {
         match self.down_since {
             Some(down) if cluster.nodes.len() == 1 => (self.since.since(down) * 2).clamp(CALM, MAX_REST),
@@ -356,7 +384,7 @@ impl ClosedLoop {
             self.down_since.get_or_insert(self.since);
         }
         // A minority of the nodes may have most owners, or all copies of a shard.
-        let is_plain = matches!(self.steps.get(1), Some(CycleStep::React { may_repeat: true }));
+        let is_plain = matches!(self.steps.get(1), Some(Step::React { may_repeat: true }));
         let cuts_one_owner = kind == FaultKind::Partition && is_plain && owners.len() > 1;
         let fault = if cuts_one_owner { Fault::Partition { shape: Shape::Leader } } else { fault };
         // The cluster may be too small for the shape, or the target may be unknown or down.
@@ -415,14 +443,15 @@ impl ClosedLoop {
         now
     }
 
-    /// Records the result of a plain cycle, and repeats the cycle if a longer wait may bring a reaction.
+    /// Records the result of a plain trial, and repeats the trial if a longer wait may bring a reaction.
     fn learn(&mut self, kind: FaultKind, reaction: Reaction) {
         self.known.record(kind, reaction);
         self.reached.learned.record(kind, reaction);
         if matches!(reaction, Reaction::NotWithin(_))
             && self.known.longer_wait(kind, self.timeouts.recovery).is_some()
+            && let Some(trial) = self.trial.clone()
         {
-            self.again.push(kind);
+            self.trials.repeat(trial);
         }
     }
 
@@ -447,7 +476,7 @@ impl ClosedLoop {
         match self.crashes.attempt.take_if(|_| end <= now) {
             Some(attempt) if moment == Moment::Serving => {
                 self.crashes.miss(&attempt, now.since(self.since));
-                self.steps.insert(1, CycleStep::Inject(attempt.fault));
+                self.steps.insert(1, Step::Inject(attempt.fault));
             }
             Some(attempt) => self.crashes.miss(&attempt, Duration::ZERO),
             None => {}
@@ -459,6 +488,11 @@ impl ClosedLoop {
         if self.ready.len() == cluster.nodes.len() && self.progress > self.since + POLL {
             return now;
         }
+        self.await_service(now)
+    }
+
+    /// Waits for at most the recovery timeout.
+    fn await_service(&mut self, now: Time) -> Time {
         if !self.is_settled {
             self.last_unsettled = now;
         }
@@ -467,9 +501,7 @@ impl ClosedLoop {
             self.last_unsettled.since(self.since) + self.recovery_timeout + self.timeouts.request * 2 + CALM;
         let end = self.deadline(limit);
         if now >= self.since + limit {
-            self.reached.gave_up = true;
-            // Another restart could repair the system, and hide the failure from the final check.
-            self.wake = None;
+            self.give_up();
         }
         end
     }

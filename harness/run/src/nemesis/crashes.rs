@@ -15,7 +15,7 @@ use rashomon_core::{
 use rashomon_results::{CrashCoverage, Tries};
 
 use super::Avoidance;
-use super::cycles::{CycleStep, pause};
+use super::patterns::{Step, pause};
 use crate::plan::{Random, is_removal};
 
 /// The usual wait for a point. A run also begins its search with this time without a crash, to see rare
@@ -59,12 +59,12 @@ pub(crate) struct CrashSearch {
     /// The largest skip for each class of this run.
     max_skips: BTreeMap<CrashPoint, u32>,
     pub(super) attempt: Option<Attempt>,
-    /// Whether this cycle had the first kill at a point. A power failure before the next read could undo the
+    /// Whether this trial had the first kill at a point. A power failure before the next read could undo the
     /// unsynced damage that this kill has left.
     only_kills: bool,
-    /// When the current cycle began, if it belongs to the search.
-    cycle: Option<Time>,
-    /// The time of all cycles of the search, and of the waits in them that timed out.
+    /// When the current trial began, if it belongs to the search.
+    trial: Option<Time>,
+    /// The time of all trials of the search, and of the waits in them that timed out.
     spent: Duration,
     wasted: Duration,
 }
@@ -82,7 +82,7 @@ impl CrashSearch {
             max_skips: BTreeMap::new(),
             attempt: None,
             only_kills: false,
-            cycle: None,
+            trial: None,
             spent: Duration::ZERO,
             wasted: Duration::ZERO,
         }
@@ -107,18 +107,18 @@ impl CrashSearch {
         point.skipping(self.max_skips.get(point).map_or(0, |max| rng.random_range(0..=*max)))
     }
 
-    /// Whether the cycles of the search cover all that mixed cycles could do.
-    pub(super) fn replaces_mixed_cycles(&self, nodes: usize) -> bool {
+    /// Whether the trials of the search cover all that mixed trials could do.
+    pub(super) fn replaces_mixed_trials(&self, nodes: usize) -> bool {
         nodes == 1 && !self.has_other_kinds && !self.known.is_empty()
     }
 
-    pub(super) fn end_cycle(&mut self, now: Time) {
+    pub(super) fn end_trial(&mut self, now: Time) {
         self.only_kills = false;
-        self.spent += self.cycle.take().map_or(Duration::ZERO, |start| now.since(start));
+        self.spent += self.trial.take().map_or(Duration::ZERO, |start| now.since(start));
     }
 
-    /// Begins a cycle, unless the search has had its share of the time.
-    pub(super) fn cycle(&mut self, now: Time, nodes: usize, rng: &mut Rng) -> Option<Vec<CycleStep>> {
+    /// Begins a trial, unless the search has had its share of the time.
+    pub(super) fn trial(&mut self, now: Time, nodes: usize, rng: &mut Rng) -> Option<Vec<Step>> {
         let percent = match (nodes, self.has_other_kinds) {
             (1, false) => 100,
             (1, true) | (_, false) => 40,
@@ -127,20 +127,20 @@ impl CrashSearch {
         if self.known.is_empty() || self.spent * 100 > now.since(Time::ZERO) * percent {
             return None;
         }
-        let random = CycleStep::Inject(self.fault(Target::One, rng)?);
-        self.cycle = Some(now);
+        let random = Step::Inject(self.fault(Target::One, rng)?);
+        self.trial = Some(now);
         let mut steps = if self.spent.is_zero() {
-            vec![CycleStep::Sleep(LONG_WAIT * percent / 100), random]
+            vec![Step::Sleep(LONG_WAIT * percent / 100), random]
         } else if rng.random_ratio(1, RANDOM_ONE_IN) {
             vec![pause(500, rng), random]
         } else {
-            vec![pause(200, rng), CycleStep::Arm(Moment::Serving), CycleStep::Point(Moment::Serving)]
+            vec![pause(200, rng), Step::Arm(Moment::Serving), Step::Point(Moment::Serving)]
         };
         for _ in 0..=u8::from(rng.random_ratio(1, 4)) {
-            let (arm, point) = (CycleStep::Arm(Moment::Restart), CycleStep::Point(Moment::Restart));
-            steps.extend([pause(30, rng), arm, CycleStep::HealAll, point]);
+            let (arm, point) = (Step::Arm(Moment::Restart), Step::Point(Moment::Restart));
+            steps.extend([pause(30, rng), arm, Step::HealAll, point]);
         }
-        steps.extend([CycleStep::HealAll, CycleStep::Recover]);
+        steps.extend([Step::HealAll, Step::Recover, Step::Checkpoint]);
         Some(steps)
     }
 
@@ -199,7 +199,7 @@ impl CrashSearch {
     /// Records a crash at a point. A point with a skip always counts as new.
     pub(crate) fn hit(&mut self, point: &CrashPoint, kind: FaultKind) {
         let is_new = !self.known.iter().any(|(known, tries)| known == point && tries.kills > 0);
-        self.only_kills |= kind == FaultKind::Kill && is_new && self.cycle.is_some();
+        self.only_kills |= kind == FaultKind::Kill && is_new && self.trial.is_some();
         self.known.record(point, Tries::crash(kind));
     }
 

@@ -19,6 +19,9 @@ pub struct Learned {
     /// The reaction to each kind of fault.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reactions: BTreeMap<FaultKind, Reaction>,
+    /// How often each trial took place, by its name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub trials: BTreeMap<String, u32>,
     /// The crash points, and how often each was tried.
     #[serde(with = "points", skip_serializing_if = "CrashCoverage::is_empty")]
     pub crash_points: CrashCoverage,
@@ -86,6 +89,10 @@ impl Learned {
     pub fn add(&mut self, other: &Learned) {
         self.crash_points.add(&other.crash_points);
         self.avoided.add(&other.avoided);
+        for (trial, count) in &other.trials {
+            let sum = self.trials.entry(trial.clone()).or_default();
+            *sum = sum.saturating_add(*count);
+        }
         for (kind, reaction) in &other.reactions {
             self.record(*kind, *reaction);
         }

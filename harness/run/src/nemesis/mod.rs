@@ -8,24 +8,26 @@ mod bag;
 mod choices;
 mod closed_loop;
 mod crashes;
-mod cycles;
 mod learned;
 mod names;
 mod outage;
+mod patterns;
 mod random;
 mod recorded;
 mod script;
 mod stalls;
+mod trials;
 
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Breakpoint, Cluster, CrashPoint, Disruption, Fault, FaultId, NodeId, Rng, SyncBegins, Time,
+    AnyProbe, Breakpoint, Cluster, CrashPoint, Disruption, Fault, FaultId, NodeId, Rng, Roles, SyncBegins,
+    Time,
 };
 
 use crate::plan::{Nemesis, ProbeMatch};
 pub use avoidance::Avoidance;
-pub use closed_loop::{ClosedLoop, Reached, Timeouts};
+pub use closed_loop::{ClosedLoop, Health, Reached, Timeouts};
 pub(crate) use crashes::{Attempt, CrashSearch, Moment, planned};
 pub use learned::{Learned, Reaction};
 pub(crate) use outage::hit;
@@ -93,11 +95,11 @@ impl FaultScheduler {
     }
 
     /// Like [`Self::new`], but also supports a plan with a closed loop.
-    pub fn observing(nemesis: &Nemesis, timeouts: Timeouts, mut rng: Rng) -> FaultScheduler {
+    pub fn observing(nemesis: &Nemesis, roles: &Roles, timeouts: Timeouts, mut rng: Rng) -> FaultScheduler {
         let Some(random) = nemesis.closed_loop() else {
             return FaultScheduler::new(nemesis, timeouts.run, rng);
         };
-        let kind = Kind::ClosedLoop(Box::new(ClosedLoop::new(random, timeouts, &mut rng)));
+        let kind = Kind::ClosedLoop(Box::new(ClosedLoop::new(random, roles, timeouts, &mut rng)));
         FaultScheduler { rng, kind, start: Time::ZERO }
     }
 
@@ -111,6 +113,27 @@ impl FaultScheduler {
         if let Kind::ClosedLoop(closed) = &mut self.kind {
             closed.is_settled = is_settled;
             closed.ready = if is_settled { ready() } else { Vec::new() };
+        }
+    }
+
+    /// Records the state of the system at a checkpoint of a closed loop.
+    pub fn observe_health(&mut self, health: Health) {
+        if let Kind::ClosedLoop(closed) = &mut self.kind {
+            closed.health = health;
+        }
+    }
+
+    /// Records which roles need which others, for a closed loop.
+    pub fn observe_calls(&mut self, calls: impl IntoIterator<Item = (String, String)>) {
+        if let Kind::ClosedLoop(closed) = &mut self.kind {
+            closed.trials.calls.extend(calls);
+        }
+    }
+
+    /// Ends a closed loop, because the system does not recover.
+    pub fn give_up(&mut self) {
+        if let Kind::ClosedLoop(closed) = &mut self.kind {
+            closed.give_up();
         }
     }
 

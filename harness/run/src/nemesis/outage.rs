@@ -29,5 +29,12 @@ pub(super) fn can_fail_over(hit: &BTreeSet<NodeId>, has_hit_leader: bool, cluste
     let has_server =
         cluster.roles.iter().any(|(role, nodes)| role.serves != Serves::Nothing && !is_gone(nodes));
     let is_role_gone = cluster.roles.iter().any(|(_, nodes)| !nodes.is_empty() && is_gone(nodes));
-    has_server && hit.len() * 2 <= cluster.nodes.len() && !(is_role_gone && has_hit_leader)
+    // A node can be replaced by one of its role, or by another that serves clients.
+    let has_successor = cluster.roles.iter().any(|(role, nodes)| {
+        nodes.iter().any(|node| hit.contains(node)) && (role.serves != Serves::Nothing || !is_gone(nodes))
+    });
+    has_server
+        && (has_successor || hit.is_empty())
+        && hit.len() * 2 <= cluster.nodes.len()
+        && !(is_role_gone && has_hit_leader)
 }

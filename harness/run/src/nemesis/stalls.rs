@@ -52,7 +52,7 @@ pub(super) struct Stalls {
     last: Option<NodeId>,
     writes: u64,
     switches: u64,
-    /// The nodes that a fault of this cycle has hit, and whose keys were not taken over.
+    /// The nodes that a fault of this trial has hit, and whose keys were not taken over.
     suspects: BTreeSet<NodeId>,
     period: Period,
 }
@@ -97,7 +97,7 @@ impl Stalls {
         self.has_many_writers() && !self.owners().into_iter().all(serves)
     }
 
-    pub(super) fn begin_cycle(&mut self) {
+    pub(super) fn begin_trial(&mut self) {
         self.suspects.clear();
     }
 

@@ -415,7 +415,8 @@ fn a_closed_loop_restarts_every_node_whose_disk_has_failed_before_the_run_ends()
     for seconds in 11..40 {
         let run = Duration::from_secs(seconds);
         let timeouts = Timeouts { run, recovery: RUN, request: Duration::from_secs(1) };
-        let mut scheduler = FaultScheduler::observing(&plan, timeouts, Seed(seconds).rng());
+        let roles = Roles::assign(&[RoleInfo::PEER], &NODES).unwrap();
+        let mut scheduler = FaultScheduler::observing(&plan, &roles, timeouts, Seed(seconds).rng());
         scheduler.observe_ready(true, || NODES.to_vec());
         scheduler.observe_progress(Time::ZERO + run);
         let (mut broken, mut failures) = (Vec::new(), 0);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use humantime::parse_duration;
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{CrashPoint, Disruption, Fault, FaultKind, Map, NodeId, Value};
+use rashomon_core::{CrashPoint, Disruption, Fault, FaultKind, Map, NodeId, NodeNames, Value};
 use rashomon_live::{DiskKind, FabricKind};
 use rashomon_sim::Timing;
 use rashomon_system_file::ProgramError;
@@ -52,7 +52,7 @@ pub struct PlanFile {
     pub isolation: Option<String>,
     /// How long clients send requests, such as `30s`.
     ///
-    /// Default: 15s; for programs, until each kind of fault has had its cycle.
+    /// Default: 15s; for programs, until each service has had its trials.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     #[arg(long, short, value_name = "TIME", value_parser = parse_duration, help_heading = "Workload")]
     pub time_limit: Option<Duration>,
@@ -238,9 +238,11 @@ pub struct Random {
     pub retries: bool,
     /// Whether faults wait for the system to react and to recover, instead of following an interval.
     pub closed_loop: bool,
-    /// In a closed loop, the run ends when each kind has had its cycle, but not before this time. By default
-    /// it ends at the time limit.
+    /// In a closed loop, the run ends when each service has had its trials, but not before this time. By
+    /// default it ends at the time limit.
     pub at_least: Option<Duration>,
+    /// Whether a closed loop is part of a search. It then has long outages, and mixed and dense trials.
+    pub search: bool,
     /// Whether `power-off` comes without the `slow-disk` that usually precedes it.
     pub no_slow_disk: bool,
     /// Whether a closed loop also searches the crash points of a program, with `kill` and `power-off`.
@@ -282,6 +284,8 @@ struct NemesisFile {
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     at_least: Option<Duration>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    search: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     no_slow_disk: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     crash_points: bool,
@@ -308,6 +312,7 @@ impl TryFrom<NemesisFile> for Nemesis {
             retries: file.retries,
             closed_loop: file.closed_loop,
             at_least: file.at_least,
+            search: file.search,
             no_slow_disk: file.no_slow_disk,
             crash_points: file.crash_points,
             learned: file.learned,
@@ -337,6 +342,7 @@ impl From<Nemesis> for NemesisFile {
                 retries: random.retries,
                 closed_loop: random.closed_loop,
                 at_least: random.at_least,
+                search: random.search,
                 no_slow_disk: random.no_slow_disk,
                 crash_points: random.crash_points,
                 learned: random.learned,
@@ -463,6 +469,23 @@ pub fn read(path: &Path) -> Result<(PlanFile, String), PlanError> {
         .map_or_else(|| std::fs::read_to_string(path), |(_, text)| Ok(text.to_owned()))
         .map_err(|cause| PlanError { origin: origin.clone(), line: None, reason: cause.to_string() })?;
     parse(&origin, &text).map(|file| (file, text))
+}
+
+/// Like [`read`], for a file that may name the nodes of a program that is not known yet. Its nemesis is
+/// wrong until [`resolve_names`] has replaced it.
+pub fn read_with_names(path: &Path) -> Result<(PlanFile, String), PlanError> {
+    NodeId::with_parser(|name| name.parse().or(Ok(NodeId(1))), || read(path))
+}
+
+/// Reads the nemesis of a plan file again, now that the names of the nodes are known.
+pub fn resolve_names(
+    file: &mut PlanFile,
+    origin: &str,
+    text: &str,
+    names: NodeNames,
+) -> Result<(), PlanError> {
+    file.nemesis = NodeId::with_parser(move |name| names.parse(name), || parse(origin, text))?.nemesis;
+    Ok(())
 }
 
 /// Removes the position from a message of `serde_json`, since the error already has the line.

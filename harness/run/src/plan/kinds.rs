@@ -85,7 +85,7 @@ impl KindList {
         if world.crash_points.is_ok() && self.kinds.iter().copied().all(super::takes_point) {
             return;
         }
-        self.kinds = crate::search::sweep::draw_kinds(seed, std::mem::take(&mut self.kinds));
+        self.kinds = crate::search::sweep::draw_kinds(seed, system, std::mem::take(&mut self.kinds));
     }
 
     /// Removes the implied kinds that this cluster or its world does not support.
@@ -119,7 +119,7 @@ fn parse_names(names: &[&str], custom: &[FaultKind]) -> Result<KindList, KindLis
         match name {
             "none" => {}
             name if let Some(kind) = custom.iter().find(|kind| kind.name() == name) => kinds.push(*kind),
-            "default" => implied.extend(DEFAULT_KINDS),
+            "default" => implied.extend(DEFAULT_KINDS.into_iter().chain([FaultKind::Stop])),
             "all" => implied.extend(FaultKind::general().chain(custom.iter().copied())),
             "packet" => kinds.extend([
                 FaultKind::Delay,

@@ -43,7 +43,7 @@ pub(crate) use check::{LEAST_LATE, exists, recorded as check_recorded};
 pub(crate) use crash_points::{is_first_start, is_removal, takes_point};
 pub use file::{
     Nemesis, PlanError, PlanFile, ProbeMatch, Random, RecordedFault, Script, ScriptStep, Simulation, parse,
-    read,
+    read, read_with_names, resolve_names,
 };
 pub(crate) use file::{line_of, plain};
 pub use input::Input;
@@ -133,6 +133,9 @@ impl Faults {
         if random.crash_points && !random.closed_loop {
             return Err("`crash-points` is for a `closed-loop`");
         }
+        if random.search && !random.closed_loop {
+            return Err("`search` is for a `closed-loop`");
+        }
         let has_options = random
             != Random { kinds: random.kinds.clone(), no_slow_disk: random.no_slow_disk, ..Random::default() };
         if system.kind.is_black_box() && !has_options {
@@ -140,6 +143,7 @@ impl Faults {
         }
         if interval.is_some() || random.kinds.is_empty() {
             (random.closed_loop, random.crash_points, random.at_least) = (false, false, None);
+            random.search = false;
         }
         if !random.closed_loop {
             random.interval = Some(timetable.interval);
@@ -157,11 +161,16 @@ impl Faults {
 /// ends much earlier.
 fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
     nemesis.closed_loop().map_or(DEFAULT_TIME_LIMIT, |random| {
-        let waits = system.recovery.timeout.min(Duration::from_hours(1)) * 2;
+        let [timeout, settle] =
+            [system.recovery.timeout, system.settle].map(|time| time.min(Duration::from_hours(1)));
+        let services = system.roles.iter().filter(|role| role.faults).count().max(1);
+        let trial =
+            settle + if services > 1 { timeout / 2 } else { Duration::ZERO }.max(Duration::from_secs(10));
+        let trials = (random.kinds.len() * services) as u32;
         random
             .at_least
             .unwrap_or_default()
-            .saturating_add(waits + Duration::from_secs(10) * random.kinds.len() as u32)
+            .saturating_add(timeout * 2 + (trial * trials).min(Duration::from_hours(2)))
     })
 }
 

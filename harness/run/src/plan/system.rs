@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, AnySystem, BugInfo, Control, FaultKind, KnownFlaw, Map, NodeId, OptionInfo, Recovery, Role,
-    Roles, RuledOut, RulesOut, Scenario, Setup, SystemInfo, Tolerates, Unit, Value, WorldError,
+    AnyProbe, AnySystem, BugInfo, Control, FaultKind, KnownFlaw, Map, NodeId, NodeNames, OptionInfo,
+    Recovery, Role, Roles, RuledOut, RulesOut, Scenario, Setup, SystemInfo, Tolerates, Unit, Value,
+    WorldError,
 };
 use rashomon_results::UsedImage;
 use rashomon_sim::{Config, SimWorld};
@@ -203,6 +204,12 @@ impl System {
         let images: BTreeSet<String> = self.images().iter().map(short).collect();
         let reported = self.kind.program()?.installed().ok()?.map(str::to_owned);
         reported.or_else(|| (!images.is_empty()).then(|| Vec::from_iter(images).join(", ")))
+    }
+
+    /// The names of the nodes, if this is a program with several roles.
+    pub fn names(&self) -> NodeNames {
+        let roles = Roles::assign(&self.roles, &NodeId::first(self.nodes));
+        roles.ok().filter(|_| self.kind.is_program()).as_ref().map(NodeNames::new).unwrap_or_default()
     }
 
     /// The container images of an external program.

@@ -94,7 +94,11 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         membership: roles.iter().any(|role| role.operational_faults.contains(&FaultKind::Membership)),
         roles,
         // Nodes that the harness does not start support only custom faults.
-        extra_faults: if program.capabilities().supervised { Vec::new() } else { program.custom_faults() },
+        extra_faults: if program.capabilities().supervised {
+            vec![FaultKind::Stop]
+        } else {
+            program.custom_faults()
+        },
         durable: !matches!(program.durable, Durable::No),
         isolation: program.isolation.clone(),
         settle: program.settle,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use rashomon_core::{Cause, FaultKind, NodeId, Problem};
+use rashomon_live::DataOutside;
 use rashomon_results::{Ended, Note, NoteKind, UntestedFault};
 
 use super::{Guarantees, Work};
@@ -46,11 +47,33 @@ fn report_shell(record: &mut Record) {
 }
 
 /// Reports data that the power failures of a run could not lose.
-pub(crate) fn untested_data(record: &Record, world: &mut dyn RunWorld) -> Option<UntestedFault> {
+pub(crate) fn untested_data(
+    record: &mut Record,
+    has_services: bool,
+    world: &mut dyn RunWorld,
+) -> Option<UntestedFault> {
     let kind = FaultKind::PowerOff;
     let faults = record.faults.iter().filter(|fault| fault.kind == kind);
     let nodes: BTreeSet<NodeId> = faults.flat_map(|fault| fault.nodes.iter().copied()).collect();
-    let signs: Vec<String> = nodes.into_iter().filter_map(|node| world.data_outside_disk(node)).collect();
+    let (mut signs, mut stateless) = (Vec::new(), Vec::new());
+    for node in nodes {
+        match world.data_outside_disk(node) {
+            Some(DataOutside::Elsewhere(sign)) => signs.push(sign),
+            Some(DataOutside::NoFiles) => stateless.push(node),
+            None => {}
+        }
+    }
+    // Most services keep their data in another one.
+    if !has_services || stateless.len() == world.nodes().len() {
+        signs.extend(stateless.iter().map(|node| format!("{node} wrote to no file in {{dir}}")));
+    } else if !stateless.is_empty() {
+        let names: Vec<String> = stateless.iter().map(NodeId::to_string).collect();
+        let text = format!(
+            "{} wrote to no file in {{dir}}, so a power failure lost nothing there",
+            names.join(", ")
+        );
+        record.notes.push(Note::new(NoteKind::Stateless, text));
+    }
     let reason =
         format!("data outside a node's disk is never lost, so it was not tested: {}", signs.join("; "));
     (!signs.is_empty()).then_some(UntestedFault { kind, possible: true, partial: true, reason })

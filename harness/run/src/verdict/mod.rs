@@ -15,6 +15,7 @@ mod observation;
 mod excuses;
 mod gaps;
 mod known;
+pub(crate) mod services;
 
 #[cfg(test)]
 mod tests;
@@ -205,10 +206,11 @@ fn report_experiment(experiment: &RunVerdict, record: &mut Record) {
     }
 }
 
-/// One note for each kind of allowed node exit.
+/// One note for each kind of allowed node exit, except for those that a fault has asked for.
 fn allowed_exits(excuses: &[UsedExcuse]) -> Vec<Note> {
     let mut counts = std::collections::BTreeMap::<_, u64>::new();
-    for used in excuses.iter().filter(|used| used.excuse.spec().allows) {
+    for used in excuses.iter().filter(|used| used.excuse.spec().allows && used.excuse != Excuse::AskedToStop)
+    {
         *counts.entry((used.excuse, &used.observed)).or_default() += used.count;
     }
     let note = |((excuse, observed), count): ((Excuse, _), _)| {

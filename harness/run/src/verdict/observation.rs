@@ -94,6 +94,36 @@ pub(crate) struct InjectedFault {
     pub(crate) until: Time,
     /// How far wall clocks jump back when the fault is healed.
     pub(crate) sets_back: Duration,
+    /// The kind and the target: `kill n2`.
+    pub(crate) text: String,
+    /// The roles that it hit alone. A partition between two roles hits both.
+    pub(crate) services: Vec<String>,
+    /// This is true until the fault is healed.
+    pub(crate) took_effect: bool,
+    /// When all nodes were ready again, and when earlier work was visible too. `None` if the next fault or the
+    /// end of the run came first.
+    pub(crate) ready: Option<Time>,
+    pub(crate) caught_up: Option<Time>,
+}
+
+impl InjectedFault {
+    /// An active fault without a target.
+    pub(crate) fn new(kind: FaultKind, from: Time) -> InjectedFault {
+        InjectedFault {
+            id: FaultId(0),
+            kind,
+            nodes: Vec::new(),
+            point: None,
+            from,
+            until: Time::MAX,
+            sets_back: Duration::ZERO,
+            text: kind.to_string(),
+            services: Vec::new(),
+            took_effect: true,
+            ready: None,
+            caught_up: None,
+        }
+    }
 }
 
 /// How many operations of the workload have ended, and how many of them a node executed.

@@ -53,13 +53,11 @@ fn timeout(from: u64, delay: u32) -> Late {
 /// A run with faults at n1 from 10 to 20 s. Healing a clock sets it back by 100 s.
 fn record(kinds: &[FaultKind], symptom: Option<Symptom>) -> Record {
     let fault = |(kind, id): (&FaultKind, u32)| InjectedFault {
-        point: None,
         id: FaultId(id),
-        kind: *kind,
         nodes: vec![NodeId(1)],
-        from: time(10),
         until: time(20),
         sets_back: SECOND * 100,
+        ..InjectedFault::new(*kind, time(10))
     };
     let anomaly = Failure::new(Class::Crash, "failure", "it failed").anomaly;
     let observation =

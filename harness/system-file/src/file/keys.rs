@@ -28,7 +28,7 @@ keys! {
             allows is no violation [strict serializability]";
         "promised": Text, "the former name of `isolation`";
         "settle": Text, "how long the nodes need to agree once all faults are healed, such as `\"5s\"`. The \
-            last reads wait for it [0s]";
+            last reads wait for it, and for a [backlog](verdicts.md#backlogs) [0s]";
         "recovery-timeout": Text, "how long the system may take to serve clients: at first, and [after the \
             faults](verdicts.md#healthy) [the largest of 30s, the `timeout` of a role, and twice the first \
             start]";
@@ -70,7 +70,7 @@ keys! {
             already](../guide/clusters.md)";
         "clients": Flag, "`false` if clients send no requests to these nodes [true]";
         "serves": TEXTS, "the types of the requests that these nodes get, such as `[\"ledger\"]` [all]";
-        "after": TEXTS, "the roles whose nodes must be ready before these first start";
+        "after": TEXTS, "the roles whose nodes must be ready before these start: at first, and when they return together";
         "env": Entries(&SCALAR), "variables of the environment, for all commands of the role";
         "aliases": TEXTS, "more [names](images.md#names) of a node";
         "peer": Text, "how one node is written in lists such as `{all}`";
@@ -105,7 +105,8 @@ keys! {
         "events": Entries(&Text), "regular expressions by name. A line of output that matches is an \
             [event](events.md), with the named groups as its fields";
         "stop-signal": Text, "asks the program to stop [that of the image, or `\"SIGTERM\"`]";
-        "stop-timeout": Text => "10s", "how long it has for that before it is killed, which is a violation";
+        "stop-timeout": Text, "how long it has for that before it is killed, which is a violation. Without this \
+            key, it is killed after 10 s, with a note";
         "join": Text, "a command that makes the node a member again";
         "leave": Text, "a command that removes the node from the members";
         "faults": Flag, "`false` if built-in faults spare these nodes, unless a plan names them. A partition \
@@ -166,7 +167,7 @@ keys! {
 
     pub(crate) KNOWN {
         "anomaly": ONE_OR_MORE, "the exact name of the anomaly, or a list of names";
-        "fault": Text, "optional: a fault that was active when the anomaly arose, or in the last cycle \
+        "fault": Text, "optional: a fault that was active when the anomaly arose, or in the last trial \
             before it";
         "during": Text, "optional: when the failure occurs: `first-start`, `recovery` or `serving`";
         "log": Text, "optional: a regular expression for a line in the output of an affected node";

@@ -159,7 +159,7 @@ pub struct ProcessSpec {
     pub restart: Restart,
     pub fatal_log: Option<Pattern>,
     pub stop_signal: i32,
-    pub stop_timeout: Duration,
+    pub stop_timeout: Option<Duration>,
     pub join: Option<CommandTemplate>,
     pub leave: Option<CommandTemplate>,
     pub(crate) survives_wipes: Wipes,
@@ -216,7 +216,7 @@ impl ProcessSpec {
             stop_signal: table
                 .read("stop-signal", |field| signal(&field.text()?).map_err(|reason| field.error(reason)))?
                 .unwrap_or(stop_signal),
-            stop_timeout: table.need("stop-timeout")?.duration()?,
+            stop_timeout: table.read("stop-timeout", Field::duration)?,
             join: table.read("join", CommandTemplate::read)?,
             leave: table.read("leave", CommandTemplate::read)?,
             survives_wipes: table

@@ -27,7 +27,7 @@ fn card(group: &FindingGroup<'_>) -> Markup {
     let (finding, simplest, others) = (group.finding, group.cases[0], &group.cases[1..]);
     html! {
         article data-status=(finding.status()) {
-            h3 { span.badge.(finding.status()) { (finding.label()) } " " (clean(&finding.signature, 300)) }
+            h3 { span.badge.(finding.status()) { (finding.label()) } " " (clean(group.title, 300)) }
             p { (clean(&finding.sentence, 400)) }
             dl {
                 dt { "how often" }

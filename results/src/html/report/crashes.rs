@@ -78,7 +78,7 @@ pub(super) fn section(parts: &Parts<'_>) -> Markup {
             @for position in shown {
                 @let crash = &parts.crashes[position];
                 details open[suspect == Some(position)] {
-                    summary { (title(crash)) }
+                    summary { (parts.names().apply(&title(crash))) }
                     (table(crash))
                     @if has_files { p.hint {
                         @if let Some(files) = &crash.files {

@@ -9,7 +9,7 @@ use super::Parts;
 use super::data::ANOMALIES;
 use crate::ScheduleEvent;
 use crate::model::anomalies::moment;
-use crate::model::faults::{self, FaultSpan};
+use crate::model::faults::FaultSpan;
 use crate::model::logs::{Focus, LogLine, Source};
 use crate::text::describe;
 use crate::text::headline::headline;
@@ -41,7 +41,7 @@ pub(super) fn injected(parts: &Parts<'_>) -> Vec<FaultSpan> {
     let entries = &parts.schedule.entries;
     let intents = entries.iter().filter(|entry| entry.event == ScheduleEvent::Intent);
     let intents: BTreeMap<_, _> = intents.map(|entry| (entry.id, entry.time)).collect();
-    let spans = faults::spans(entries, []).into_iter().filter(FaultSpan::was_injected);
+    let spans = parts.spans([]).into_iter().filter(FaultSpan::was_injected);
     spans.map(|span| FaultSpan { from: *intents.get(&span.id).unwrap_or(&span.from), ..span }).collect()
 }
 

@@ -25,6 +25,7 @@ mod crashes;
 mod levels;
 mod logs;
 mod network;
+mod services;
 mod spacetime;
 mod state;
 

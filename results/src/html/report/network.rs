@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use rashomon_core::switch::LinkCounts;
-use rashomon_core::{Link, NodeId};
+use rashomon_core::{Link, NodeId, NodeNames};
 
 use super::Parts;
 use crate::model::logs::NodeLog;
@@ -19,7 +19,7 @@ pub(crate) fn section(parts: &Parts<'_>) -> Markup {
         section #network {
             h2 { "Network and nodes" }
             @match parts.network {
-                Some(network) => (matrix(network)),
+                Some(network) => (matrix(network, &parts.names())),
                 None => p.empty { "No messages were counted." },
             }
             (nodes(parts))
@@ -72,7 +72,7 @@ fn sum(network: &Network) -> LinkCounts {
     total
 }
 
-fn matrix(network: &Network) -> Markup {
+fn matrix(network: &Network, names: &NodeNames) -> Markup {
     let nodes: BTreeSet<NodeId> =
         network.links.iter().flat_map(|report| [report.link.from, report.link.to]).collect();
     let shown: Vec<NodeId> = nodes.iter().copied().take(MAX).collect();
@@ -86,11 +86,11 @@ fn matrix(network: &Network) -> Markup {
         @if shown.is_empty() { p.empty { "No message was sent." } } @else {
             div.wide {
                 table.matrix {
-                    thead { tr { th { "from \\ to" } @for to in &shown { th { (to) } } } }
+                    thead { tr { th { "from \\ to" } @for to in &shown { th { (names.of(*to)) } } } }
                     tbody {
                         @for from in &shown {
                             tr {
-                                th scope="row" { (from) }
+                                th scope="row" { (names.of(*from)) }
                                 @for to in &shown { (cell(network, Link { from: *from, to: *to })) }
                             }
                         }
@@ -188,7 +188,7 @@ fn nodes(parts: &Parts<'_>) -> Markup {
 }
 
 fn node(report: &NodeReport, parts: &Parts<'_>, columns: &[Column]) -> Markup {
-    let log = parts.logs.iter().find(|log| log.node == report.node.to_string());
+    let log = parts.logs.iter().find(|log| log.node == parts.names().of(report.node));
     html! {
         tr class=[report.crash.as_ref().map(|_| "warn")] {
             td { (report.node) }

@@ -4,11 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use rashomon_core::{History, Time};
+use rashomon_core::{History, Op, Time};
 
 use super::data::{self, Data, Operations};
 use super::parts::Loaded;
-use super::{Parts, anomaly, availability, charts, crashes, levels, logs, network, spacetime, state};
+use super::{
+    Parts, anomaly, availability, charts, crashes, levels, logs, network, services, spacetime, state,
+};
 use crate::model::faults;
 use crate::model::measurement::Metric;
 use crate::model::plan::PlanView;
@@ -70,8 +72,24 @@ impl RunFolder {
 
 /// The page of any history, such as one that another tool recorded.
 pub fn render_parts(parts: &Parts<'_>) -> String {
+    let names = parts.names();
+    if names.is_empty() {
+        return page(parts);
+    }
+    let apply = |text: &Option<String>| text.as_ref().map(|text| names.apply(text));
+    let named = |op: &Op| Op { node: apply(&op.node), error: apply(&op.error), ..op.clone() };
+    let history = History::excerpt(parts.history.ops().iter().map(named).collect());
+    let (mut logs, mut state) = (parts.logs.to_vec(), parts.state.to_vec());
+    let subjects = state.iter_mut().flat_map(|view| &mut view.lanes).map(|lane| &mut lane.subject);
+    for node in logs.iter_mut().map(|log| &mut log.node).chain(subjects) {
+        *node = names.apply(node);
+    }
+    page(&Parts { history: history.as_ref().unwrap_or(parts.history), logs: &logs, state: &state, ..*parts })
+}
+
+fn page(parts: &Parts<'_>) -> String {
     let nodes = parts.network.into_iter().flat_map(|network| network.nodes.iter().map(|report| report.node));
-    let mut spans = faults::spans(&parts.schedule.entries, nodes);
+    let mut spans = parts.spans(nodes);
     // A history from another tool has no schedule, but its nemesis may have recorded faults.
     if spans.is_empty() {
         spans = faults::recorded(parts.history);
@@ -101,6 +119,8 @@ pub fn render_parts(parts: &Parts<'_>) -> String {
                 main {
                     (verdict(parts, &operations))
                     (anomaly::section(parts, &spans))
+                    (services::section(parts))
+                    (notes(parts))
                     (crashes::section(parts))
                     (levels::section(parts))
                     (spacetime::section(parts, &spans))
@@ -130,6 +150,7 @@ fn contents(parts: &Parts<'_>) -> Markup {
     let levels = levels::is_available(parts).then_some(("levels", "Levels"));
     let crashes = (!parts.crashes.is_empty()).then_some(("crashes", "Crashes"));
     let story = spacetime::is_available(parts).then_some(("story", "What happened"));
+    let services = services::table(parts).map(|_| ("services", "Services"));
     let first = [("verdict", "Verdict"), ("anomaly", "Anomaly")];
     let measured = [("latency", "Latency"), ("rate", "Rate"), ("availability", "Availability")].into_iter();
     let measured = measured.filter(|_| parts.left_out == 0 && parts.has_times());
@@ -137,7 +158,7 @@ fn contents(parts: &Parts<'_>) -> Markup {
     let state = state::is_available(parts).then_some(("state", "State"));
     let logs = logs::is_available(parts).then_some(("logs", "Logs"));
     let rest = [("timeline", "Timeline")].into_iter().chain(logs).chain(state).chain(measured).chain(rest);
-    html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(crashes).chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
+    html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(services).chain(crashes).chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
 }
 
 /// The search field, which a script shows.
@@ -168,6 +189,7 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
                 div.claim {
                     @if let Some(subject) = subject(parts) { p.subject { (subject) } }
                     @match parts.verdict {
+                        Some(verdict) if let Some(finding) = verdict.story() => p.summary { (with_code(&finding.sentence)) },
                         Some(verdict) => p.summary {
                             @if let Some(class) = verdict.class { (class) ": " }
                             (describe::clean(&verdict.summary, 600))
@@ -177,6 +199,9 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
                 }
             }
             @if let Some(verdict) = parts.verdict {
+                @if let Some(finding) = verdict.story() && !finding.new_lines.is_empty() {
+                    div.note #new-lines { h3 { "New in the logs" } (list(&finding.new_lines)) }
+                }
                 (seeded_bugs(&verdict.info))
                 @let problems = verdict.shown_problems();
                 @if !problems.is_empty() {
@@ -189,7 +214,7 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
             (missing(parts, operations))
             @if let Some(verdict) = parts.verdict {
                 (findings(verdict))
-                (notes(verdict))
+                (limits(verdict))
                 (checkers(verdict))
                 (errors(verdict))
                 (statistics(&verdict.totals, Some(&verdict.ended.to_string())))
@@ -253,7 +278,8 @@ fn findings(verdict: &RunVerdict) -> Markup {
     }
 }
 
-fn notes(verdict: &RunVerdict) -> Markup {
+/// What was measured, and what was not tested.
+fn limits(verdict: &RunVerdict) -> Markup {
     let show = |metric: Metric| {
         let reading = verdict.measurement.as_ref()?.readings.get(&metric)?;
         Some(format!("{} {}", metric.label(), metric.show(*reading)))
@@ -267,10 +293,20 @@ fn notes(verdict: &RunVerdict) -> Markup {
         @for (label, text) in crate::model::untested::listed(&verdict.untested_faults) {
             div.note { p { b { (label[..1].to_uppercase()) (label[1..]) } (text) } }
         }
-        @for note in verdict.notes.iter().take(LINES) {
-            div.note {
-                p { b { "Note: " } (describe::clean(&note.text, 1000)) }
-                @if !note.excerpt.is_empty() { pre { (describe::lines(&note.excerpt.join("\n"), 4000)) } }
+    }
+}
+
+fn notes(parts: &Parts<'_>) -> Markup {
+    html! {
+        @if let Some(verdict) = parts.verdict && !verdict.notes.is_empty() {
+            section #notes {
+                h2 { "Notes" }
+                @for note in verdict.notes.iter().take(LINES) {
+                    div.note {
+                        p { (describe::clean(&note.text, 1000)) }
+                        @if !note.excerpt.is_empty() { pre { (describe::lines(&note.excerpt.join("\n"), 4000)) } }
+                    }
+                }
             }
         }
     }

@@ -3,11 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use rashomon_core::{History, NodeId, RecordedView, Trace};
+use rashomon_core::{History, NodeId, NodeNames, RecordedView, Trace};
 use serde_json::Value;
 
 use crate::RunVerdict;
 use crate::model::anomalies::{Group, groups};
+use crate::model::faults::{self, FaultSpan};
 use crate::model::logs::NodeLog;
 use crate::store::{Crash, Network, RunFolder, Schedule, Shrunk, StoreError};
 use crate::text::describe;
@@ -57,6 +58,16 @@ impl<'a> Parts<'a> {
     /// The word for a key.
     pub(crate) fn noun(&self) -> String {
         self.verdict.map_or(describe::KEY.to_owned(), RunVerdict::noun)
+    }
+
+    pub(crate) fn names(&self) -> NodeNames {
+        self.verdict.map(|verdict| verdict.names.clone()).unwrap_or_default()
+    }
+
+    /// The faults of the schedule. `known` are nodes that it may not mention.
+    pub(crate) fn spans(&self, known: impl IntoIterator<Item = NodeId>) -> Vec<FaultSpan> {
+        let (spans, names) = (faults::spans(&self.schedule.entries, known), self.names());
+        spans.into_iter().map(|span| FaultSpan { resolved: names.apply(&span.resolved), ..span }).collect()
     }
 
     pub(crate) fn has_times(&self) -> bool {

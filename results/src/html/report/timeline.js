@@ -69,7 +69,8 @@ function timeline(section) {
 
   function measure() {
     width = board.clientWidth;
-    gutter = width < 560 ? 62 : 136;
+    const longestNode = Math.max(2, ...run.rows.map((row) => (row.node || "").length));
+    gutter = width < 560 ? 62 : 122 + 7 * longestNode;
     for (const name of ["ink", "soft", "faint", "line", "sheet", "well", "ok", "fail", "info", "impossible", "ok-fill",
       "fail-fill", "info-fill", "impossible-fill", "link", "process", "disk", "clock", "accent"]) ink[name] = colour(name);
   }

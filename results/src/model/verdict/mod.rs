@@ -6,11 +6,12 @@ mod totals;
 use std::time::{Duration, SystemTime};
 
 use rashomon_core::{
-    Assertion, Cause, Class, Excuse, FaultId, FaultKind, NodeId, Problem, Time, Validity, Verdict,
+    Assertion, Cause, Class, Excuse, FaultId, FaultKind, NodeId, NodeNames, Problem, Time, Validity, Verdict,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::model::measurement::{Measurement, NodeReturn};
+use crate::model::services::ServiceTable;
 use crate::text::describe;
 use crate::{CrashCoverage, EntryInfo, ErrorCount, RunFinding, Status, UntestedFault};
 pub use coverage::Coverage;
@@ -40,6 +41,12 @@ pub struct RunVerdict {
     /// What the key of an operation names, such as `job`, unless it is a key of a store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub noun: Option<String>,
+    /// The names that the texts of this verdict have for the nodes of a program with several roles.
+    #[serde(default, skip_serializing_if = "NodeNames::is_empty")]
+    pub names: NodeNames,
+    /// What the faults did to each service of a program.
+    #[serde(default, skip_serializing_if = "ServiceTable::is_empty")]
+    pub services: ServiceTable,
     /// The verdict of each checker.
     pub checkers: Vec<Verdict>,
     /// The effect of each requested kind of fault.
@@ -139,6 +146,8 @@ pub enum NoteKind {
     IdleFault,
     /// Some nodes served no read before the first fault, so they are not required to serve final reads.
     NodesDoNotServe,
+    /// Some services wrote no file, so a power failure had nothing to lose there.
+    Stateless,
     /// A node exited in an allowed way and was restarted.
     Exits,
     /// An inconclusive run was repeated without the suspected cause of its failure.
@@ -327,6 +336,8 @@ impl RunVerdict {
             errors: Vec::new(),
             summary,
             noun: None,
+            names: NodeNames::default(),
+            services: ServiceTable::default(),
             checkers,
             coverage,
             problems,
@@ -348,6 +359,37 @@ impl RunVerdict {
         self.noun = find(&self.checkers).map(str::to_owned);
         self.summary = summary(self.valid, &self.checkers, &self.problems, &self.noun());
         self
+    }
+
+    /// The same verdict with names in place of the ids of nodes.
+    #[must_use]
+    pub fn with_names(mut self, names: NodeNames) -> RunVerdict {
+        let is_own = |line: &&mut String| line.ends_with(':') || line.starts_with("error: ");
+        let mut texts = vec![&mut self.summary];
+        for row in &mut self.checkers {
+            texts.push(&mut row.summary);
+            for anomaly in &mut row.anomalies {
+                texts.push(&mut anomaly.because);
+                texts.extend(anomaly.evidence.iter_mut().filter(is_own));
+            }
+        }
+        texts.extend(self.findings.iter_mut().map(|finding| &mut finding.sentence));
+        texts.extend(self.problems.iter_mut().map(|problem| &mut problem.text));
+        texts.extend(self.notes.iter_mut().map(|note| &mut note.text));
+        texts.extend(self.untested_faults.iter_mut().map(|fault| &mut fault.reason));
+        texts.extend(self.errors.iter_mut().map(|error| &mut error.error));
+        for text in texts {
+            *text = names.apply(text);
+        }
+        for error in &mut self.errors {
+            error.nodes = error.nodes.iter().map(|node| names.apply(node)).collect();
+        }
+        RunVerdict { names, ..self }
+    }
+
+    /// The finding with which reports begin, if a program has a new one.
+    pub(crate) fn story(&self) -> Option<&RunFinding> {
+        self.findings.first().filter(|finding| finding.status() == Status::Invalid)
     }
 
     /// The word for a key.

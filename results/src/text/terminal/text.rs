@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use rashomon_core::{Anomaly, History, Validity};
+use rashomon_core::{Anomaly, History, NodeNames, Validity};
 use serde_json::Value;
 
 use super::paint::Paint;
 use super::table::{Align, Table, wrap};
+use crate::model::services::{LEGEND, ServiceTable};
 use crate::text::describe;
 use crate::{Coverage, ErrorCount, RunVerdict, SeededBug, Shrunk, Totals};
 
@@ -48,9 +49,16 @@ pub struct Shown<'a> {
 
 /// One anomaly as plain text.
 pub(crate) fn anomaly(anomaly: &Anomaly, noun: &str, history: &History) -> String {
-    let mut page = Page { lines: Vec::new(), paint: Paint { on: false }, width: WIDEST, has_times: true };
+    let mut page = Page::plain();
     page.anomaly(anomaly, noun, Some(history));
     page.lines.join("\n")
+}
+
+/// The table of services against faults as plain lines. Empty if no fault hits a service.
+pub fn services(table: &ServiceTable) -> Vec<String> {
+    let mut page = Page::plain();
+    page.services(table);
+    page.lines
 }
 
 /// The verdict as text, with a final newline.
@@ -60,6 +68,7 @@ pub fn render(shown: &Shown<'_>) -> String {
         paint: Paint { on: shown.colour },
         width: shown.width.min(WIDEST),
         has_times: shown.verdict.totals.has_times(),
+        names: shown.verdict.names.clone(),
     };
     let verdict = shown.verdict;
     page.headline(shown);
@@ -74,6 +83,14 @@ pub fn render(shown: &Shown<'_>) -> String {
         if let Some(rest) = crate::model::anomalies::rest(checker, ANOMALIES) {
             page.bullet("", &rest);
         }
+    }
+    page.services(&verdict.services);
+    if !verdict.notes.is_empty() {
+        page.blank();
+    }
+    for note in &verdict.notes {
+        page.bullet("note: ", &note.text);
+        page.excerpt(&note.excerpt);
     }
     if !verdict.errors.is_empty() {
         page.blank();
@@ -117,9 +134,15 @@ struct Page {
     paint: Paint,
     has_times: bool,
     width: usize,
+    names: NodeNames,
 }
 
 impl Page {
+    fn plain() -> Page {
+        let (lines, names) = Default::default();
+        Page { lines, paint: Paint { on: false }, width: WIDEST, has_times: true, names }
+    }
+
     fn line(&mut self, line: String) {
         self.lines.push(line);
     }
@@ -146,7 +169,17 @@ impl Page {
     fn headline(&mut self, shown: &Shown<'_>) {
         let (verdict, paint) = (shown.verdict, self.paint);
         let word = verdict.status.to_string().to_uppercase();
-        self.line(format!("{}  {}", paint.banner(verdict.status, &word), subject(shown)));
+        let banner = paint.banner(verdict.status, &word);
+        if let Some(finding) = verdict.story() {
+            let mut lines = self.wrapped(&finding.sentence, word.len() + 2).into_iter();
+            self.line(format!("{banner}  {}", paint.bold(lines.next().unwrap_or_default().trim_start())));
+            self.lines.extend(lines.map(|line| paint.bold(&line)));
+            finding.new_lines.iter().for_each(|line| self.bullet("- ", line));
+            self.blank();
+            self.line(format!("  {}", subject(shown)));
+        } else {
+            self.line(format!("{banner}  {}", subject(shown)));
+        }
         // If the verdict follows from problems, they replace the summary, which repeats them.
         let problems = verdict.shown_problems();
         let (first, others) = match (problems.split_first(), verdict.class) {
@@ -165,10 +198,18 @@ impl Page {
         for (label, text) in crate::model::untested::listed(&verdict.untested_faults) {
             self.bullet(label, &text);
         }
-        for note in &verdict.notes {
-            self.bullet("note: ", &note.text);
-            self.excerpt(&note.excerpt);
-        }
+    }
+
+    fn services(&mut self, services: &ServiceTable) {
+        let rows = services.rows();
+        let Some((head, rows)) = rows.split_first() else { return };
+        let mut table = Table::new(&head.iter().map(|name| (name.as_str(), Align::Left)).collect::<Vec<_>>());
+        rows.iter().for_each(|row| table.marked_row(row.clone(), row.iter().any(|cell| cell == "FINDING")));
+        let paint = self.paint;
+        self.blank();
+        // A wrapped cell would look like another row.
+        self.lines.extend(table.lines(2, usize::MAX, paint, |line| paint.validity(Validity::Invalid, line)));
+        self.line(paint.faint(&format!("  ({LEGEND})")));
     }
 
     fn seeded_bugs(&mut self, verdict: &RunVerdict) {
@@ -292,6 +333,8 @@ impl Page {
             let is_marked = impossible.contains(&invoke.index);
             let node = describe::node((invoke, *completion));
             let (action, result) = describe::in_short(invoke, *completion);
+            let has_error = completion.is_some_and(|op| op.error.is_some());
+            let result = if has_error { self.names.apply(&result) } else { result };
             let operation = format!(
                 "{action} -> {result}{}",
                 if is_marked { "\u{a0}\u{a0}\u{a0}<--\u{a0}impossible" } else { "" }
@@ -302,7 +345,7 @@ impl Page {
                     describe::when(invoke, self.has_times),
                     completion.map_or_else(|| "...".to_owned(), |op| describe::when(op, self.has_times)),
                     invoke.process.to_string(),
-                    describe::clean(node.unwrap_or("-"), 20),
+                    describe::clean(&self.names.apply(node.unwrap_or("-")), 20),
                     operation,
                 ],
                 is_marked,
@@ -369,6 +412,7 @@ impl Page {
         let command = shown.plan.and_then(|plan| crate::model::plan::PlanView::new(plan).command());
         let places = [
             ("system", shown.verdict.info.own_version().map(str::to_owned)),
+            ("nodes", shown.verdict.names.legend()),
             ("run", shown.run.map(|path| path.display().to_string())),
             ("report", shown.report.map(|path| path.display().to_string())),
             ("about", shown.verdict.info.page.clone()),

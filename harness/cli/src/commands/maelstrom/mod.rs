@@ -209,7 +209,9 @@ fn contention(arguments: &MaelstromTestArguments, known: &Known) -> Result<Optio
 
 /// The faults to draw from. An error says why one of them is not possible.
 fn faults(text: &str, nodes: usize) -> Result<Vec<FaultKind>, String> {
-    let kinds = plan::parse_kinds(text, &[]).map_err(|reason| format!("--nemesis: {reason}"))?.kinds;
+    let list = plan::parse_kinds(text, &[]).map_err(|reason| format!("--nemesis: {reason}"))?;
+    let mut kinds = list.kinds;
+    kinds.retain(|kind| !(kind.is_operational() && list.implied.contains(kind)));
     for kind in &kinds {
         let reason = match kind {
             kind if kind.spec().family == Family::Disk || kind.spec().needs == Need::Power => {

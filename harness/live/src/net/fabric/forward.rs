@@ -35,6 +35,11 @@ pub(crate) trait Ports: Debug + Send + 'static {
 
     /// Whether a message needs an answer or an action of the receiver's process.
     fn needs_process(message: &[u8]) -> bool;
+
+    /// The port of the sender, if it accepts a connection with this message.
+    fn accepts(_message: &[u8]) -> Option<u16> {
+        None
+    }
 }
 
 /// The result of reading from a port.
@@ -111,6 +116,16 @@ impl<P: Ports> Forwarder<P> {
             self.journal.write(|| Entry::fate(now, link, P::kind(message), count, &fate));
             if let Some(packets) = &self.packets {
                 packets.packet(now, link.from, message, &pcap::comment(now, &fate));
+            }
+            if let Some(port) = P::accepts(message) {
+                self.shared.add_connection(Link { from: link.to, to: link.from }, port);
+            }
+            // A node without power is cut off, so nothing is delivered to it.
+            if let Some(presence) = self.shared.presence.get(&link.to)
+                && fate.applied.cut
+                && P::needs_process(message)
+            {
+                presence.message_arrives();
             }
             for delivery in &fate.deliveries {
                 self.schedule(link, fate.sequence, *delivery, message, now);

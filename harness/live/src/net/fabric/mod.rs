@@ -12,7 +12,7 @@ mod drops;
 mod forward;
 mod journal;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
@@ -43,6 +43,9 @@ pub(crate) use journal::{Entry, Journal, JournalPlan, JournalWriter};
 
 /// Maximum size of the packet capture in bytes.
 const MAX_PACKETS: u64 = 1 << 30;
+
+/// Maximum number of ports that are recorded for one link.
+const MAX_PORTS: usize = 8;
 
 /// How the nodes of a run are connected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,10 +91,20 @@ struct Shared {
     presence: Arc<BTreeMap<NodeId, Presence>>,
     /// Messages whose sender or receiver is not an endpoint of the run.
     strays: AtomicU64,
+    /// The ports to which the sender of each link has opened connections.
+    connections: Mutex<BTreeMap<Link, BTreeSet<u16>>>,
     stop: AtomicBool,
 }
 
 impl Shared {
+    fn add_connection(&self, link: Link, port: u16) {
+        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let ports = connections.entry(link).or_default();
+        if ports.len() < MAX_PORTS {
+            ports.insert(port);
+        }
+    }
+
     fn switch(&self) -> MutexGuard<'_, Switch> {
         // A panic cannot leave the switch in an invalid state.
         self.switch.lock().unwrap_or_else(PoisonError::into_inner)
@@ -163,6 +176,7 @@ impl FabricKind {
             switch: Mutex::new(Switch::new(decisions)),
             presence,
             strays: AtomicU64::new(0),
+            connections: Mutex::default(),
             stop: AtomicBool::new(false),
         });
         let nodes: Vec<NodeId> = machines.keys().copied().collect();
@@ -243,6 +257,12 @@ impl Fabric {
     /// Removes a rule and returns how many messages it changed.
     pub(crate) fn remove(&self, id: FaultId) -> u64 {
         self.shared.switch().remove(id)
+    }
+
+    /// The links on which connections were opened, each with a port of its receiver.
+    pub(crate) fn connections(&self) -> Vec<(Link, u16)> {
+        let connections = self.shared.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        connections.iter().flat_map(|(link, ports)| ports.iter().map(|port| (*link, *port))).collect()
     }
 
     /// Whether no rule is active.

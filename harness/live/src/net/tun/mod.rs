@@ -131,6 +131,10 @@ impl Ports for Tun {
         Packet::parse(message).map(|packet| packet.kind()).unwrap_or_default()
     }
 
+    fn accepts(message: &[u8]) -> Option<u16> {
+        Packet::parse(message)?.accepting_port()
+    }
+
     fn needs_process(message: &[u8]) -> bool {
         // A damaged packet may no longer parse.
         Packet::parse(message).is_some_and(|packet| packet.needs_process())

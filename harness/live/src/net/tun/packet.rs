@@ -9,6 +9,7 @@ const UDP: u8 = 17;
 const FIN: u8 = 1;
 const SYN: u8 = 2;
 const RST: u8 = 4;
+const ACK: u8 = 16;
 
 /// The parts of an IPv4 packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +76,14 @@ impl<'a> Packet<'a> {
                 format!("tcp {from}>{to} {kind}")
             }
             Content::Other(protocol) => format!("ip {protocol}"),
+        }
+    }
+
+    /// The port of the sender, if the packet accepts a connection.
+    pub(super) fn accepting_port(&self) -> Option<u16> {
+        match self.content {
+            Content::Tcp { from, flags, .. } if flags & (SYN | ACK) == SYN | ACK => Some(from),
+            Content::Tcp { .. } | Content::Udp { .. } | Content::Other(_) => None,
         }
     }
 

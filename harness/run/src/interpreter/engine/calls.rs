@@ -1,14 +1,14 @@
 //! Turns an invocation into a request, and passes its completion to the parts that observe operations.
 
 use rashomon_core::generator::{Generator, Invocation};
-use rashomon_core::{AnyProbe, Call, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Value};
+use rashomon_core::{AnyProbe, Call, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Time, Value};
 use rashomon_results::measurement::stall;
 
 use super::Interpreter;
 use crate::interpreter::clients::pool::Open;
 use crate::interpreter::clients::router::route;
 use crate::interpreter::faults::separate;
-use crate::interpreter::health::{evidence, request_line};
+use crate::interpreter::health::{evidence, of_operation, request_line};
 use crate::interpreter::{Completed, Failure, Fallible, clients, serving};
 
 impl Interpreter<'_> {
@@ -96,7 +96,7 @@ impl Interpreter<'_> {
         let Completed { open, op, .. } = &completed;
         if let (Kind::Ok, Some(last)) = (op.kind, self.last_ok) {
             self.last_ok = Some(op.time);
-            if op.time.since(last) <= stall(self.plan.rate) {
+            if op.time.since(last) <= stall(self.plan.rate) || self.backlog_watch.holds_clients() {
                 self.reporter.record.totals.served = self.reporter.record.totals.served + op.time.since(last);
             }
         }
@@ -130,6 +130,9 @@ impl Interpreter<'_> {
             self.observe_event(op.time, node, &ack);
         }
         self.baseline.writes.observe(completed);
+        if self.plan.system.kind.is_program() {
+            self.recovery.measure(completed, &mut self.reporter.record);
+        }
         // A compare-and-set that finds another value does not show that writes work.
         // A person may well repeat a request that the system is right to refuse.
         let timeout = self.baseline.recovery_timeout;
@@ -139,7 +142,10 @@ impl Interpreter<'_> {
             && let Some(reason) = self.recovery.observe(completed, timeout, &self.faults, &self.reporter)
         {
             let text = reason + &evidence(self, &open.invocation, op);
-            self.recovery.report(&text, op.time, &self.faults, &mut self.reporter, self.world);
+            let waited = op.time.since(self.faults.calm_since().unwrap_or(Time::MAX));
+            let failure =
+                of_operation(Failure::liveness("slow-recovery", waited, &text), self, &open.invocation);
+            self.recovery.report(failure, op.time, &self.faults, &mut self.reporter, self.world);
         }
         if self.last_ok.is_none() {
             return Ok(());

@@ -50,6 +50,7 @@ impl Interpreter<'_> {
         if self.history.flush_if_due(now)? {
             let leader = self.observation.observe_traffic(now, &self.faults, self.world);
             self.set_leader(leader);
+            self.observe_return(now);
             if let Some(monitor) = &self.reporter.monitor {
                 monitor.set_nodes(&self.world.process_ids());
             }
@@ -63,8 +64,11 @@ impl Interpreter<'_> {
         if self.faults.next_due().is_none_or(|due| due > now) {
             return Ok(());
         }
-        if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_cycles) {
+        if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
             self.faults.collect_crash_points(self.plan, self.world, &mut self.reporter.record)?;
+        }
+        if self.faults.scheduler.closed_loop().is_some() {
+            self.inform_closed_loop(now);
         }
         for command in self.faults.due(now, self.world) {
             self.faults.release_disks_for(&command, self.world)?;

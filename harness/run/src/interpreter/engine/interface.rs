@@ -199,6 +199,7 @@ impl<'a> Interpreter<'a> {
             if self.reporter.record.crashed.len() == self.nodes.len() {
                 return Err(Halt::Ended(Ended::Crashed));
             }
+            self.watch_backlog(self.world.now())?;
             if self.reporter.observer.has_violation() {
                 return Err(Halt::Ended(Ended::Violation));
             }
@@ -210,8 +211,8 @@ impl<'a> Interpreter<'a> {
             if let Some(meter) = &mut self.meter {
                 meter.returns.poll(self.world, &self.faults.roles, &self.baseline, &mut self.pool);
             }
-            let mut wake = end.min(now + TICK);
-            while !self.pool.free().is_empty() {
+            let mut wake = end.min(now + if self.backlog_watch.holds_clients() { TICK / 5 } else { TICK });
+            while !self.pool.free().is_empty() && !self.backlog_watch.holds_clients() {
                 let now = self.world.now();
                 if let Some(meter) = &mut self.meter {
                     meter.due = self.workload.due();

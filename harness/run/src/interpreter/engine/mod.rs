@@ -4,6 +4,7 @@ pub(super) mod interface;
 mod phases;
 mod calls;
 mod events;
+mod checkpoints;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -18,6 +19,7 @@ use rashomon_workloads::Workload;
 use super::clients::pool::ClientPool;
 use super::faults::Faults;
 use super::health::Baseline;
+use super::health::backlog::BacklogWatch;
 use super::measure::Meter;
 use super::observation::ExternalView;
 use super::observation::events::SeenEvents;
@@ -47,6 +49,7 @@ pub struct Interpreter<'a> {
     invariants: Invariants,
     baseline: Baseline,
     recovery: RecoveryWatch,
+    backlog_watch: BacklogWatch,
     observation: ExternalView,
     events: SeenEvents,
     /// Observes requests and faults, while the run is measured.
@@ -87,7 +90,8 @@ impl<'a> Interpreter<'a> {
             },
             request: world.call_limit(),
         };
-        let scheduler = FaultScheduler::observing(&plan.nemesis, timeouts, plan.seed.split("nemesis").rng());
+        let scheduler =
+            FaultScheduler::observing(&plan.nemesis, &roles, timeouts, plan.seed.split("nemesis").rng());
         Interpreter {
             baseline: Baseline::new(plan, &roles),
             faults: Faults::new(scheduler, nodes.clone(), &plan.system, roles),
@@ -103,6 +107,7 @@ impl<'a> Interpreter<'a> {
             load: Load::default(),
             invariants: Invariants::new(invariants, plan.system.controls),
             recovery: RecoveryWatch::default(),
+            backlog_watch: BacklogWatch::default(),
             observation: ExternalView::new(plan),
             events: SeenEvents::default(),
             meter: None,

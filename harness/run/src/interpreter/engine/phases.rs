@@ -1,8 +1,8 @@
 //! The phases of a run: the warm-up, the workload under faults, and the end.
 //!
 //! After the time limit, open operations have one more deadline to end; the rest becomes `info`. The
-//! interpreter heals every fault and verifies that. After the scenarios with clients and its settle time, the
-//! system must be healthy.
+//! interpreter heals every fault and verifies that. After the scenarios with clients, its backlog and its settle
+//! time, the system must be healthy.
 
 use std::time::Duration;
 
@@ -52,7 +52,12 @@ impl Interpreter<'_> {
             self.observation.report(&self.faults, &mut self.reporter);
         }
         self.faults.report_crash_points(&mut self.reporter.record);
-        self.recovery.finish(self.baseline.recovery_timeout, &self.faults, &mut self.reporter);
+        self.recovery.finish(
+            self.world.now(),
+            self.baseline.recovery_timeout,
+            &self.faults,
+            &mut self.reporter,
+        );
         (self.reporter.record, failure)
     }
 
@@ -212,6 +217,7 @@ impl Interpreter<'_> {
         };
         (self.reporter.record.totals.tested, self.last_ok) =
             (Time::ZERO + self.world.now().since(start), None);
+        self.backlog_watch.release();
         self.faults.collect_crash_points(self.plan, self.world, &mut self.reporter.record)?;
         if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
             let seen = |point: &CrashPoint| seen_instead_of(&self.reporter.record, point);
@@ -344,6 +350,7 @@ impl Interpreter<'_> {
         self.heal_all()?;
         self.check_interruption()?;
         self.run_scenarios(Stage::BeforeFinalReads)?;
+        self.await_backlog()?;
         self.wait(self.plan.system.settle)?;
         self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
         self.reporter.observer.event(&Event::Phase(Phase::FinalReads));

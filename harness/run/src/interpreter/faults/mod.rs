@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, Impact, Kind, Link, NodeId, Op,
-    Outcome, Process, Roles, Skew, Time, Value, World,
+    AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, FaultKind, Impact, Kind, Link, NodeId,
+    Op, Outcome, Process, Roles, Skew, Time, Value, World,
 };
+use rashomon_results::services::ALL;
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption};
 
 use super::record::reporter::Reporter;
@@ -114,6 +115,33 @@ impl Faults {
         self.disturbed.filter(|_| is_calm)
     }
 
+    /// Since when no fault at all is active, or has a late effect. `None` during a fault.
+    pub(super) fn quiet_since(&self) -> Option<Time> {
+        let is_quiet = self.membership.is_settled() && self.active.values().all(is_instant);
+        is_quiet.then(|| self.changed.max(self.disturbed.unwrap_or_default()))
+    }
+
+    /// The roles that a fault hits alone, or [`ALL`].
+    fn services(&self, disruption: &Disruption) -> Vec<String> {
+        let is_hit = |own: &[NodeId]| match disruption {
+            Disruption::Links { links, .. } => {
+                let others = || self.nodes.iter().filter(|other| !own.contains(other));
+                let is_cut = |from, to| {
+                    links.contains(&Link { from, to }) || links.contains(&Link { from: to, to: from })
+                };
+                links.iter().all(|link| own.contains(&link.from) || own.contains(&link.to))
+                    && own.iter().any(|node| others().all(|other| is_cut(*node, *other)))
+            }
+            _ => !disruption.nodes().is_empty() && disruption.nodes().iter().all(|node| own.contains(node)),
+        };
+        let hit = self.roles.iter().filter(|(_, own)| is_hit(own));
+        let mut services: Vec<String> = hit.map(|(role, _)| role.name.clone()).collect();
+        if services.is_empty() && disruption.nodes() == self.roles.fault_targets() {
+            services.push(ALL.to_owned());
+        }
+        services
+    }
+
     /// An active fault under which a recovery is still watched.
     pub(super) fn active_mild_fault(&self) -> Option<&Disruption> {
         self.active.values().find(|fault| is_mild(fault))
@@ -122,9 +150,7 @@ impl Faults {
     /// Number of active faults that can end a process. A custom fault may do anything.
     pub(super) fn active_crashes(&self) -> usize {
         let kinds = self.active.values().map(Disruption::kind);
-        kinds
-            .filter(|kind| kind.ends_process() || matches!(kind, rashomon_core::FaultKind::Custom(_)))
-            .count()
+        kinds.filter(|kind| kind.ends_process() || matches!(kind, FaultKind::Custom(_))).count()
     }
 
     /// Records that a fault disturbs the system until this time.
@@ -137,18 +163,18 @@ impl Faults {
         &self,
         entry: &ScheduleEntry,
         disruption: &Disruption,
+        description: &str,
         from: Time,
         record: &mut Record,
     ) {
         let kind = disruption.kind();
         let mut fault = InjectedFault {
             id: entry.id,
-            kind,
             point: entry.point.clone(),
             nodes: disruption.nodes().to_vec(),
-            from,
-            until: Time::MAX,
-            sets_back: Duration::ZERO,
+            text: format!("{kind} {description}"),
+            services: self.services(disruption),
+            ..InjectedFault::new(kind, from)
         };
         match disruption {
             Disruption::Clock { skew: Skew::Ahead(by) | Skew::Strobe { by, .. }, .. } => {
@@ -306,7 +332,7 @@ impl Faults {
         self.active.keys().copied().collect()
     }
 
-    fn retry(&mut self, kind: rashomon_core::FaultKind, record: &Record) {
+    fn retry(&mut self, kind: FaultKind, record: &Record) {
         if record.coverage.get(&kind).is_some_and(|fault| fault.took_effect == 0) {
             self.scheduler.retry(kind);
         }
@@ -346,7 +372,7 @@ impl Faults {
                 let begun = op(world.now(), "start", &disruption, &description);
                 // Active from the first attempt: an injection that fails half-way is healed as well.
                 self.active.insert(id, disruption.clone());
-                self.record_injection(&entry, &disruption, world.now(), record);
+                self.record_injection(&entry, &disruption, &description, world.now(), record);
                 if let Err(error) = world.inject(id, &disruption) {
                     let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Failed);
                     entry.note = Some(error.to_string());
@@ -381,6 +407,7 @@ impl Faults {
                 }
                 if let Some(fault) = record.faults.iter_mut().rfind(|fault| fault.id == id) {
                     fault.until = world.now();
+                    fault.took_effect = impact.took_effect || disruption.kind() == FaultKind::Membership;
                 }
                 if !is_instant(&disruption) {
                     self.disturb(world.now().max(self.last_arrival));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Cause, Fallback, Kind, NodeId, Op, Time};
 
-use super::{after, evidence};
+use super::{after, evidence, of_operation};
 use crate::interpreter::record::failure::timeout_key;
 use crate::interpreter::{Completed, Failure, Halt, Interpreter, Report, Step, serving};
 
@@ -76,7 +76,8 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
             timeout_key(run.plan()),
             evidence(run, &reader.left[0], op)
         );
-        return Err(Failure::liveness("unreadable", waited, &text).shown_by(op).into());
+        let failure = Failure::liveness("unreadable", waited, &text).shown_by(op);
+        return Err(of_operation(failure, run, &reader.left[0]).into());
     }
     if missing > 0 && run.record().crashed.is_empty() {
         run.report(Report::Problem(

@@ -1,9 +1,10 @@
 //! Checks that a system is *healthy*: every key can be read, the invariants about recovery hold, a new write
-//! succeeds, and no request is left unanswered.
+//! succeeds and becomes visible, and no request is left unanswered.
 //!
 //! The warm-up learns the [`Baseline`], and the system's [`Recovery`](rashomon_core::Recovery) sets the
 //! limits. A check keeps no state in the run, so it can also take place in the middle of one.
 
+pub(super) mod backlog;
 mod warm_up;
 mod final_reads;
 mod writes;
@@ -70,6 +71,9 @@ pub(super) fn check<'a>(
     let reads = reads?;
     after_reads(run)?;
     let write = writes.map_or(Ok(""), |load| await_write(run, load))?;
+    if let Some(load) = writes {
+        run.with_load(load.clone(), Interpreter::await_backlog)?;
+    }
     await_answers(run, run.plan().system.deadline(RECOVERY))?;
     Ok(format!("every node runs; {reads} final reads succeeded{write}"))
 }
@@ -117,6 +121,17 @@ pub(super) fn evidence(run: &Interpreter<'_>, invocation: &Invocation, op: &Op) 
         request_line(run, invocation),
         op.error.as_deref().unwrap_or_default()
     )
+}
+
+/// Adds the operation that keeps failing to a failure, with the name that its developers know it by.
+pub(super) fn of_operation(mut failure: Failure, run: &Interpreter<'_>, invocation: &Invocation) -> Failure {
+    let body = run.workload().request(invocation).body;
+    let name =
+        run.plan().system.kind.program().and_then(|program| program.describe(body.get("type")?.as_str()?));
+    let name = rashomon_system_file::secrets::redact(name.as_deref().unwrap_or(&invocation.f));
+    let details = [("operation".into(), (*invocation.f).into()), ("request".into(), name.into())];
+    failure.anomaly.details.extend(details);
+    failure
 }
 
 /// Describes the preceding faults, for an error message.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Kind, NodeId, Op, Roles, Serves};
 
-use super::evidence;
+use super::{evidence, of_operation};
 use crate::interpreter::record::failure::{node_of, timeout_key};
 use crate::interpreter::{Completed, Failure, Interpreter, Load, Step, Watcher, names};
 use crate::plan::Plan;
@@ -35,7 +35,7 @@ pub(crate) struct Writes {
     /// The number of consecutive writes that succeeded at the first node asked, and those nodes.
     streak: (u32, BTreeSet<NodeId>),
     /// Whether a streak has shown that every node accepts writes.
-    is_symmetric: bool,
+    pub(crate) is_symmetric: bool,
     /// Whether a streak has ended since the first acknowledged write.
     has_gap: bool,
     /// The last write that did not succeed.
@@ -144,5 +144,7 @@ pub(super) fn await_write(run: &mut Interpreter<'_>, load: &Load) -> Step<&'stat
         names(&others),
         timeout_key(run.plan())
     );
-    Err(Failure::liveness("unwritable", timeout, &text).into())
+    let failure = Failure::liveness("unwritable", timeout, &text);
+    let last = new.writes.last_failed.iter();
+    Err(last.fold(failure, |failure, (write, _)| of_operation(failure, run, write)).into())
 }

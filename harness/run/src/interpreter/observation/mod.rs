@@ -12,7 +12,7 @@ pub(super) mod recovery;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Kind, NodeId, Time, World};
+use rashomon_core::{Kind, NodeId, Role, Serves, Time, World};
 use rashomon_results::{Note, NoteKind, counted};
 use rashomon_workloads::Workload;
 
@@ -113,7 +113,11 @@ impl ExternalView {
     ) -> Option<NodeId> {
         let is_reliable =
             |inference: &&mut Inference| inference.evidence.is_some() || faults.changed == Time::ZERO;
-        self.inference.as_mut().filter(is_reliable)?.observe_traffic(now, || world.delivered())
+        // A proxy or a database is the centre of its callers, but not their leader.
+        let role = |node| faults.roles.of(node).map(|role| &role.name);
+        let within_roles =
+            || world.delivered().into_iter().filter(|(link, _)| role(link.from) == role(link.to)).collect();
+        self.inference.as_mut().filter(is_reliable)?.observe_traffic(now, within_roles)
     }
 
     /// The threads of the readers of `nodes` that now read what `writer` has acknowledged.
@@ -170,7 +174,10 @@ impl ExternalView {
         record.notes.push(Note::new(NoteKind::Reached, reached));
 
         let mut missed = Vec::new();
-        if *failovers == 0 && faults.nodes.len() > 1 {
+        let serves = |role: &Role| role.serves != Serves::Nothing;
+        let servers: usize =
+            faults.roles.iter().filter(|(role, _)| serves(role)).map(|(_, own)| own.len()).sum();
+        if *failovers == 0 && (servers > 1 || leader.is_some()) {
             missed
                 .push(format!("a failover{}", if leader.is_none() { " (no leader was found)" } else { "" }));
         }

@@ -7,15 +7,21 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{Cause, Time, World};
+use rashomon_core::{Cause, NodeId, Time, World};
 
 use crate::interpreter::faults::Faults;
+use crate::interpreter::health::Baseline;
 use crate::interpreter::record::failure::{RECOVERY_CHECK, timeout_key};
 use crate::interpreter::record::reporter::Reporter;
-use crate::interpreter::{Completed, Failure};
+use crate::interpreter::{Completed, Failure, Record};
+use crate::plan::Plan;
 
 /// Minimum number of failures of one operation, if other reads or writes succeed.
 const MIN_FAILURES: u32 = 10;
+/// A request that takes this long was blocked.
+const BLOCKED: Duration = Duration::from_millis(500);
+/// Shorter outages are not recorded.
+const MIN_OUTAGE: Duration = Duration::from_millis(50);
 
 /// The progress of the current recovery.
 #[derive(Debug, Default)]
@@ -29,6 +35,10 @@ pub(crate) struct RecoveryWatch {
     reads: Progress,
     writes: Progress,
     by_operation: BTreeMap<String, Progress>,
+    /// The writes that were first sent to each node.
+    by_node: BTreeMap<NodeId, Progress>,
+    /// For reads and for writes: when the last one succeeded, and when the first failure since was sent.
+    outages: [(Time, Option<Time>); 2],
 }
 
 #[derive(Debug, Default)]
@@ -38,6 +48,7 @@ struct Progress {
     /// Invocation time of the first failed operation of this recovery.
     failing_since: Option<Time>,
     failures: u32,
+    last_failure: Option<Time>,
     /// When the current recovery began.
     since: Time,
 }
@@ -57,7 +68,7 @@ impl Progress {
         if span.start < since || !is_recovering {
             return false;
         }
-        self.failures += 1;
+        (self.failures, self.last_failure) = (self.failures + 1, Some(span.end));
         // After an idle time, the first operations may fail because their connections or sessions have
         // expired.
         let failing_for = span.start.since(*self.failing_since.get_or_insert(span.start));
@@ -66,6 +77,41 @@ impl Progress {
 }
 
 impl RecoveryWatch {
+    /// Whether some requests that used to succeed have not done so since the last fault. Requests that were not
+    /// sent for as long as `patience` do not count.
+    pub(crate) fn is_failing(
+        &self,
+        now: Time,
+        patience: Duration,
+        plan: &Plan,
+        faults: &Faults,
+        baseline: &Baseline,
+    ) -> bool {
+        let Some(since) = faults.calm_since() else { return false };
+        let operations = self.by_operation.values().filter(|_| crate::custom::of(plan).is_none());
+        let nodes = self.by_node.values().filter(|_| baseline.writes.is_symmetric);
+        [&self.reads, &self.writes].into_iter().chain(operations).chain(nodes).any(|progress| {
+            // A single node that has restarted keeps no old connection, and a search restarts it often.
+            let last = progress.last_failure.filter(|at| *at > since).or((plan.nodes > 1).then_some(since));
+            progress.succeeded.is_some_and(|at| at < since) && last.is_some_and(|at| now < at + patience)
+        })
+    }
+
+    /// Records the times in which all reads, or all writes, have failed or were blocked.
+    pub(crate) fn measure(&mut self, completed: &Completed, record: &mut Record) {
+        let Completed { open, op, is_write, answered, .. } = completed;
+        let (last_ok, failing) = &mut self.outages[usize::from(*is_write)];
+        if answered.is_none() || op.time.since(open.invoked) >= BLOCKED {
+            let start = open.invoked.max(*last_ok);
+            *failing = Some(failing.map_or(start, |earlier| earlier.min(start)));
+        }
+        if answered.is_some() {
+            let start = failing.take().filter(|start| op.time.since(*start) >= MIN_OUTAGE);
+            record.outages.extend(start.map(|start| start..op.time));
+            *last_ok = op.time;
+        }
+    }
+
     /// Describes a slow recovery if this operation is the first to show one.
     pub(crate) fn observe(
         &mut self,
@@ -78,6 +124,10 @@ impl RecoveryWatch {
         let (since, succeeded) = (faults.calm_since().unwrap_or(Time::MAX), answered.is_some());
         let (all, kind) = if *is_write { (&mut self.writes, "write") } else { (&mut self.reads, "read") };
         let all_are_late = all.is_late(since, timeout, open.invoked..op.time, succeeded);
+        if *is_write {
+            let own = self.by_node.entry(open.first).or_default();
+            own.is_late(since, timeout, open.invoked..op.time, *answered == Some(open.first));
+        }
         // The rules of a custom workload may forbid one of its operations for good.
         let own = self.by_operation.entry(op.f.clone()).or_default();
         let is_late = own.is_late(since, timeout, open.invoked..op.time, succeeded)
@@ -98,25 +148,25 @@ impl RecoveryWatch {
     /// Reports the slow recovery that an operation has shown at this time.
     pub(crate) fn report(
         &mut self,
-        text: &str,
+        failure: Failure,
         at: Time,
         faults: &Faults,
         reporter: &mut Reporter<'_>,
         world: &dyn World,
     ) {
         if let Some(fault) = faults.active_mild_fault() {
-            let reason = text.lines().next().unwrap_or_default();
+            let reason = &failure.anomaly.because;
             self.under_fault
                 .get_or_insert_with(|| format!("inconclusive: `{fault}` was still active, and {reason}"));
             return;
         }
         (self.reported_at, self.reported) = (at, Some(reporter.record.observations.len()));
-        let waited = at.since(faults.calm_since().unwrap_or(Time::MAX));
-        reporter.report(world, RECOVERY_CHECK, Failure::liveness("slow-recovery", waited, text));
+        reporter.report(world, RECOVERY_CHECK, failure);
     }
 
     /// Completes the record about recoveries when the run has ended.
-    pub(crate) fn finish(self, timeout: Duration, faults: &Faults, reporter: &mut Reporter<'_>) {
+    pub(crate) fn finish(self, now: Time, timeout: Duration, faults: &Faults, reporter: &mut Reporter<'_>) {
+        reporter.record.outages.extend(self.outages.iter().filter_map(|(_, start)| Some((*start)?..now)));
         if let Some(text) = self.under_fault {
             reporter.problem(Cause::Inconclusive, &text);
         }

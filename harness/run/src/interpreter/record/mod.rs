@@ -111,6 +111,10 @@ pub struct Record {
     pub(crate) max_anomalies: usize,
     /// The faults, in the order of their injection.
     pub(crate) faults: Vec<InjectedFault>,
+    /// When a closed loop found the system healthy between two trials.
+    pub(crate) checkpoints: Vec<Time>,
+    /// The times in which a program served no read, or no write.
+    pub(crate) outages: Vec<std::ops::Range<Time>>,
     /// The circumstances of the workload's closing phase, for a missed timeout and for a single late
     /// operation.
     pub(crate) closing: Option<[Late; 2]>,
@@ -180,6 +184,8 @@ impl Record {
             has_failed: false,
             max_anomalies: MAX_KEPT,
             faults: Vec::new(),
+            checkpoints: Vec::new(),
+            outages: Vec::new(),
             closing: None,
             operations: Work::default(),
             writes: Work::default(),

@@ -20,10 +20,10 @@ impl Shell {
         let id = run.inject(fault.clone(), disruption)?;
         self.target = target(run, id).or(self.target);
         if fault.kind().spec().downtime == Downtime::Restart {
-            self.console.print(&describe(run, id));
+            self.print(&describe(run, id));
             return self.end_faults(run, &[id]);
         }
-        self.console.print(&format!("fault {}: {}", id.0, describe(run, id)));
+        self.print(&format!("fault {}: {}", id.0, describe(run, id)));
         Ok(())
     }
 
@@ -35,7 +35,7 @@ impl Shell {
         ids.retain(|active| id.is_none_or(|id| id == *active));
         let healed: Vec<String> = ids.iter().map(|id| format!("healed: {}", describe(run, *id))).collect();
         self.end_faults(run, &ids)?;
-        self.console.print(&if ids.is_empty() { "no fault is active".to_owned() } else { healed.join("\n") });
+        self.print(&if ids.is_empty() { "no fault is active".to_owned() } else { healed.join("\n") });
         Ok(())
     }
 
@@ -77,7 +77,7 @@ pub(super) fn status(run: &Interpreter<'_>, width: usize) -> String {
                 _ if active.values().any(|fault| pauses(fault, node)) => "paused",
                 _ => "down",
             };
-            table.row(vec![node.to_string(), role.name.clone(), state.to_owned()]);
+            table.row(vec![run.plan().system.names().of(*node), role.name.clone(), state.to_owned()]);
         }
     }
     let faults = active.keys().map(|id| format!("fault {}: {}", id.0, describe(run, *id)));

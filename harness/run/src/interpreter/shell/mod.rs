@@ -71,6 +71,10 @@ impl Shell {
         Shell { console, language, client: 0, open, target: None, line, script }
     }
 
+    fn print(&mut self, text: &str) {
+        self.console.print(&self.language.names.apply(text));
+    }
+
     /// The multiplier of the clients' timeouts.
     pub(super) fn timeouts(plan: &Plan) -> u32 {
         if plan.system.kind.is_program() { 1 } else { TIMEOUTS }
@@ -96,18 +100,18 @@ impl Shell {
                 Ok(()) => {}
                 Err(Stop::Refused(reason)) => {
                     refused.push(number.to_string());
-                    self.console.print(&format!("error: {place}{reason}"));
+                    self.print(&format!("error: {place}{reason}"));
                     continue;
                 }
                 Err(Stop::TimedOut(reason)) if is_interactive => {
-                    self.console.print(&format!("error: {reason}"));
+                    self.print(&format!("error: {reason}"));
                 }
                 Err(Stop::TimedOut(reason)) => {
                     run.report(Report::Problem(Cause::Vacuous, format!("{place}{reason}")));
                 }
                 Err(Stop::Halt(Halt::Ended(Ended::Interrupted))) if is_interactive => {
                     interrupted.store(false, Ordering::Relaxed);
-                    self.console.print(" cancelled");
+                    self.print(" cancelled");
                     self.line = format!("sleep {}ms", run.now().since(start).as_millis());
                 }
                 Err(Stop::Halt(halt)) => return Err(halt),
@@ -155,7 +159,7 @@ impl Shell {
         if awaited == Some(open.thread) {
             return Ok(Some(result));
         }
-        self.console.print(&format!("[{}] {}", line.trim_end_matches([' ', '&']), result.1));
+        self.print(&format!("[{}] {}", line.trim_end_matches([' ', '&']), result.1));
         Ok(None)
     }
 
@@ -182,13 +186,13 @@ impl Shell {
             Command::Request(request) => self.send(run, &request)?,
             Command::Fault(fault) => self.inject(run, &fault)?,
             Command::Heal(number) => self.heal(run, number.map(FaultId))?,
-            Command::Status => self.console.print(&faults::status(run, self.console.width())),
+            Command::Status => self.print(&faults::status(run, self.console.width())),
             Command::Sleep(time) => drop(self.wait(run, time, |_| false)?),
             Command::Client(thread) => self.client = thread,
             Command::Wait => drop(self.wait(run, Duration::MAX, Interpreter::is_idle)?),
             Command::Help(name) => {
                 let text = self.language.help(name.as_deref(), run.plan(), self.console.width())?;
-                self.console.print(&text);
+                self.print(&text);
             }
         }
         Ok(())

@@ -17,7 +17,7 @@ impl Shell {
     pub(super) fn send(&mut self, run: &mut Interpreter<'_>, request: &Request) -> Result<(), Stop> {
         let Some(text) = &request.until else {
             for _ in 0..request.times {
-                self.send_once(run, request)?.iter().for_each(|(_, shown)| self.console.print(shown));
+                self.send_once(run, request)?.iter().for_each(|(_, shown)| self.print(shown));
             }
             return Ok(());
         };
@@ -27,7 +27,7 @@ impl Shell {
             let is_shown = results.iter().any(|(result, _)| shows(result, text));
             if is_shown || run.now() >= end {
                 for (_, shown) in &results {
-                    self.console.print(shown);
+                    self.print(shown);
                 }
                 let timed_out = || Stop::TimedOut(format!("no result showed `{text}` within {UNTIL:?}"));
                 return if is_shown { Ok(()) } else { Err(timed_out()) };
@@ -37,7 +37,7 @@ impl Shell {
                 && std::mem::replace(&mut previous, result.clone()) != *result
                 && !result.contains('\n')
             {
-                self.console.print(shown);
+                self.print(shown);
             }
             self.wait(run, TICK, |_| false)?;
         }

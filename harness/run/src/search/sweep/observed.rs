@@ -12,8 +12,8 @@ use rashomon_core::generator::KeySizes;
 use rashomon_core::{FaultKind, SearchGroup, Seed};
 
 use super::{Feature, Profile, draw};
-use crate::plan::{Capabilities, Environment, Nemesis, Plan, PlanFile, Random, is_possible};
-use crate::registry;
+use crate::plan::{Capabilities, DEFAULT_KINDS, Environment, Nemesis, Plan, PlanFile, Random, is_possible};
+use crate::{System, registry};
 
 /// Minimum length of a run.
 const LENGTH: Duration = Duration::from_secs(30);
@@ -30,7 +30,8 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let pool = FaultKind::builtin().filter(|kind| kind.spec().group.is_some()).chain(own);
     let pool = pool.filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();
     let random = Random {
-        kinds: draw_kinds(asked.seed, pool),
+        kinds: draw_kinds(asked.seed, system, pool),
+        search: true,
         clients: world.supports(FaultKind::Delay, true).is_ok() && rng.random_bool(0.5),
         late: Some(Duration::from_millis(if is_late { 2000 } else { 200 })),
         closed_loop: true,
@@ -70,7 +71,8 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
 }
 
 /// Draws the faults of a seed from a pool: at most one kind of each group, from at least half of the groups.
-pub(crate) fn draw_kinds(seed: Seed, mut pool: Vec<FaultKind>) -> Vec<FaultKind> {
+/// A program with several roles always has the ordinary faults, which most of its trials need.
+pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) -> Vec<FaultKind> {
     let (rng, profile) = (&mut seed.split("kinds").rng(), Profile::of(seed.0));
     pool.sort_by_key(|kind| (kind.spec().group, *kind));
     pool.dedup();
@@ -96,7 +98,12 @@ pub(crate) fn draw_kinds(seed: Seed, mut pool: Vec<FaultKind>) -> Vec<FaultKind>
     while kinds.len() < spare.len() {
         kinds.extend(spare.pop());
     }
+    let is_ordinary = |kind: &FaultKind| DEFAULT_KINDS.contains(kind) || *kind == FaultKind::Stop;
+    kinds.extend(
+        pool.into_iter().filter(is_ordinary).filter(|_| system.kind.is_program() && system.roles.len() > 1),
+    );
     kinds.sort_unstable();
+    kinds.dedup();
     kinds
 }
 
@@ -126,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_ends_when_each_kind_has_had_its_cycle() {
+    fn a_run_ends_when_each_kind_has_had_its_trial() {
         let verdict = check(&plan(r#""nodes": 3"#));
         assert_eq!(
             (verdict.valid, verdict.ended),
@@ -137,6 +144,42 @@ mod tests {
         assert!(verdict.totals.failovers >= Some(3) && verdict.totals.restarts >= Some(4));
         assert!(note(&verdict, NoteKind::Reached).ends_with("the node that acknowledges writes"));
         assert!(verdict.checkers.iter().all(|checker| checker.checker != "invariants"));
+    }
+
+    #[test]
+    fn each_role_is_hit_alone_and_no_failover_is_awaited_where_there_is_none() {
+        let text = r#"{"version": 1, "system": "gfs", "black-box": true, "rate": 30,
+            "nemesis": {"kinds": ["kill", "pause"]}}"#;
+        let plan = Plan::assemble(parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap();
+        let (out, stop) = (tempfile::tempdir().unwrap(), std::sync::atomic::AtomicBool::new(false));
+        let settings = crate::Settings {
+            out: out.path().to_owned(),
+            executable: "unused".into(),
+            command: String::new(),
+            system_version: String::new(),
+            keep_packets: false,
+            full_length: false,
+            use_known: false,
+            limits: crate::verdict::check::Limits::default(),
+            keep_data: false,
+        };
+        let run =
+            crate::execute::simulated(&plan, &settings, &mut crate::progress::NoObserver, &stop).unwrap();
+        assert_eq!(run.verdict.valid, Validity::Valid, "{}", run.verdict.summary);
+        let entries = run.folder.schedule().unwrap().unwrap().entries;
+        let roles = plan.system.setup(plan.nodes, &plan.options).unwrap().roles;
+        assert!(roles.iter().count() > 1);
+        for (role, nodes) in roles.iter().filter(|(role, _)| role.faults) {
+            for kind in [FaultKind::Kill, FaultKind::Pause] {
+                let hits = |entry: &&rashomon_results::ScheduleEntry| {
+                    let own = entry.disruption.as_ref().filter(|fault| fault.kind() == kind);
+                    own.is_some_and(|fault| matches!(fault.nodes(), [node] if nodes.contains(node)))
+                };
+                let first = entries.iter().find(hits).unwrap_or_else(|| panic!("{kind} {}", role.name));
+                let end = entries.iter().rfind(|entry| entry.id == first.id).unwrap().time;
+                assert!(nodes.len() > 1 || end.since(first.time) < Duration::from_secs(5), "{}", role.name);
+            }
+        }
     }
 
     #[test]

@@ -10,8 +10,8 @@ use crate::{FinishedRun, Nemesis, Plan};
 
 /// A shorter run has no time for its faults.
 pub(crate) const SHORTEST_RUN: Duration = Duration::from_secs(15);
-/// The time for the cycle of one kind of fault, without the reaction of the system.
-const CYCLE: Duration = Duration::from_secs(3);
+/// The time for a trial of one kind of fault, without the reaction of the system.
+const TRIAL: Duration = Duration::from_secs(3);
 /// The time to start, recover and check may exceed that of earlier runs by this much.
 const MARGIN: Duration = Duration::from_secs(3);
 
@@ -49,8 +49,8 @@ impl Experience {
             && random.closed_loop
         {
             random.learned.add(&self.learned);
-            let cycles = random.kinds.iter().map(|kind| CYCLE + reaction * u32::from(kind.is_outage()));
-            plan.time_limit = plan.time_limit.min(left.max(SHORTEST_RUN).max(cycles.sum()));
+            let trials = random.kinds.iter().map(|kind| TRIAL + reaction * u32::from(kind.is_outage()));
+            plan.time_limit = plan.time_limit.min(left.max(SHORTEST_RUN).max(trials.sum()));
         }
         plan.time_limit <= left
     }

@@ -9,6 +9,7 @@ mod occurrence;
 mod origin;
 mod remainder;
 mod signature;
+mod story;
 
 #[cfg(test)]
 mod tests;
@@ -16,8 +17,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use rashomon_core::{Anomaly, Cause, History, NodeId, Problem, Time, Validity, Verdict};
-use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
+use rashomon_core::{Anomaly, Cause, History, NodeId, NodeNames, Problem, Time, Validity, Verdict};
+use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
@@ -43,6 +44,8 @@ pub(crate) trait Evidence {
     fn has_line(&self, node: NodeId, pattern: &Regex, span: RangeInclusive<Time>) -> bool;
     /// The last lines that a node printed in this span of time.
     fn last_lines(&self, node: NodeId, span: RangeInclusive<Time>) -> Vec<String>;
+    /// Visits every line of a node, with its time.
+    fn for_each_line(&self, node: NodeId, visit: &mut dyn FnMut(Time, &str));
     /// The first [`MAX_MATCHED`] lines that match `fatal-log`, in the output of all nodes. `None` if there
     /// are more.
     fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>>;
@@ -55,7 +58,10 @@ pub(crate) struct Triage<'a> {
     pub(crate) entries: &'a [KnownEntry],
     /// All faults, in the order of their injection.
     pub(crate) faults: &'a [InjectedFault],
+    /// When the system was healthy between two trials.
+    pub(crate) checkpoints: &'a [Time],
     pub(crate) history: &'a History,
+    pub(crate) names: &'a NodeNames,
     pub(crate) nodes: u16,
     /// When the workload began. `None` if the run ended before that.
     pub(crate) start: Option<Time>,
@@ -86,14 +92,17 @@ impl Triage<'_> {
         for finding in experiment.iter().flat_map(|experiment| &experiment.findings) {
             add(
                 &mut verdict.findings,
-                RunFinding { checkers: [EXPERIMENT.into()].into(), ..finding.clone() },
+                RunFinding { checkers: [EXPERIMENT.into()].into(), fault: None, ..finding.clone() },
             );
         }
         let has_known = verdict.findings.iter().any(|finding| finding.known.is_some());
         for earlier in self.earlier {
             verdict.notes.push(continuation_note(earlier));
             for finding in &earlier.findings {
-                add(&mut verdict.findings, RunFinding { checkers: BTreeSet::new(), ..finding.clone() });
+                add(
+                    &mut verdict.findings,
+                    RunFinding { checkers: BTreeSet::new(), fault: None, ..finding.clone() },
+                );
             }
         }
         verdict.findings.sort_by_key(|finding| finding.known.is_some());
@@ -107,36 +116,60 @@ impl Triage<'_> {
         verdict
     }
 
+    /// One finding for each entry that matches, and for each new symptom. The earliest comes first.
     fn findings(&self, all: &[Occurrence]) -> Vec<RunFinding> {
-        let mut findings = Vec::new();
-        for (found, suggested) in all.iter().zip(signature::suggest(all)) {
-            let known = found.entry.map(|position| info(&self.entries[position]));
-            let finding = RunFinding {
-                signature: known
-                    .as_ref()
-                    .map_or_else(|| suggested.to_string(), |entry| entry.signature.clone()),
-                sentence: headline(&found.anomaly),
-                checkers: [found.checker.clone()].into(),
-                events: found.events,
-                entry: known.is_none().then(|| suggested.entry()),
-                known,
-            };
-            add(&mut findings, finding);
+        let suggested = signature::suggest(all);
+        let mut groups = BTreeMap::<_, Vec<(&Occurrence, &Signature)>>::new();
+        for (found, signature) in all.iter().zip(&suggested) {
+            groups
+                .entry(found.entry.ok_or_else(|| signature.symptom()))
+                .or_default()
+                .push((found, signature));
         }
-        findings
+        let mut groups: Vec<_> = groups.into_values().collect();
+        groups.iter_mut().for_each(|group| group.sort_by_key(|(found, _)| found.at));
+        groups.sort_by_key(|group| (group[0].0.entry.is_some(), group[0].0.at));
+        let new = groups.iter().filter(|group| group[0].0.entry.is_none()).count();
+        groups.drain(new.min(MAX_KEPT)..new);
+        groups.iter().map(|group| self.finding(group)).collect()
+    }
+
+    fn finding(&self, group: &[(&Occurrence, &Signature)]) -> RunFinding {
+        let ((first, signature), all) = (group[0], group.iter().map(|(found, _)| *found).collect::<Vec<_>>());
+        let finding = RunFinding {
+            sentence: self.sentence(&all),
+            fault: if let [only] = first.suspects[..] { Some(self.faults[only].id) } else { None },
+            checkers: all.iter().map(|found| found.checker.clone()).collect(),
+            events: first.events,
+            ..RunFinding::default()
+        };
+        if let Some(entry) = first.entry.map(|position| info(&self.entries[position])) {
+            let (signature, symptom) = (entry.signature.clone(), entry.signature.clone());
+            return RunFinding { signature, symptom, known: Some(entry), ..finding };
+        }
+        let fault = self.common_fault(&all).filter(|_| first.needs_fault || !signature::is_specific(first));
+        let entries: BTreeSet<String> = group.iter().map(|(_, signature)| signature.entry()).collect();
+        RunFinding {
+            signature: signature.title(fault.as_deref()),
+            symptom: signature.symptom(),
+            new_lines: self.new_lines(first, &finding.sentence),
+            entry: Some(entries.into_iter().collect()),
+            ..finding
+        }
     }
 }
 
 fn info(entry: &KnownEntry) -> EntryInfo {
-    let signature = Signature::of(entry).to_string();
-    EntryInfo { place: entry.place.clone(), signature, reason: entry.reason.clone() }
+    EntryInfo {
+        place: entry.place.clone(),
+        signature: Signature::of_entry(entry),
+        reason: entry.reason.clone(),
+    }
 }
 
 fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
     let has_room = |all: &[RunFinding]| all.iter().filter(|old| old.known.is_none()).count() < MAX_KEPT;
-    if let Some(old) =
-        findings.iter_mut().find(|old| old.signature == new.signature && old.known == new.known)
-    {
+    if let Some(old) = findings.iter_mut().find(|old| old.symptom == new.symptom && old.known == new.known) {
         old.checkers.extend(new.checkers);
         old.events = old.events.min(new.events);
     } else if new.known.is_some() || has_room(findings) {

@@ -23,6 +23,10 @@ pub(super) struct Occurrence {
     pub(super) anomaly: Anomaly,
     /// The faults that meet the condition `fault`.
     pub(super) faults: BTreeSet<FaultKind>,
+    /// The positions of the faults that may have caused it, and their kinds.
+    pub(super) suspects: Vec<usize>,
+    pub(super) suspected_kinds: BTreeSet<FaultKind>,
+    pub(super) at: Time,
     pub(super) during: NodePhase,
     /// Where a crash began.
     pub(super) origin: Option<Origin>,
@@ -52,11 +56,25 @@ impl Triage<'_> {
             _ => NodePhase::FirstStart,
         };
         let ops = self.history.ops();
+        // No checkpoint reads every key through every node.
+        let from =
+            if anomaly.name == "unreadable" { self.last_read(&anomaly) } else { span.map(|(from, _)| from) };
+        let is_exact = span.is_some() && !anomaly.details.contains_key("time");
+        let mut suspects = match from {
+            Some(from) => self.suspects((from, at), &before, is_exact),
+            None => self.suspects((Time::ZERO, at), &[], false),
+        };
+        if let Some(kind) = needed {
+            suspects = (0..self.faults.len()).filter(|at| self.faults[*at].kind == kind).collect();
+        }
         let found = Occurrence {
             checker: checker.to_owned(),
             origin: self.origin(&anomaly, at),
             anomaly,
             faults,
+            suspected_kinds: suspects.iter().map(|at| self.faults[*at].kind).collect(),
+            suspects,
+            at,
             during,
             needs_fault: needed.is_some(),
             events: ops[..ops.partition_point(|op| op.time <= at)].last().map_or(0, |op| op.index),
@@ -78,6 +96,15 @@ impl Triage<'_> {
         let node: String = detail(anomaly, "node")?;
         let is_served = |op: &&Op| op.kind == Kind::Ok && op.time <= until && op.node.as_ref() == Some(&node);
         self.history.ops().iter().rfind(is_served).map(|op| op.time)
+    }
+
+    /// When the final read of an anomaly last succeeded.
+    fn last_read(&self, anomaly: &Anomaly) -> Option<Time> {
+        let failed = self.history.op(*anomaly.events.first()?)?;
+        let is_same = |op: &&Op| {
+            op.kind == Kind::Ok && (&op.f, &op.key, &op.node) == (&failed.f, &failed.key, &failed.node)
+        };
+        self.history.ops().iter().rfind(is_same).map(|op| op.time)
     }
 
     fn origin(&self, crash: &Anomaly, at: Time) -> Option<Origin> {
@@ -116,7 +143,7 @@ impl Triage<'_> {
     }
 }
 
-fn detail<T: serde::de::DeserializeOwned>(anomaly: &Anomaly, name: &str) -> Option<T> {
+pub(super) fn detail<T: serde::de::DeserializeOwned>(anomaly: &Anomaly, name: &str) -> Option<T> {
     T::deserialize(anomaly.details.get(name)?).ok()
 }
 
@@ -158,7 +185,10 @@ fn span(checker: &str, anomaly: &Anomaly, history: &History) -> Option<(Time, Ti
         .iter()
         .filter(|op| op.kind == Kind::Ok && op.key == wrong.key && (is_register || op.f == wrong.f));
     let began_after = |op: &Op, end: &Op| history.partner_of(op).is_some_and(|call| call.index > end.index);
-    let (right, wrong) = if anomaly.name == "lost-element" {
+    let (right, wrong) = if invoked.value == "final" && wrong.key.is_none() {
+        // Only the final read of a set that converges has to show an element.
+        (witness, wrong)
+    } else if anomaly.name == "lost-element" {
         // Every read that began after the witness lacks the element.
         (witness, between.find(|op| began_after(op, witness)).unwrap_or(wrong))
     } else if is_register || wrong.key.is_some() && !anomaly.name.starts_with("lost") {
@@ -173,14 +203,14 @@ fn span(checker: &str, anomaly: &Anomaly, history: &History) -> Option<(Time, Ti
     Some((right.time.min(invoked.time), wrong.time))
 }
 
-/// The faults that were active in a span of time, or in the last cycle before its end.
+/// The faults that were active in a span of time, or in the last trial before its end.
 ///
-/// That cycle consists of the last fault that began, and of all faults that overlap it. A crash or a disk
+/// That trial consists of the last fault that began, and of all faults that overlap it. A crash or a disk
 /// error is a likelier cause than a milder fault that had ended before it, so that fault does not count.
 fn faults_at(faults: &[InjectedFault], (from, until): (Time, Time)) -> Vec<&InjectedFault> {
     let begun = &faults[..faults.partition_point(|fault| fault.from <= until)];
-    let cycle = match begun {
-        // The restart that repairs a broken disk is part of that fault's cycle.
+    let trial = match begun {
+        // The restart that repairs a broken disk is part of that fault's trial.
         [.., broken, last] if last.kind == FaultKind::Restart && broken.kind.is_disk_error() => broken.from,
         [.., last] => last.from,
         [] => from,
@@ -190,7 +220,7 @@ fn faults_at(faults: &[InjectedFault], (from, until): (Time, Time)) -> Vec<&Inje
     let last_harsh = begun.iter().rfind(|fault| is_harsh(fault)).map_or(Time::ZERO, |fault| fault.from);
     let counts = |fault: &&InjectedFault| {
         let since = if is_harsh(fault) { from } else { from.max(last_harsh) };
-        fault.from >= cycle || end(fault) > since.min(cycle)
+        fault.from >= trial || end(fault) > since.min(trial)
     };
     begun.iter().filter(counts).collect()
 }

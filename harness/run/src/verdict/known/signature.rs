@@ -1,7 +1,6 @@
 //! The signature of a finding, and the entry that accepts it.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use rashomon_core::{Anomaly, FaultKind, NodePhase, Value};
 use rashomon_results::{assertions, cause};
@@ -13,6 +12,8 @@ use super::remainder::REGISTER;
 
 /// The names for a register that returns an old value. Which one applies depends on the next operations.
 const OLD_VALUE: [&str; 3] = ["stale-read", "lost-write", "lost-update"];
+/// The names for a system that does not serve. One cause often has several of them.
+const NO_SERVICE: [&str; 3] = ["slow-recovery", "unreadable", "unwritable"];
 /// Maximum number of words of a log line in a pattern.
 const MAX_WORDS: usize = 12;
 
@@ -26,7 +27,7 @@ pub(super) struct Signature {
 }
 
 impl Signature {
-    pub(super) fn of(entry: &KnownEntry) -> Signature {
+    fn of(entry: &KnownEntry) -> Signature {
         let log = entry.log.as_ref().map(ToString::to_string);
         Signature { anomalies: entry.anomalies.clone(), fault: entry.fault, during: entry.during, log }
     }
@@ -57,23 +58,55 @@ impl Signature {
             "[[known]]\nanomaly = {names}\n{fault}{during}{log}reason = \"TODO: a link to the bug report\"\n"
         )
     }
-}
 
-impl fmt::Display for Signature {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.anomalies.as_slice() {
-            [others @ .., last] if !others.is_empty() => write!(f, "{} or {last}", others.join(", "))?,
-            names => f.write_str(&names.concat())?,
-        }
-        self.fault.iter().try_for_each(|fault| write!(f, " after {fault}"))?;
-        f.write_str(match self.during {
+    /// The conditions in words, without the pattern, and with this description of the fault.
+    fn conditions(&self, fault: Option<&str>) -> String {
+        let names = match self.anomalies.as_slice() {
+            [others @ .., last] if !others.is_empty() => format!("{} or {last}", others.join(", ")),
+            names => names.concat(),
+        };
+        let during = match self.during {
             Some(NodePhase::FirstStart) => " in the first start",
             Some(NodePhase::Recovery) => " during recovery",
             Some(NodePhase::Serving) => " while serving",
             None => "",
-        })?;
-        self.log.iter().try_for_each(|log| write!(f, " with \"{log}\""))
+        };
+        format!("{names}{}{during}", fault.map(|fault| format!(" after {fault}")).unwrap_or_default())
     }
+
+    /// The title of an entry that a person wrote. Its pattern may be anything, and is left out.
+    pub(super) fn of_entry(entry: &KnownEntry) -> String {
+        Signature::of(entry).conditions(entry.fault.as_ref().map(FaultKind::name))
+    }
+
+    /// The title of a suggested entry.
+    pub(super) fn title(&self, fault: Option<&str>) -> String {
+        let log = self.log.as_ref().map(|log| format!(" with \"{}\"", plain(log)));
+        self.conditions(fault) + &log.unwrap_or_default()
+    }
+
+    /// What the occurrences of one finding have in common.
+    pub(super) fn symptom(&self) -> String {
+        let is_outage = self.anomalies.iter().all(|name| NO_SERVICE.contains(&name.as_str()));
+        let anomalies = if is_outage { NO_SERVICE.map(str::to_owned).into() } else { self.anomalies.clone() };
+        Signature { anomalies, ..self.clone() }.title(None)
+    }
+}
+
+/// The text of a suggested pattern.
+fn plain(pattern: &str) -> String {
+    let (mut text, mut letters) = (String::new(), pattern.chars());
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\\' => text.extend(letters.next()),
+            '.' => text.truncate(text.trim_end().len()),
+            '*' if letters.as_str().starts_with(' ') || text.ends_with(':') => text.push(' '),
+            '*' => text.push_str(" … "),
+            '$' => {}
+            other => text.push(other),
+        }
+    }
+    text.replace("  ", " ")
 }
 
 /// A signature for each occurrence. Of its faults, it names the one that most similar occurrences share.
@@ -81,21 +114,29 @@ pub(super) fn suggest(all: &[Occurrence]) -> Vec<Signature> {
     let signatures: Vec<Signature> = all.iter().map(Signature::without_fault).collect();
     let mut votes = BTreeMap::<_, usize>::new();
     for (found, signature) in all.iter().zip(&signatures).filter(|(found, _)| found.entry.is_none()) {
-        for fault in found.faults.iter().map(Some).chain(found.faults.is_empty().then_some(None)) {
+        for fault in candidates(found).map(Some).chain(candidates(found).next().is_none().then_some(None)) {
             *votes.entry((signature, fault)).or_default() += 1;
         }
     }
     let with_fault = |(found, signature): (&Occurrence, &Signature)| {
-        // A fatal line or an assertion identifies a bug better than a fault does.
-        let is_specific = found.checker == assertions::CHECK || found.anomaly.name == "fatal-log";
-        let needs_fault = found.needs_fault || !is_specific && !votes.contains_key(&(signature, None));
-        let likeliest = found.faults.iter().max_by_key(|fault| {
+        let needs_fault = found.needs_fault || !is_specific(found) && !votes.contains_key(&(signature, None));
+        let likeliest = candidates(found).max_by_key(|fault| {
             let severity = (fault.is_disk_error(), fault.ends_process(), fault.is_outage());
             (votes.get(&(signature, Some(*fault))).copied(), severity)
         });
         Signature { fault: likeliest.copied().filter(|_| needs_fault), ..signature.clone() }
     };
     all.iter().zip(&signatures).map(with_fault).collect()
+}
+
+/// The faults that an entry for this occurrence may name.
+fn candidates(found: &Occurrence) -> impl Iterator<Item = &FaultKind> {
+    found.faults.intersection(&found.suspected_kinds)
+}
+
+/// A fatal line or an assertion identifies a bug better than a fault does.
+pub(super) fn is_specific(found: &Occurrence) -> bool {
+    found.checker == assertions::CHECK || found.anomaly.name == "fatal-log"
 }
 
 /// One line that says how a process ended, with its last error and the origin of that error.

@@ -26,6 +26,10 @@ impl Evidence for Log<'_> {
         self.0.iter().flat_map(|(_, text)| text.lines()).map(str::to_owned).collect()
     }
 
+    fn for_each_line(&self, node: NodeId, visit: &mut dyn FnMut(Time, &str)) {
+        self.0.iter().filter(|_| node == NodeId(1)).for_each(|(at, line)| visit(time(*at), line));
+    }
+
     fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>> {
         let fatal = self.0.iter().filter(|(_, line)| line.contains("FATAL"));
         Some(fatal.map(|(at, line)| (NodeId(1), time(*at), (*line).to_owned())).collect())
@@ -69,18 +73,28 @@ fn triage_until(
     log: &Log<'_>,
 ) -> RunVerdict {
     let faults = [(FsyncError, 10), (Restart, 14), (Kill, 20), (Pause, 30)].map(|(kind, at)| InjectedFault {
-        id: FaultId(0),
-        kind,
-        point: None,
+        id: FaultId(at as u32),
         nodes: vec![NodeId(1)],
-        from: time(at),
         until: time(at + 1),
-        sets_back: Duration::ZERO,
+        ready: Some(time(at + 2)),
+        ..InjectedFault::new(kind, time(at))
     });
     let verdict = RunVerdict::new(rows, vec![], vec![], Totals::of(history), Ended::TimeLimit);
     let (entries, start) = (std::slice::from_ref(entry), Some(time(1)));
-    Triage { entries, faults: &faults, history, nodes: 2, start, is_complete, earlier: &[], evidence: log }
-        .apply(verdict, None)
+    let (faults, checkpoints, names) = (&faults, &[9, 19, 29, 39].map(time), &NodeNames::default());
+    Triage {
+        entries,
+        faults,
+        checkpoints,
+        history,
+        names,
+        nodes: 2,
+        start,
+        is_complete,
+        earlier: &[],
+        evidence: log,
+    }
+    .apply(verdict, None)
 }
 
 fn checked(checker: &str, text: &str, entry: &KnownEntry) -> RunVerdict {
@@ -187,7 +201,10 @@ fn the_suggested_pattern_has_no_timestamp_or_number() {
     let log = Log(&[(22, "7:M 28 Dec 2026 12:00:01.5 FATAL block 17 is torn (crc)")]);
     let verdict =
         triage(vec![failure("fatal-log", "", &json!({}))], &history(""), &entry("", None, None), &log);
-    assert_eq!(verdict.findings[0].signature, r#"fatal-log with "FATAL block.*is torn \(crc\)""#);
+    assert_eq!(verdict.findings[0].signature, r#"fatal-log with "FATAL block … is torn (crc)""#);
+    assert!(
+        verdict.findings[0].entry.as_ref().unwrap().contains(r#"log = "FATAL block.*is torn \\(crc\\)""#)
+    );
 }
 
 #[test]
@@ -247,4 +264,44 @@ fn a_run_without_final_reads_is_not_known() {
     let (crash, entry) = (failure("crash", "", &json!({})), entry("crash", None, None));
     let verdict = triage_until(false, vec![crash], &history(""), &entry, &Log(&[]));
     assert_eq!((verdict.status, is_cut_short(&verdict)), (Status::Unknown, true));
+}
+
+#[test]
+fn one_symptom_is_one_finding_and_names_a_fault_only_if_there_is_one_suspect() {
+    let finding = |text: &str| {
+        let findings = checked("set", text, &entry("", None, None)).findings;
+        assert_eq!(findings.len(), 1, "{findings:?}");
+        (findings[0].signature.clone(), findings[0].fault.map(|id| id.0))
+    };
+    let (kill, pause) = ("19 s add 1; 25 s read []", "29 s add 2; 35 s read []");
+    assert_eq!(finding(kill), ("lost-element after kill".to_owned(), Some(20)));
+    assert_eq!(finding(&format!("{kill}; {pause}")), ("lost-element".to_owned(), Some(20)));
+    assert_eq!(finding("19 s add 1; 35 s read []"), ("lost-element".to_owned(), None));
+    assert_eq!(finding("2 s add 1; 3 s read []"), ("lost-element".to_owned(), None));
+}
+
+#[test]
+fn the_story_has_the_fault_the_request_and_the_new_lines() {
+    let late = |name, at| {
+        let details = json!({"time": time(at).0, "operation": "write", "request": "PUT /"});
+        failure(name, "it failed", &details).anomalies.remove(0)
+    };
+    let row = Verdict::invalid("recovery", "", vec![late("unwritable", 28), late("slow-recovery", 25)]);
+    let log = Log(&[
+        (2, "error 7: old"),
+        (11, "error: retrying"),
+        (21, "error 8: old"),
+        (21, "error: retrying"),
+        (22, "error: lost connection 1"),
+        (23, "error: lost connection 2"),
+    ]);
+    let story = |text| triage(vec![row.clone()], &history(text), &entry("", None, None), &log).findings;
+    let [finding] = &story("1 a write 1")[..] else { panic!("one cause has several findings") };
+    assert_eq!(finding.sentence, "after `kill` (back after 2.0 s), `PUT /` never succeeded again");
+    let lines = [
+        "n1: error: lost connection 2 (2 times, none before the fault)",
+        "n1: error: retrying (once, and once after earlier faults)",
+    ];
+    assert_eq!(finding.new_lines, lines);
+    assert!(story("27 a write 1")[0].sentence.ends_with("it failed"));
 }

@@ -71,8 +71,9 @@ impl Destination {
         ("target", Destination::Target),
     ];
 
-    fn parse(name: &str, nodes: u16) -> Result<Destination, String> {
-        if let Ok(node) = name.parse() {
+    fn parse(name: &str, plan: &Plan) -> Result<Destination, String> {
+        let nodes = plan.nodes;
+        if let Ok(node) = plan.system.names().parse(name) {
             return plan::exists(node, nodes).map(|()| Destination::Node(node));
         }
         let named =
@@ -165,7 +166,7 @@ impl Language {
             words.iter().partition(|word| word.starts_with('@'));
         let destination = match destinations[..] {
             [] => None,
-            [name] => Some(Destination::parse(&name[1..], plan.nodes)?),
+            [name] => Some(Destination::parse(&name[1..], plan)?),
             _ => return Err("a request goes to one node".to_owned()),
         };
         let arguments = arguments.into_iter().map(str::to_owned).collect();

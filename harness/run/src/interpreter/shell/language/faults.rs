@@ -59,15 +59,35 @@ fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Val
     if roles().any(|role| role == text) {
         return Ok((field, json!({"role": text})));
     }
-    let node =
-        |word: &str| word.parse().map_err(|_| unknown("target", word, names.iter().copied().chain(roles())));
-    let groups = text.split('|').map(|group| group.split_whitespace().map(node).collect());
-    let mut groups: Vec<Vec<NodeId>> = groups.collect::<Result<_, _>>()?;
+    let named = plan.system.names();
+    let members = |word: &str| {
+        let roles = plan.system.setup(plan.nodes, &plan.options).map(|setup| setup.roles);
+        let nodes = roles.as_ref().map(|roles| roles.nodes(word).to_vec()).filter(|nodes| !nodes.is_empty());
+        // Only nodes and roles can be part of a list.
+        let alone = names.iter().copied().filter(|_| word == text);
+        let known = alone
+            .chain(plan.system.roles.iter().map(|role| role.name.as_str()))
+            .chain(named.iter().map(|(_, name)| name));
+        nodes
+            .or_else(|| Some(vec![named.parse(word).ok()?]))
+            .ok_or_else(|| unknown("target", word, known.collect::<std::collections::BTreeSet<_>>()))
+    };
+    let group =
+        |group: &str| Ok(group.split_whitespace().map(members).collect::<Result<Vec<_>, String>>()?.concat());
+    let mut groups: Vec<Vec<NodeId>> = text.split('|').map(group).collect::<Result<_, String>>()?;
     let value = match kind {
         FaultKind::Partition => {
             let listed = groups.concat();
-            groups
-                .push(NodeId::first(plan.nodes).into_iter().filter(|node| !listed.contains(node)).collect());
+            let others: Vec<NodeId> =
+                NodeId::first(plan.nodes).into_iter().filter(|node| !listed.contains(node)).collect();
+            // Cutting two services off from each other leaves their other connections alone.
+            if groups.len() > 1
+                && text.replace('|', " ").split_whitespace().all(|word| roles().any(|role| role == word))
+            {
+                groups.iter_mut().for_each(|group| group.extend(&others));
+            } else {
+                groups.push(others);
+            }
             groups.retain(|group| !group.is_empty());
             json!({"groups": groups})
         }

@@ -84,8 +84,10 @@ impl Language {
 
     /// The words that can be completed after the first of a line.
     pub(crate) fn arguments(&self, plan: &Plan) -> Vec<String> {
-        let nodes =
-            NodeId::first(plan.nodes).into_iter().flat_map(|node| [node.to_string(), format!("@{node}")]);
+        let nodes = NodeId::first(plan.nodes)
+            .into_iter()
+            .map(|node| self.names.of(node))
+            .flat_map(|node| [format!("@{node}"), node]);
         let names = faults::TARGETS.into_iter().chain(faults::shapes()).chain(["until"]).map(str::to_owned);
         let requests = self.requests.iter().map(|syntax| syntax.name.clone());
         let roles = plan.system.roles.iter().map(|role| role.name.clone());

@@ -10,7 +10,7 @@ mod output;
 
 use std::collections::BTreeSet;
 
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, NodeNames};
 use rashomon_workloads::Syntax;
 
 use crate::plan::{Nemesis, Plan};
@@ -57,6 +57,7 @@ pub(crate) struct Language {
     faults: Vec<FaultKind>,
     /// The numbers that requests cannot use again.
     used: BTreeSet<i64>,
+    pub(super) names: NodeNames,
 }
 
 impl Language {
@@ -67,7 +68,12 @@ impl Language {
                 Syntax::of(&registry::workload(&plan.workload).expect("a plan names a workload that exists"))
             }
         };
-        Language { requests, faults: plan.possible_kinds(), used: BTreeSet::new() }
+        Language {
+            requests,
+            faults: plan.possible_kinds(),
+            used: BTreeSet::new(),
+            names: plan.system.names(),
+        }
     }
 }
 

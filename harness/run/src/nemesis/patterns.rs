@@ -1,0 +1,290 @@
+//! The steps of each trial: short lists of faults, and of things to wait for.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rashomon_core::{Cluster, Fault, FaultKind, Link, Rng, Shape, Target};
+
+use super::bag::Bag;
+use super::choices::Choices;
+use super::crashes::Moment;
+use super::trials::Trial;
+use super::{REACTION, up_to};
+use crate::plan::{Random, SLOW_BEFORE_POWER_OFF};
+
+/// The shortest long outage.
+pub(super) const LONG_OUTAGE: Duration = Duration::from_secs(30);
+/// The number of faults of a dense trial, and the mean time between them in milliseconds.
+const DENSE: (usize, u64) = (20, 500);
+
+/// A part of a trial. When a trial ends, all its faults are healed.
+#[derive(Clone, Debug)]
+pub(super) enum Step {
+    /// `source` is the node of the last event or fault.
+    Inject(Fault),
+    /// Injects a fault that lasts as long as the trial.
+    Background(Fault),
+    /// Heals the oldest fault that is not in the background.
+    Heal,
+    HealAll,
+    Sleep(Duration),
+    /// Sleeps for this percentage of the system's usual time to react.
+    Linger(u32),
+    /// Waits until the system has reacted to the active faults.
+    React {
+        /// Whether the trial is repeated with a longer timeout if the system does not react.
+        may_repeat: bool,
+    },
+    /// Waits for an event of the kind that has triggered the fewest faults.
+    Event,
+    /// Waits until all nodes are ready and writes succeed.
+    Recover,
+    /// Waits until the system is healthy: every kind of request succeeds, and acknowledged work is visible.
+    Checkpoint,
+    /// Leaves the system alone for a moment.
+    Rest,
+    /// Restarts the nodes whose disks have failed.
+    Repair,
+    /// Chooses a crash, and the points that it waits for.
+    Arm(Moment),
+    /// Waits for one of those points, and injects the crash.
+    Point(Moment),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Pattern {
+    /// One fault, until the system has reacted.
+    Hold,
+    /// Short faults right after events.
+    Burst,
+    /// A second fault while the system recovers from the first.
+    DuringRecovery,
+    /// A node that is cut off or paused fails for good before it is back.
+    Escalation,
+    /// Each new leader fails while its predecessor recovers.
+    Chase,
+    /// Many faults that do not wait for the system.
+    Dense,
+}
+
+impl Pattern {
+    /// The patterns that wait for the system.
+    pub(super) const CLOSED: [Pattern; 5] =
+        [Pattern::Hold, Pattern::Burst, Pattern::DuringRecovery, Pattern::Escalation, Pattern::Chase];
+}
+
+#[derive(Debug)]
+pub(super) struct Patterns {
+    choices: Choices,
+    /// The fault kinds that make nodes unavailable.
+    outages: Bag<FaultKind>,
+    /// The outage kinds that end processes, and the remaining outage kinds.
+    crashes: Bag<FaultKind>,
+    cuts: Bag<FaultKind>,
+    /// The kinds under which nodes go on working.
+    others: Bag<FaultKind>,
+    no_slow_disk: bool,
+}
+
+impl Patterns {
+    pub(super) fn new(plan: &Random) -> Patterns {
+        let bag = |fits: fn(FaultKind) -> bool| {
+            Bag::new(plan.kinds.iter().copied().filter(|kind| fits(*kind)).collect())
+        };
+        Patterns {
+            choices: Choices::new(plan),
+            outages: bag(FaultKind::is_outage),
+            crashes: bag(FaultKind::is_crash),
+            cuts: bag(|kind| kind.is_outage() && !kind.is_crash()),
+            no_slow_disk: plan.no_slow_disk,
+            others: bag(|kind| !kind.is_outage()),
+        }
+    }
+
+    /// The steps of a trial, up to its healing.
+    pub(super) fn steps(&mut self, trial: &Trial, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Step> {
+        // A caller notices an outage only when its own timeouts have expired.
+        let wait = |rng: &mut Rng| Step::Linger(rng.random_range(100..=200));
+        let steps = match trial {
+            Trial::Alone(kind, None) => self.plain(*kind, rng),
+            Trial::Alone(kind, Some(role)) => {
+                vec![self.at_member(*kind, role, cluster, rng), Step::React { may_repeat: true }, wait(rng)]
+            }
+            Trial::Together(kind, None) => vec![self.at(*kind, Target::All, rng), linger(rng)],
+            Trial::Together(kind, Some(role)) => {
+                vec![self.at(*kind, Target::Role(role.clone()), rng), wait(rng)]
+            }
+            Trial::Link(one, other) => {
+                let role = |node| cluster.roles.of(node).map(|role| &role.name);
+                let is_between = |link: &Link| {
+                    [[one, other], [other, one]]
+                        .map(|ends| ends.map(Some))
+                        .contains(&[link.from, link.to].map(role))
+                };
+                let shape = Shape::Links(Link::all(cluster.nodes).filter(is_between).collect());
+                vec![Step::Inject(Fault::Partition { shape }), Step::Linger(200)]
+            }
+            Trial::Long(kind, role) => {
+                vec![
+                    self.at(*kind, Target::Role(role.clone()), rng),
+                    Step::Sleep(LONG_OUTAGE),
+                    pause(5000, rng),
+                ]
+            }
+            Trial::Mixed(pattern) => self.mixed(*pattern, rng),
+        };
+        if self.no_slow_disk { steps } else { with_slow_disks(steps) }
+    }
+
+    /// A kind of fault at its usual target.
+    fn plain(&mut self, kind: FaultKind, rng: &mut Rng) -> Vec<Step> {
+        match kind {
+            // There is no feedback on whether a clock error was large enough, so try many.
+            FaultKind::Clock => {
+                (0..10).flat_map(|_| [self.any(kind, rng), pause(500, rng), Step::Heal]).collect()
+            }
+            _ if kind.is_disk_error() => vec![
+                self.any(kind, rng),
+                Step::Linger(100),
+                Step::Heal,
+                Step::Linger(50),
+                Step::Repair,
+                pause(250, rng),
+            ],
+            _ if kind.is_outage() => {
+                vec![self.at_leader(kind, rng), Step::React { may_repeat: true }, linger(rng)]
+            }
+            _ => vec![self.any(kind, rng), Step::Linger(100)],
+        }
+    }
+
+    /// A pattern with any kinds.
+    fn mixed(&mut self, pattern: Pattern, rng: &mut Rng) -> Vec<Step> {
+        let mut steps = Vec::new();
+        let outage = self.outages.draw(rng);
+        if (outage.is_none() || rng.random_ratio(2, 3))
+            && let Some(other) = self.others.draw(rng)
+        {
+            // These faults take nodes down themselves, for as long as they need.
+            if outage.is_none() || other.is_operational() || other.is_disk_error() {
+                return self.plain(other, rng);
+            }
+            steps.extend([Step::Background(self.choices.fault(other, rng)), pause(500, rng)]);
+        }
+        let Some(kind) = outage else { return steps };
+        let react = || Step::React { may_repeat: false };
+        match pattern {
+            Pattern::Hold => steps.extend([self.any(kind, rng), react(), linger(rng)]),
+            Pattern::Burst => {
+                for _ in 0..3 {
+                    steps.extend(self.after_event(kind, rng));
+                }
+            }
+            Pattern::DuringRecovery => {
+                steps.extend([self.any(kind, rng), react(), linger(rng), Step::Heal]);
+                steps.push(if rng.random_bool(0.5) { Step::Event } else { pause(200, rng) });
+                let second = self.outages.draw(rng).unwrap_or(kind);
+                steps.extend([self.at_leader(second, rng), react(), linger(rng)]);
+            }
+            Pattern::Escalation => {
+                let (cut, crash) =
+                    (self.cuts.draw(rng).unwrap_or(kind), self.crashes.draw(rng).unwrap_or(kind));
+                steps.extend([self.at_leader(cut, rng), linger(rng)]);
+                // A paused process cannot be targeted again.
+                steps.extend((cut == FaultKind::Pause).then_some(Step::Heal));
+                steps.extend([Step::Inject(self.choices.fault(crash, rng).at(Target::Source)), linger(rng)]);
+                steps.extend((cut != FaultKind::Pause).then_some(Step::Heal));
+                steps.extend([react(), linger(rng)]);
+            }
+            Pattern::Chase => {
+                steps.extend([self.at_leader(kind, rng), react()]);
+                for _ in 0..2 {
+                    let next = self.outages.draw(rng).unwrap_or(kind);
+                    steps.extend([pause(100, rng), self.at_leader(next, rng), Step::Heal, react()]);
+                }
+                steps.push(linger(rng));
+            }
+            Pattern::Dense => {
+                // Each fault lasts until the next begins, or for one more turn.
+                let (faults, mean) = DENSE;
+                let mut is_overlapping = false;
+                for _ in 0..faults {
+                    let next = self.outages.draw(rng).filter(|next| !next.is_operational()).unwrap_or(kind);
+                    let gap = Duration::from_millis(rng.random_range(mean / 2..=mean * 3 / 2));
+                    steps.extend([self.any(next, rng), Step::Sleep(gap)]);
+                    steps.extend(is_overlapping.then_some(Step::Heal));
+                    is_overlapping = rng.random_ratio(1, 3);
+                    steps.extend((!is_overlapping).then_some(Step::Heal));
+                }
+            }
+        }
+        steps
+    }
+
+    fn at(&mut self, kind: FaultKind, target: Target, rng: &mut Rng) -> Step {
+        Step::Inject(match (kind, target) {
+            (FaultKind::Partition, Target::Role(role)) => Fault::Partition { shape: Shape::Role(role) },
+            (FaultKind::Partition, _) => Fault::Partition { shape: Shape::Leader },
+            (_, target) => self.choices.fault(kind, rng).at(target),
+        })
+    }
+
+    /// A fault at the leader if it has this role, or else at any node of the role.
+    fn at_member(&mut self, kind: FaultKind, role: &str, cluster: &Cluster<'_>, rng: &mut Rng) -> Step {
+        let members = cluster.roles.nodes(role);
+        match members.choose(rng).copied() {
+            _ if cluster.leader.is_some_and(|leader| members.contains(&leader)) => {
+                self.at(kind, Target::Leader, rng)
+            }
+            Some(node) if members.len() > 1 && kind == FaultKind::Partition => {
+                let others = cluster.nodes.iter().copied().filter(|other| *other != node).collect();
+                Step::Inject(Fault::Partition { shape: Shape::Groups(vec![vec![node], others]) })
+            }
+            Some(node) if members.len() > 1 => self.at(kind, Target::Nodes(vec![node]), rng),
+            _ => self.at(kind, Target::Role(role.to_owned()), rng),
+        }
+    }
+
+    fn any(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
+        Step::Inject(self.choices.fault(kind, rng))
+    }
+
+    fn at_leader(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
+        Step::Inject(match kind {
+            FaultKind::Partition => Fault::Partition {
+                shape: if rng.random_ratio(1, 3) { Shape::Minority } else { Shape::Leader },
+            },
+            _ => self.choices.fault(kind, rng).at(Target::Leader),
+        })
+    }
+
+    /// A short fault right after an event, usually at its node.
+    fn after_event(&mut self, kind: FaultKind, rng: &mut Rng) -> [Step; 6] {
+        let fault = self.choices.fault(kind, rng);
+        let fault = if rng.random_ratio(2, 3) { fault.at(Target::Source) } else { fault };
+        let delay = if rng.random_bool(0.5) { Duration::ZERO } else { up_to(REACTION, rng) };
+        [Step::Event, Step::Sleep(delay), Step::Inject(fault), pause(300, rng), Step::Heal, pause(300, rng)]
+    }
+}
+
+/// A sleep of up to `millis` milliseconds.
+pub(super) fn pause(millis: u64, rng: &mut Rng) -> Step {
+    Step::Sleep(Duration::from_millis(rng.random_range(millis / 5..=millis)))
+}
+
+/// Short enough for blocked requests to be answered afterwards, or long enough for leases to expire.
+fn linger(rng: &mut Rng) -> Step {
+    Step::Linger(rng.random_range(10..=150))
+}
+
+/// A power failure finds unsynced records only where syncing takes long.
+fn with_slow_disks(mut steps: Vec<Step>) -> Vec<Step> {
+    if steps.iter().any(|step| matches!(step, Step::Inject(Fault::PowerOff { .. }))) {
+        steps.splice(
+            ..0,
+            [Step::Background(Fault::SlowDisk { target: Target::All }), Step::Sleep(SLOW_BEFORE_POWER_OFF)],
+        );
+    }
+    steps
+}

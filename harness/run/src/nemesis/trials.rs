@@ -1,0 +1,275 @@
+//! Decides which trial comes next. A trial is one fault at one target, or one mixed pattern.
+//!
+//! Ordinary trouble comes first: each service alone is killed, cut off, paused and stopped, and then loses
+//! power. After that, the least tried trial comes first. One table counts the trials of all runs of a search.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::SliceRandom;
+use rashomon_core::{FaultKind, Rng, Roles};
+
+use super::patterns::{LONG_OUTAGE, Pattern};
+use crate::plan::Random;
+
+/// The kinds that hit each service in turn, in this order.
+const OF_EACH_SERVICE: [FaultKind; 6] = [
+    FaultKind::Kill,
+    FaultKind::Partition,
+    FaultKind::Pause,
+    FaultKind::Stop,
+    FaultKind::Restart,
+    FaultKind::Isolate,
+];
+/// Minimum number of power failures. Each has about an even chance to show a lost last write.
+const POWER_FAILURES: usize = 4;
+
+/// What one trial does. Without a role, it aims at the system as a whole.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Trial {
+    /// A fault at one node, which is the leader if possible.
+    Alone(FaultKind, Option<String>),
+    /// A crash of all nodes.
+    Together(FaultKind, Option<String>),
+    /// A partition between a service and one that it calls.
+    Link(String, String),
+    /// An outage of a service that outlasts the retries of most callers.
+    Long(FaultKind, String),
+    Mixed(Pattern),
+}
+
+impl Trial {
+    fn kind(&self) -> Option<FaultKind> {
+        match self {
+            Trial::Alone(kind, _) | Trial::Together(kind, _) | Trial::Long(kind, _) => Some(*kind),
+            Trial::Link(..) => Some(FaultKind::Partition),
+            Trial::Mixed(_) => None,
+        }
+    }
+}
+
+/// The name in the table of a search.
+impl fmt::Display for Trial {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Trial::Alone(kind, None) => write!(f, "{kind}"),
+            Trial::Alone(kind, Some(role)) => write!(f, "{kind} {role}"),
+            Trial::Together(kind, None) => write!(f, "{kind} all"),
+            Trial::Together(kind, Some(role)) => write!(f, "{kind} all of {role}"),
+            Trial::Link(from, to) => write!(f, "partition {from} | {to}"),
+            Trial::Long(kind, role) => write!(f, "long {kind} {role}"),
+            Trial::Mixed(pattern) => write!(f, "{pattern:?}"),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Trials {
+    kinds: Vec<FaultKind>,
+    is_search: bool,
+    /// Whether the run has time for more than the trials that it must have.
+    is_long: bool,
+    /// The trials of single targets.
+    ordinary: Vec<Trial>,
+    has_cluster: bool,
+    /// The trials that this run must still have.
+    agenda: Vec<Trial>,
+    /// The kinds that have had no trial in this run.
+    pub(super) pending: Vec<FaultKind>,
+    /// Each role that needs another, with that role.
+    pub(super) calls: BTreeSet<(String, String)>,
+    /// How often each trial took place, in this run and in the earlier runs of its search.
+    tries: BTreeMap<String, u32>,
+}
+
+impl Trials {
+    pub(super) fn new(plan: &Random, roles: &Roles, rng: &mut Rng) -> Trials {
+        let mut trials = Trials {
+            kinds: plan.kinds.clone(),
+            is_search: plan.search,
+            is_long: plan.search || plan.at_least.is_none(),
+            ordinary: ordinary(&plan.kinds, roles, rng),
+            has_cluster: roles.iter().any(|(role, nodes)| role.faults && nodes.len() > 1),
+            agenda: Vec::new(),
+            pending: plan.kinds.clone(),
+            calls: BTreeSet::new(),
+            tries: plan.learned.trials.clone(),
+        };
+        let is_power = |trial: &&Trial| trial.kind() == Some(FaultKind::PowerOff);
+        let round = POWER_FAILURES.div_ceil(trials.ordinary.iter().filter(is_power).count().max(1));
+        for repetition in 0..round {
+            let is_due = |trial: &&Trial| {
+                trials.count(trial) as usize <= repetition && (repetition == 0 || is_power(trial))
+            };
+            let due: Vec<Trial> = trials.ordinary.iter().filter(is_due).cloned().collect();
+            trials.agenda.extend(due);
+        }
+        for kind in &plan.kinds {
+            if trials.agenda.iter().all(|trial| trial.kind() != Some(*kind)) {
+                trials.retry(*kind);
+            }
+        }
+        trials
+    }
+
+    fn count(&self, trial: &Trial) -> u32 {
+        self.tries.get(&trial.to_string()).copied().unwrap_or(0)
+    }
+
+    /// Adds the least tried trial of a kind to the agenda.
+    pub(super) fn retry(&mut self, kind: FaultKind) {
+        let own = self.ordinary.iter().filter(|trial| trial.kind() == Some(kind));
+        let trial = own.min_by_key(|trial| self.count(trial)).cloned();
+        self.agenda.extend(trial);
+    }
+
+    /// Adds a trial to the agenda, unless it is there.
+    pub(super) fn repeat(&mut self, trial: Trial) {
+        if !self.agenda.contains(&trial) {
+            self.agenda.push(trial);
+        }
+    }
+
+    /// Whether a trial of this kind is on the agenda.
+    pub(super) fn plans(&self, kind: FaultKind) -> bool {
+        self.agenda.iter().any(|trial| trial.kind() == Some(kind))
+    }
+
+    /// The next trial of the agenda. If time is short, the kinds without a trial come first.
+    pub(super) fn required(&mut self, is_short: bool) -> Option<Trial> {
+        let is_pending = |trial: &Trial| trial.kind().is_some_and(|kind| self.pending.contains(&kind));
+        let position = self.agenda.iter().position(is_pending).filter(|_| is_short).unwrap_or(0);
+        (!self.agenda.is_empty()).then(|| self.agenda.remove(position))
+    }
+
+    /// A trial for the time that is left after the agenda.
+    pub(super) fn further(&self, left: Duration, rng: &mut Rng) -> Trial {
+        let has_time = self.is_long && left > LONG_OUTAGE * 3 / 2;
+        let outage = OF_EACH_SERVICE[..4].iter().find(|kind| self.kinds.contains(kind)).filter(|_| has_time);
+        let long = self.calls.iter().filter_map(|(_, callee)| Some(Trial::Long(*outage?, callee.clone())));
+        if let Some(trial) = long.into_iter().find(|trial| self.count(trial) == 0) {
+            return trial;
+        }
+        let mut pool: Vec<Trial> = Pattern::CLOSED.into_iter().map(Trial::Mixed).collect();
+        if self.is_search && self.has_cluster {
+            pool.push(Trial::Mixed(Pattern::Dense));
+        }
+        if rng.random_ratio(1, 4) {
+            // A crash of all nodes and the kinds that are no outage also occur in mixed trials.
+            let is_of_service =
+                |trial: &&Trial| matches!(trial, Trial::Alone(_, Some(_)) | Trial::Together(_, Some(_)));
+            let cuts = self.calls.iter().filter(|_| self.kinds.contains(&FaultKind::Partition));
+            let cuts = cuts.map(|(from, to)| Trial::Link(from.clone(), to.clone()));
+            let own: Vec<Trial> = self.ordinary.iter().filter(is_of_service).cloned().chain(cuts).collect();
+            pool = if own.is_empty() { pool } else { own };
+        }
+        pool.shuffle(rng);
+        pool.into_iter().min_by_key(|trial| self.count(trial)).expect("there are always mixed trials")
+    }
+
+    /// Counts a trial that begins.
+    pub(super) fn begin(&mut self, trial: &Trial) {
+        let count = self.count(trial).saturating_add(1);
+        self.tries.insert(trial.to_string(), count);
+        self.pending.retain(|kind| Some(*kind) != trial.kind());
+    }
+}
+
+/// The trials of single targets, in the order of their first turn. Every kind has at least one.
+fn ordinary(kinds: &[FaultKind], roles: &Roles, rng: &mut Rng) -> Vec<Trial> {
+    let mut services: Vec<(String, usize)> = Vec::new();
+    if roles.iter().count() > 1 {
+        let targets = roles.iter().filter(|(role, nodes)| role.faults && !nodes.is_empty());
+        services.extend(targets.map(|(role, nodes)| (role.name.clone(), nodes.len())));
+    }
+    let mut trials = Vec::new();
+    for kind in OF_EACH_SERVICE.into_iter().filter(|kind| kinds.contains(kind)) {
+        services.shuffle(rng);
+        trials.extend(services.iter().map(|(role, _)| Trial::Alone(kind, Some(role.clone()))));
+        trials.extend(services.is_empty().then_some(Trial::Alone(kind, None)));
+    }
+    let together = |kind, least| {
+        let large = services.iter().filter(move |(_, nodes)| *nodes >= least);
+        large.map(move |(role, _)| Trial::Together(kind, Some(role.clone())))
+    };
+    if kinds.contains(&FaultKind::Kill) {
+        trials.extend(together(FaultKind::Kill, 2));
+    }
+    // Only if all nodes fail does no survivor keep the data that the others lose.
+    if kinds.contains(&FaultKind::PowerOff) {
+        trials.push(Trial::Together(FaultKind::PowerOff, None));
+        trials.extend(together(FaultKind::PowerOff, 1));
+    } else if kinds.contains(&FaultKind::Kill) {
+        trials.push(Trial::Together(FaultKind::Kill, None));
+    }
+    let mut others = kinds.to_vec();
+    others.retain(|kind| trials.iter().all(|trial| trial.kind() != Some(*kind)));
+    others.shuffle(rng);
+    trials.extend(others.into_iter().map(|kind| Trial::Alone(kind, None)));
+    trials
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::FaultKind::{Clock, Kill, Pause, PowerOff};
+    use rashomon_core::{NodeId, RoleInfo, Seed};
+
+    use super::*;
+
+    /// An app, two workers, and a spared store. `earlier` are the trials of earlier runs.
+    fn trials(search: bool, earlier: &[String]) -> Trials {
+        let one = |name| RoleInfo { at_most: 1, ..RoleInfo::new(name, "") };
+        let roles = [one("app"), RoleInfo { faults: false, ..one("store") }, RoleInfo::new("worker", "")];
+        let roles = Roles::assign(&roles, &NodeId::first(4)).unwrap();
+        let (kinds, at_least) = (vec![Kill, PowerOff, Pause, Clock], Some(LONG_OUTAGE));
+        let mut plan = Random { kinds, search, at_least, ..Random::default() };
+        earlier.iter().for_each(|name| *plan.learned.trials.entry(name.clone()).or_default() += 1);
+        let mut trials = Trials::new(&plan, &roles, &mut Seed(1).rng());
+        trials.calls.insert(("worker".into(), "app".into()));
+        trials
+    }
+
+    fn take(trials: &mut Trials, mut next: impl FnMut(&mut Trials) -> Option<Trial>) -> Vec<String> {
+        let begin = || next(trials).inspect(|trial| trials.begin(trial)).map(|trial| trial.to_string());
+        std::iter::from_fn(begin).take(40).collect()
+    }
+
+    #[test]
+    fn each_service_has_its_ordinary_trials_once_in_a_search() {
+        let first = take(&mut trials(true, &[]), |trials| trials.required(false));
+        let mut sorted = first.clone();
+        sorted[..2].sort();
+        sorted[2..4].sort();
+        let expected =
+            ["kill app", "kill worker", "pause app", "pause worker", "kill all of worker", "power-off all"];
+        assert_eq!(sorted[..6], expected);
+        assert_eq!(first.iter().filter(|name| name.starts_with("power-off")).count(), 6);
+        assert!(first.iter().all(|name| !name.contains("store")));
+        assert_eq!(
+            take(&mut trials(true, &first), |trials| trials.required(false)).len(),
+            4,
+            "one of each kind"
+        );
+    }
+
+    #[test]
+    fn a_short_run_has_each_kind_before_it_has_each_service() {
+        let names = take(&mut trials(false, &[]), |trials| trials.required(true));
+        let kinds: Vec<&str> = names[..4].iter().filter_map(|name| name.split(' ').next()).collect();
+        assert_eq!(kinds, ["kill", "pause", "power-off", "clock"]);
+    }
+
+    #[test]
+    fn a_search_with_time_has_one_long_outage_and_dense_trials() {
+        let count = |search, left, name: &str| {
+            let (left, rng) = (Duration::from_secs(left), &mut Seed(1).rng());
+            let names = take(&mut trials(search, &[]), |trials| Some(trials.further(left, rng)));
+            names.iter().filter(|other| *other == name).count()
+        };
+        let long = "long kill app";
+        assert_eq!([count(true, 100, long), count(true, 40, long), count(false, 100, long)], [1, 0, 0]);
+        assert!(count(true, 100, "Dense") >= 4 && count(false, 100, "Dense") == 0);
+    }
+}

@@ -1,0 +1,172 @@
+//! Tells what led to a finding: the faults before it, and the lines that were new in the logs.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use rashomon_core::{FaultKind, Kind, NodeId, Time};
+use rashomon_results::logs::without_colours;
+use rashomon_results::{counted, headline, is_error};
+use rashomon_system_file::secrets;
+
+use super::Triage;
+use super::occurrence::{Occurrence, detail};
+use crate::verdict::InjectedFault;
+
+/// Maximum number of faults that a sentence names.
+const MAX_FAULTS: usize = 3;
+/// Maximum number of new lines in all, and of one node.
+const MAX_LINES: (usize, usize) = (4, 2);
+/// Maximum number of different lines that are counted for each node.
+const MAX_PATTERNS: usize = 20_000;
+
+/// How often lines occurred that differ only in words with digits.
+#[derive(Default)]
+struct Tally {
+    /// Before any fault, before the suspected faults, and since then.
+    counts: [u64; 3],
+    text: String,
+}
+
+impl Triage<'_> {
+    /// The positions of the faults that may have caused an anomaly: those since the last checkpoint that could
+    /// have shown it. `near` are those around its span of time, and `is_exact` says whether only they count.
+    pub(super) fn suspects(
+        &self,
+        (from, until): (Time, Time),
+        near: &[&InjectedFault],
+        is_exact: bool,
+    ) -> Vec<usize> {
+        let checkpoint = self.checkpoints.iter().rfind(|at| **at <= from);
+        let is_recent = |fault: &InjectedFault| {
+            let is_near = near.iter().any(|other| std::ptr::eq(*other, fault));
+            checkpoint.map_or(is_near, |at| fault.from >= *at && (is_near || !is_exact))
+        };
+        // A restart can go wrong even if nobody has missed the node.
+        let could_harm =
+            |fault: &InjectedFault| fault.from <= until && (fault.took_effect || fault.kind.ends_process());
+        let earlier: Vec<usize> = (0..self.faults.len()).filter(|at| could_harm(&self.faults[*at])).collect();
+        let recent: Vec<usize> = earlier.iter().copied().filter(|at| is_recent(&self.faults[*at])).collect();
+        // These only prepare a power failure, or repair a disk.
+        let has_disk_error = recent.iter().any(|at| self.faults[*at].kind.is_disk_error());
+        let is_main = |at: &usize| match self.faults[*at].kind {
+            FaultKind::SlowDisk => false,
+            kind => kind != FaultKind::Restart || !has_disk_error,
+        };
+        let main = |all: &[usize]| all.iter().copied().filter(is_main).collect::<Vec<_>>();
+        [main(&recent), main(&earlier), earlier]
+            .into_iter()
+            .find(|found| !found.is_empty())
+            .unwrap_or_default()
+    }
+
+    /// The fault that is the only one to precede all these occurrences, such as `kill db`.
+    pub(super) fn common_fault(&self, all: &[&Occurrence]) -> Option<String> {
+        let label = |fault: &InjectedFault| match fault.services.first() {
+            Some(service) if !self.names.is_empty() => format!("{} {service}", fault.kind),
+            _ => fault.kind.to_string(),
+        };
+        let labels = |found: &&Occurrence| {
+            found.suspects.iter().map(|at| label(&self.faults[*at])).collect::<BTreeSet<_>>()
+        };
+        let mut common = all.iter().map(labels).reduce(|one, other| &one & &other)?;
+        common.pop_first().filter(|_| common.is_empty())
+    }
+
+    /// One sentence about the first of these occurrences.
+    pub(super) fn sentence(&self, all: &[&Occurrence]) -> String {
+        let (first, suspects) =
+            (all[0], all[0].suspects.iter().map(|at| &self.faults[*at]).collect::<Vec<_>>());
+        let symptom = self.lasting_failure(all, &suspects).unwrap_or_else(|| headline(&first.anomaly));
+        let advice = "`rashomon shrink` finds the faults that this needs";
+        match suspects[..] {
+            [] if self.faults.is_empty() => symptom,
+            [] => format!("before any fault had an effect, {symptom}"),
+            [fault] if first.at < fault.until => format!("during `{}`, {symptom}", fault.text),
+            [fault] => format!("after `{}`{}, {symptom}", fault.text, length(fault)),
+            _ if suspects.len() > MAX_FAULTS => {
+                format!("after {} faults, {symptom} ({advice})", suspects.len())
+            }
+            _ => {
+                let texts: Vec<&str> = suspects.iter().map(|fault| fault.text.as_str()).collect();
+                format!("after `{}`, {symptom} ({advice})", texts.join("` and `"))
+            }
+        }
+    }
+
+    /// Names a request that has not succeeded since the last suspect, not even in the final check.
+    fn lasting_failure(&self, all: &[&Occurrence], suspects: &[&InjectedFault]) -> Option<String> {
+        let since = suspects.iter().map(|fault| fault.until).max()?;
+        let is_final = |found: &&&Occurrence| matches!(&*found.anomaly.name, "unreadable" | "unwritable");
+        let anomaly = &all.iter().find(is_final)?.anomaly;
+        let (operation, request): (String, String) =
+            (detail(anomaly, "operation")?, detail(anomaly, "request")?);
+        let mut later = self.history.ops().iter().rev().take_while(|op| op.time > since);
+        let has_succeeded = later.any(|op| op.kind == Kind::Ok && op.f == operation);
+        (!has_succeeded).then(|| format!("`{request}` never succeeded again"))
+    }
+
+    /// The lines that nodes have logged since the suspects of an occurrence began, and never before any fault.
+    pub(super) fn new_lines(&self, found: &Occurrence, sentence: &str) -> Vec<String> {
+        let (Some(first), Some(last)) = (found.suspects.first(), found.suspects.last()) else {
+            return Vec::new();
+        };
+        let since = self.faults[*first].from;
+        let calm = self
+            .faults
+            .iter()
+            .map(|fault| fault.from)
+            .find(|from| self.start.is_some_and(|start| *from >= start));
+        let Some(calm) = calm.filter(|calm| *calm <= since) else { return Vec::new() };
+        let until = self.faults.get(last + 1).map_or(Time::MAX, |next| next.from).max(found.at);
+        let rank = |tally: &Tally| Reverse((is_error(&tally.text), tally.counts[1] == 0, tally.counts[2]));
+        let mut lines = Vec::new();
+        for node in NodeId::first(self.nodes) {
+            // A node that restarts has much to say about that.
+            let was_hit = found.suspects.iter().any(|at| self.faults[*at].nodes.contains(&node));
+            let mut own = self.tallies(node, [calm, since, until]);
+            own.retain(|tally| (!was_hit || is_error(&tally.text)) && !sentence.contains(&tally.text));
+            own.sort_by_cached_key(rank);
+            lines.extend(own.into_iter().take(MAX_LINES.1).map(|tally| (node, tally)));
+        }
+        lines.sort_by_cached_key(|(_, tally)| rank(tally));
+        let describe = |(node, Tally { counts: [_, earlier, count], text }): (NodeId, Tally)| {
+            let times = |count| if count == 1 { "once".to_owned() } else { counted(count, "time", "times") };
+            let before = match earlier {
+                0 => "none before the fault".to_owned(),
+                _ => format!("and {} after earlier faults", times(earlier)),
+            };
+            format!("{}: {:.200} ({}, {before})", self.names.of(node), secrets::redact(&text), times(count))
+        };
+        lines.into_iter().take(MAX_LINES.0).map(describe).collect()
+    }
+
+    /// The lines of a node that occur in the last of three periods with these ends, and not in the first.
+    fn tallies(&self, node: NodeId, ends: [Time; 3]) -> Vec<Tally> {
+        let mut all = BTreeMap::<String, Tally>::new();
+        self.evidence.for_each_line(node, &mut |time, line| {
+            let line = without_colours(line);
+            let is_frame = line.starts_with(char::is_whitespace) || line.starts_with("Traceback ");
+            let Some(period) = ends.iter().position(|end| time < *end) else { return };
+            let words = line.split_whitespace().filter(|word| !word.contains(char::is_numeric));
+            let pattern = words.collect::<Vec<_>>().join(" ");
+            let has_room = all.len() < MAX_PATTERNS * (period + 1) || all.contains_key(&pattern);
+            if has_room
+                && !is_frame
+                && !line.starts_with("[rashomon] ")
+                && pattern.contains(char::is_alphabetic)
+            {
+                let tally = all.entry(pattern).or_default();
+                tally.counts[period] += 1;
+                tally.text = line;
+            }
+        });
+        all.into_values().filter(|tally| tally.counts[0] == 0 && tally.counts[2] > 0).collect()
+    }
+}
+
+/// How long a fault lasted, for the middle of a sentence.
+fn length(fault: &InjectedFault) -> String {
+    let (word, end) =
+        if fault.kind.ends_process() { ("back", fault.ready) } else { ("healed", Some(fault.until)) };
+    end.map(|end| format!(" ({word} after {:.1} s)", end.since(fault.from).as_secs_f64())).unwrap_or_default()
+}

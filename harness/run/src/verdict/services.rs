@@ -1,0 +1,69 @@
+//! Builds the table of services against faults.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_core::{FaultKind, Link, Roles, Time};
+use rashomon_results::services::{Connection, ServiceCell, ServiceTable};
+use rashomon_results::{RunFinding, Status};
+
+use super::InjectedFault;
+use crate::interpreter::Record;
+
+/// An outage that begins later than this after a recovery has another cause.
+const AFTERMATH: Duration = Duration::from_secs(1);
+
+/// The results of the faults that hit one service while no other was active. `kinds` are those of the plan.
+pub(crate) fn table(
+    record: &Record,
+    kinds: BTreeSet<FaultKind>,
+    roles: &Roles,
+    connections: &[(Link, u16)],
+    findings: &[RunFinding],
+) -> ServiceTable {
+    let name = |node| roles.of(node).map_or_else(|| node.to_string(), |role| role.name.clone());
+    let connection =
+        |(link, port): &(Link, u16)| Connection { from: name(link.from), to: name(link.to), port: *port };
+    let mut table = ServiceTable {
+        services: roles.iter().map(|(role, _)| role.name.clone()).collect(),
+        faults: kinds.into_iter().filter(|kind| kind.is_outage()).collect(),
+        cells: Vec::new(),
+        connections: connections.iter().map(connection).collect(),
+    };
+    let faults: Vec<&InjectedFault> = record.faults.iter().filter(|fault| fault.kind.is_outage()).collect();
+    let mut busy_until = Time::ZERO;
+    for (position, fault) in faults.iter().enumerate() {
+        let next = faults.get(position + 1).map_or(Time::MAX, |next| next.from);
+        let is_alone = busy_until <= fault.from && fault.until <= next;
+        busy_until = busy_until.max(fault.until);
+        let own = findings.iter().filter(|finding| finding.fault == Some(fault.id));
+        let status = own.map(RunFinding::status).max().unwrap_or_default();
+        if !is_alone && status == Status::Valid {
+            continue;
+        }
+        // A caller may notice a broken connection only when the node is back.
+        let latest = fault.caught_up.map_or(next, |caught_up| next.min(caught_up + AFTERMATH));
+        let outages = record.outages.iter().filter(|outage| outage.end > fault.from && outage.start < latest);
+        let outages = outages.map(|outage| outage.start.max(fault.from)..outage.end.min(next));
+        let end = fault
+            .caught_up
+            .map(|caught_up| outages.clone().map(|outage| outage.end).fold(caught_up, Time::max));
+        for service in &fault.services {
+            table.add(ServiceCell {
+                service: service.clone(),
+                fault: fault.kind,
+                tries: 1,
+                took_effect: fault.took_effect,
+                outage: outages
+                    .clone()
+                    .map(|outage| outage.end.since(outage.start))
+                    .max()
+                    .unwrap_or_default()
+                    .into(),
+                recovery: end.map(|end| end.since(fault.until).into()),
+                status,
+            });
+        }
+    }
+    table
+}

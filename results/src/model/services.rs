@@ -1,0 +1,161 @@
+//! What each kind of fault did to each service of a program, and which services call each other.
+
+use std::collections::BTreeSet;
+
+use rashomon_core::{FaultKind, Time};
+use serde::{Deserialize, Serialize};
+
+use crate::Status;
+
+/// The row for the faults that hit all services at once.
+pub const ALL: &str = "(all)";
+/// Explains the cells of a table.
+pub const LEGEND: &str = "the outage that clients saw / the time to recover after the fault";
+
+/// A table of services against faults. A service is a role of the system file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceTable {
+    /// The rows.
+    pub services: Vec<String>,
+    /// The columns.
+    pub faults: BTreeSet<FaultKind>,
+    /// The pairs that were tried.
+    pub cells: Vec<ServiceCell>,
+    /// The TCP connections that were observed.
+    pub connections: BTreeSet<Connection>,
+}
+
+/// The worst results of one kind of fault at one service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceCell {
+    /// The row.
+    pub service: String,
+    /// The column.
+    pub fault: FaultKind,
+    /// How often the fault hit this service alone.
+    pub tries: u64,
+    /// Whether it ever took effect.
+    pub took_effect: bool,
+    /// The longest time in which clients' reads, or their writes, failed or were blocked.
+    #[serde(rename = "outage_ns")]
+    pub outage: Time,
+    /// The longest time from the end of the fault until nodes were ready, clients were served and earlier work
+    /// was visible. `None` if that was never observed.
+    #[serde(rename = "recovery_ns")]
+    pub recovery: Option<Time>,
+    /// `invalid` or `known` if a finding followed the fault.
+    pub status: Status,
+}
+
+/// One service has connected to a port of another.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Connection {
+    /// The caller, or `clients`.
+    pub from: String,
+    /// The service that listens.
+    pub to: String,
+    /// Its port.
+    pub port: u16,
+}
+
+impl ServiceTable {
+    /// Whether there is nothing to show.
+    pub fn is_empty(&self) -> bool {
+        self.services.is_empty()
+    }
+
+    /// Adds the result of some faults.
+    pub fn add(&mut self, new: ServiceCell) {
+        self.add_service(&new.service);
+        self.faults.insert(new.fault);
+        let is_same = |cell: &&mut ServiceCell| cell.service == new.service && cell.fault == new.fault;
+        let Some(cell) = self.cells.iter_mut().find(is_same) else { return self.cells.push(new) };
+        cell.tries += new.tries;
+        cell.took_effect |= new.took_effect;
+        cell.outage = cell.outage.max(new.outage);
+        cell.recovery = cell.recovery.max(new.recovery);
+        cell.status = cell.status.max(new.status);
+    }
+
+    fn add_service(&mut self, service: &str) {
+        if self.services.iter().all(|other| other != service) {
+            self.services.push(service.to_owned());
+        }
+    }
+
+    /// The table of several runs of one system.
+    pub fn merged<'a>(tables: impl IntoIterator<Item = &'a ServiceTable>) -> ServiceTable {
+        let mut all = ServiceTable::default();
+        for table in tables {
+            table.services.iter().for_each(|service| all.add_service(service));
+            table.cells.iter().for_each(|cell| all.add(cell.clone()));
+            all.faults.extend(&table.faults);
+            all.connections.extend(table.connections.iter().cloned());
+        }
+        all
+    }
+
+    pub(crate) fn cell(&self, service: &str, fault: FaultKind) -> Option<&ServiceCell> {
+        self.cells.iter().find(|cell| cell.service == service && cell.fault == fault)
+    }
+
+    /// The text of a cell.
+    pub(crate) fn text(&self, service: &str, fault: FaultKind) -> String {
+        let Some(cell) = self.cell(service, fault) else {
+            return if service == ALL { "" } else { "not tried" }.to_owned();
+        };
+        let seconds = |time: Time| format!("{:.1} s", time.as_secs_f64());
+        match cell.status {
+            Status::Invalid | Status::Unknown => "FINDING".to_owned(),
+            Status::Known => "known finding".to_owned(),
+            Status::Valid if !cell.took_effect => "no effect".to_owned(),
+            Status::Valid => {
+                let outage =
+                    if cell.outage < Time(50_000_000) { "none".to_owned() } else { seconds(cell.outage) };
+                format!("{outage} / {}", cell.recovery.map_or("?".to_owned(), seconds))
+            }
+        }
+    }
+
+    /// The head and the rows as text. Empty if the run had no fault that hits a service.
+    pub(crate) fn rows(&self) -> Vec<Vec<String>> {
+        let head = ["service".to_owned()].into_iter().chain(self.faults.iter().map(ToString::to_string));
+        let row = |service: &String| {
+            let cells = self.faults.iter().map(|fault| self.text(service, *fault));
+            [crate::text::describe::clean(service, 40)].into_iter().chain(cells).collect()
+        };
+        let rows = [head.collect()].into_iter().chain(self.services.iter().map(row));
+        if self.faults.is_empty() { Vec::new() } else { rows.collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cell_has_the_worst_result_of_all_runs() {
+        let run = |fault, tenths: u64, status| {
+            let mut table = ServiceTable { services: vec!["app".into(), "db".into()], ..Default::default() };
+            let outage = Time(tenths * 100_000_000);
+            let (service, recovery) = ("db".to_owned(), Some(Time(900_000_000 - outage.0)));
+            table.add(ServiceCell { service, fault, tries: 1, took_effect: true, outage, recovery, status });
+            table
+        };
+        let (kill, pause) = (FaultKind::Kill, FaultKind::Pause);
+        let runs = [
+            run(kill, 0, Status::Valid),
+            run(kill, 7, Status::Valid),
+            run(pause, 1, Status::Invalid),
+            run(pause, 1, Status::Valid),
+        ];
+        assert_eq!(
+            ServiceTable::merged(&runs).rows(),
+            [
+                ["service", "kill", "pause"],
+                ["app", "not tried", "not tried"],
+                ["db", "0.7 s / 0.9 s", "FINDING"]
+            ]
+        );
+    }
+}

@@ -1,0 +1,144 @@
+//! Work that a system has acknowledged, and that no read has shown yet.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rashomon_core::{Kind, Op, Time, Value};
+
+/// The acknowledged writes that are not visible yet, such as jobs that wait in a queue.
+#[derive(Debug, Default)]
+pub struct Backlog {
+    /// Only keys with waiting writes are here.
+    keys: BTreeMap<Option<String>, Waiting>,
+    /// The key and the number of the latest write.
+    newest: (Option<String>, i64),
+    progress: Time,
+    /// The last sum of a counter that was read, and how much of the sum was given up.
+    sum: i64,
+    forgotten: i64,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    /// When each write was acknowledged, by a number that grows from write to write.
+    writes: BTreeMap<i64, Time>,
+    last_read: Time,
+}
+
+impl Backlog {
+    /// The number of writes that wait.
+    pub fn len(&self) -> usize {
+        self.keys.values().map(|waiting| waiting.writes.len()).sum()
+    }
+
+    /// Whether every acknowledged write was seen.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// When the first of the waiting writes was acknowledged.
+    pub fn oldest(&self) -> Option<Time> {
+        self.keys.values().filter_map(|waiting| waiting.writes.values().next()).min().copied()
+    }
+
+    /// When the latest write was acknowledged, if it still waits.
+    pub fn newest(&self) -> Option<Time> {
+        self.keys.get(&self.newest.0)?.writes.get(&self.newest.1).copied()
+    }
+
+    /// When a read last showed a write for the first time.
+    pub fn progress(&self) -> Time {
+        self.progress
+    }
+
+    /// The key with waiting writes whose last read is the oldest, after the time of that read.
+    pub fn next_read(&self) -> Option<(Time, Option<&String>)> {
+        self.keys.iter().map(|(key, waiting)| (waiting.last_read, key.as_ref())).min()
+    }
+
+    /// Stops waiting for the current writes. A checker decides whether they are lost.
+    pub fn forget(&mut self) {
+        self.keys.clear();
+        self.forgotten = self.newest.1.saturating_sub(self.sum);
+    }
+
+    /// Handles an operation on a set of integers: a write of one element, or a read of all.
+    pub fn observe_set(&mut self, op: &Op) {
+        match &op.value {
+            _ if op.kind != Kind::Ok => {}
+            Value::Array(_) if !self.keys.contains_key(&op.key) => {}
+            Value::Array(elements) => {
+                let shown: BTreeSet<i64> = elements.iter().filter_map(Value::as_i64).collect();
+                self.read(op, |element| shown.contains(&element));
+            }
+            element => element.as_i64().into_iter().for_each(|element| self.add(op, element)),
+        }
+    }
+
+    /// Handles an operation on a counter that only grows.
+    pub(crate) fn observe_counter(&mut self, op: &Op) {
+        match op.value.as_i64().filter(|_| op.kind == Kind::Ok) {
+            Some(sum) if op.f == "read" => {
+                self.sum = sum;
+                let shown = sum.saturating_add(self.forgotten);
+                self.read(op, |total| total <= shown);
+            }
+            Some(amount @ 1..) => self.add(op, self.newest.1.saturating_add(amount)),
+            _ => {}
+        }
+    }
+
+    fn add(&mut self, op: &Op, number: i64) {
+        self.keys.entry(op.key.clone()).or_default().writes.insert(number, op.time);
+        self.newest = (op.key.clone(), number);
+    }
+
+    fn read(&mut self, op: &Op, is_shown: impl Fn(i64) -> bool) {
+        let Some(waiting) = self.keys.get_mut(&op.key) else { return };
+        waiting.last_read = op.time;
+        if waiting.writes.extract_if(.., |number, _| is_shown(*number)).count() > 0 {
+            self.progress = op.time;
+        }
+        if waiting.writes.is_empty() {
+            self.keys.remove(&op.key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn op(time: u64, key: Option<&str>, f: &str, value: impl Into<Value>) -> Op {
+        let (time, kind, process) = (Time(time), Kind::Ok, rashomon_core::Process::Client(0));
+        let (key, f, value) = (key.map(str::to_owned), f.to_owned(), value.into());
+        Op { index: 0, time, kind, process, f, value, key, error: None, node: None }
+    }
+
+    #[test]
+    fn a_counter_catches_up_without_the_amounts_that_were_given_up() {
+        let mut backlog = Backlog::default();
+        (1..=3).for_each(|at| backlog.observe_counter(&op(at, None, "add", 5)));
+        backlog.observe_counter(&op(4, None, "read", 10));
+        assert_eq!((backlog.len(), backlog.oldest(), backlog.progress()), (1, Some(Time(3)), Time(4)));
+        backlog.forget();
+        backlog.observe_counter(&op(5, None, "add", 2));
+        backlog.observe_counter(&op(6, None, "read", 10));
+        assert_eq!((backlog.newest(), backlog.progress()), (Some(Time(5)), Time(4)));
+        backlog.observe_counter(&op(7, None, "read", 12));
+        assert!(backlog.is_empty());
+    }
+
+    #[test]
+    fn the_sets_with_waiting_elements_are_read_in_turn() {
+        let mut backlog = Backlog::default();
+        let mut next = |time, key, value: Value| {
+            backlog.observe_set(&op(time, Some(key), "", value));
+            backlog.next_read().and_then(|(_, key)| key.cloned())
+        };
+        next(1, "a", 1.into());
+        next(2, "b", 2.into());
+        assert_eq!(next(3, "a", vec![2].into()).as_deref(), Some("b"));
+        assert_eq!(next(4, "b", vec![2].into()).as_deref(), Some("a"));
+        assert_eq!(next(5, "a", vec![1].into()), None);
+    }
+}
