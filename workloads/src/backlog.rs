@@ -1,16 +1,19 @@
 //! Work that a system has acknowledged, and that no read has shown yet.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rashomon_core::{Kind, Op, Time, Value};
+
+/// This many writes in a row are not lost by chance.
+const LATEST: usize = 5;
 
 /// The acknowledged writes that are not visible yet, such as jobs that wait in a queue.
 #[derive(Debug, Default)]
 pub struct Backlog {
     /// Only keys with waiting writes are here.
     keys: BTreeMap<Option<String>, Waiting>,
-    /// The key and the number of the latest write.
-    newest: (Option<String>, i64),
+    /// The key, the number and the time of the latest writes, the newest first.
+    latest: VecDeque<(Option<String>, i64, Time)>,
     progress: Time,
     /// The last sum of a counter that was read, and how much of the sum was given up.
     sum: i64,
@@ -40,9 +43,15 @@ impl Backlog {
         self.keys.values().filter_map(|waiting| waiting.writes.values().next()).min().copied()
     }
 
-    /// When the latest write was acknowledged, if it still waits.
-    pub fn newest(&self) -> Option<Time> {
-        self.keys.get(&self.newest.0)?.writes.get(&self.newest.1).copied()
+    /// Whether there are writes after this time, and the latest of them all wait.
+    pub fn has_only_waiting_since(&self, since: Time) -> bool {
+        let mut latest = self.latest.iter().filter(|(.., at)| *at > since).peekable();
+        let waits = |key, number| self.keys.get(key).is_some_and(|own| own.writes.contains_key(number));
+        latest.peek().is_some() && latest.all(|(key, number, _)| waits(key, number))
+    }
+
+    fn last_number(&self) -> i64 {
+        self.latest.front().map_or(0, |(_, number, _)| *number)
     }
 
     /// When a read last showed a write for the first time.
@@ -58,7 +67,7 @@ impl Backlog {
     /// Stops waiting for the current writes. A checker decides whether they are lost.
     pub fn forget(&mut self) {
         self.keys.clear();
-        self.forgotten = self.newest.1.saturating_sub(self.sum);
+        self.forgotten = self.last_number().saturating_sub(self.sum);
     }
 
     /// Handles an operation on a set of integers: a write of one element, or a read of all.
@@ -82,14 +91,15 @@ impl Backlog {
                 let shown = sum.saturating_add(self.forgotten);
                 self.read(op, |total| total <= shown);
             }
-            Some(amount @ 1..) => self.add(op, self.newest.1.saturating_add(amount)),
+            Some(amount @ 1..) => self.add(op, self.last_number().saturating_add(amount)),
             _ => {}
         }
     }
 
     fn add(&mut self, op: &Op, number: i64) {
         self.keys.entry(op.key.clone()).or_default().writes.insert(number, op.time);
-        self.newest = (op.key.clone(), number);
+        self.latest.push_front((op.key.clone(), number, op.time));
+        self.latest.truncate(LATEST);
     }
 
     fn read(&mut self, op: &Op, is_shown: impl Fn(i64) -> bool) {
@@ -123,7 +133,7 @@ mod tests {
         backlog.forget();
         backlog.observe_counter(&op(5, None, "add", 2));
         backlog.observe_counter(&op(6, None, "read", 10));
-        assert_eq!((backlog.newest(), backlog.progress()), (Some(Time(5)), Time(4)));
+        assert_eq!([2, 4, 5].map(|at| backlog.has_only_waiting_since(Time(at))), [false, true, false]);
         backlog.observe_counter(&op(7, None, "read", 12));
         assert!(backlog.is_empty());
     }

@@ -108,7 +108,9 @@ impl ServiceTable {
         match cell.status {
             Status::Invalid | Status::Unknown => "FINDING".to_owned(),
             Status::Known => "known finding".to_owned(),
-            Status::Valid if !cell.took_effect => "no effect".to_owned(),
+            Status::Valid if !cell.took_effect && !fault.ends_process() && cell.outage == Time::ZERO => {
+                "no effect".to_owned()
+            }
             Status::Valid => {
                 let outage =
                     if cell.outage < Time(50_000_000) { "none".to_owned() } else { seconds(cell.outage) };

@@ -2,6 +2,7 @@
 //! cluster.
 
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -82,13 +83,19 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// The nodes of the roles in this node's `after`.
+    /// The nodes of the roles in this node's `after`, in their `after`, and so on.
     pub(super) fn starts_after(&self, node: NodeId) -> Vec<NodeId> {
-        let Some(own) = self.context(node).map(NodeContext::role) else { return Vec::new() };
-        let is_earlier = |other: &NodeContext<'_>| {
-            own.after.iter().chain(&own.after_start).any(|role| *role == other.position().0)
-        };
-        self.contexts().filter(is_earlier).map(|other| other.node).collect()
+        let Some(own) = self.context(node) else { return Vec::new() };
+        let (mut earlier, mut next) = (BTreeSet::new(), vec![own.position().0]);
+        while let Some(role) = next.pop().map(|position| &own.program.roles[position]) {
+            next.extend(
+                role.after.iter().chain(&role.after_start).filter(|position| earlier.insert(**position)),
+            );
+        }
+        self.contexts()
+            .filter(|other| earlier.contains(&other.position().0))
+            .map(|other| other.node)
+            .collect()
     }
 
     /// Whether a node will get ready without the end of another fault.

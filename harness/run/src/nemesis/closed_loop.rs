@@ -107,7 +107,7 @@ pub struct ClosedLoop {
     /// Whether commands were just carried out, which may have taken a while.
     has_acted: bool,
     /// The next wake-up time; `None` when the loop is done.
-    wake: Option<Time>,
+    pub(super) wake: Option<Time>,
     active: Vec<Active>,
     pub(super) next_id: u32,
     /// The observations of this run and of the earlier runs of its search.
@@ -219,11 +219,6 @@ impl ClosedLoop {
     /// Whether the next step needs the health of the system.
     pub(crate) fn is_at_checkpoint(&self) -> bool {
         matches!(self.steps.front(), Some(Step::Checkpoint))
-    }
-
-    /// Ends the faults, since another could repair the system and hide its failure from the final check.
-    pub(super) fn give_up(&mut self) {
-        (self.reached.gave_up, self.wake) = (true, None);
     }
 
     fn next_step(&mut self, now: Time) {
@@ -501,7 +496,9 @@ impl ClosedLoop {
             self.last_unsettled.since(self.since) + self.recovery_timeout + self.timeouts.request * 2 + CALM;
         let end = self.deadline(limit);
         if now >= self.since + limit {
-            self.give_up();
+            self.reached.gave_up = true;
+            // Another restart could repair the system, and hide the failure from the final check.
+            self.wake = None;
         }
         end
     }

@@ -130,11 +130,10 @@ impl FaultScheduler {
         }
     }
 
-    /// Ends a closed loop, because the system does not recover.
-    pub fn give_up(&mut self) {
-        if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.give_up();
-        }
+    /// Ends a closed loop early. Returns false for other faults.
+    pub fn end_trials(&mut self) -> bool {
+        let Kind::ClosedLoop(closed) = &mut self.kind else { return false };
+        closed.wake.take().is_some()
     }
 
     /// Records that the system has served a request that was invoked at this time, for a closed loop.

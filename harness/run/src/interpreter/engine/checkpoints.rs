@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{Cause, Fallback, Time};
+use rashomon_core::{Cause, Fallback, Problem, Time};
 use rashomon_results::counted;
 use rashomon_workloads::Backlog;
 
@@ -33,14 +33,16 @@ impl Interpreter<'_> {
             && (self.world.ready().len() < self.nodes.len()
                 || self.recovery.is_failing(now, patience, self.plan, &self.faults, &self.baseline));
         self.backlog_watch.is_awaited = !is_failing && self.waiting_work().is_some();
-        self.faults.scheduler.observe_health(if is_failing {
+        let health = if is_failing {
             Health::Failing
         } else if self.backlog_watch.is_awaited {
             Health::Behind
         } else {
             self.reporter.record.checkpoints.push(now);
+            self.observe_return(now);
             Health::Good
-        });
+        };
+        self.faults.scheduler.observe_health(health);
     }
 
     /// Each role that needs another which faults may hit, with that role: by `after`, or by a connection.
@@ -95,9 +97,11 @@ impl Interpreter<'_> {
             }
             Work::Missing => {
                 backlog.forget();
-                // With `[[known]]` entries, the loss must not keep the other trials from taking place.
-                if self.reporter.known.is_empty() && !self.faults.is_stopped() {
-                    self.faults.scheduler.give_up();
+                // Another fault could bring the work back. But a known loss must not end the trials.
+                let may_be_known = self.reporter.known.iter().any(|entry| entry.names("lost-element"));
+                if !may_be_known && !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
+                    let text = "vacuous: the faults ended early, since some acknowledged work did not appear";
+                    self.reporter.record.problems.push(Problem::new(Cause::Vacuous, text));
                 }
                 return Ok(());
             }
@@ -119,6 +123,7 @@ impl Interpreter<'_> {
             }
         }
         self.backlog_watch.has_failed = true;
+        self.faults.scheduler.end_trials();
         // The caller sees a violation by itself.
         if self.reporter.observer.has_violation() { Ok(()) } else { Err(Halt::Reported) }
     }
@@ -138,6 +143,10 @@ impl Interpreter<'_> {
         let has_ended = self.reporter.observer.has_violation() || !self.reporter.record.crashed.is_empty();
         if self.backlog_watch.has_failed || has_ended && self.waiting_work().is_some() {
             return Err(Halt::Reported);
+        }
+        // Missing work is a finding already, and new work behind it would be a second one.
+        if self.backlog_watch.has_missed && self.load.is_unrecorded {
+            return Ok(());
         }
         self.backlog_watch.is_awaited = true;
         let mut result = Ok(());

@@ -40,7 +40,7 @@ pub(crate) struct BacklogWatch {
     /// When the reader last sent a read.
     last_sent: Time,
     /// Whether some work was found missing. The run then waits less for more of it.
-    has_missed: bool,
+    pub(crate) has_missed: bool,
 }
 
 impl BacklogWatch {
@@ -79,8 +79,9 @@ impl BacklogWatch {
             return Work::OnTime;
         };
         let held = *self.held.get_or_insert(now);
-        let has_new_work = backlog.newest() > calm;
-        let end = held.max(if self.has_missed && !has_new_work { since } else { since + timeout }) + settle;
+        let has_new_work = calm.is_some_and(|calm| backlog.has_only_waiting_since(calm));
+        let end =
+            held.max(since + if self.has_missed && !has_new_work { timeout / 4 } else { timeout }) + settle;
         let is_overdue = backlog.next_read().is_some_and(|(last_read, _)| last_read > end);
         if backlog.progress() > held + (timeout + settle) * PATIENCE {
             Work::TooSlow(now.since(held))
@@ -135,6 +136,7 @@ mod tests {
         assert_eq!(watch(false, &[(5, 999), (11, 999)]), (Some((26, Work::Stuck(SECOND * 16))), Some(20)));
         assert_eq!(watch(false, &[(5, 25), (11, 25)]).0, None);
         assert_eq!(watch(true, &[(5, 999), (11, 12)]).0, Some((28, Work::Missing)));
+        assert_eq!(watch(true, &[(11, 12), (11, 999)]).0, Some((28, Work::Missing)));
         assert_eq!(watch(true, &[(5, 999)]).0, Some((26, Work::Missing)));
     }
 }

@@ -51,7 +51,7 @@ impl Baseline {
         self.recovery_timeout = self.recovery_timeout.max(Duration::from_secs(needed.as_secs()));
     }
 
-    pub(super) fn fallback(&self, node: NodeId) -> Fallback {
+    pub(crate) fn fallback(&self, node: NodeId) -> Fallback {
         self.fallbacks.get(&node).copied().unwrap_or(Fallback::Redirect)
     }
 }

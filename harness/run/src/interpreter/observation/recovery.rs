@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{Cause, NodeId, Time, World};
+use rashomon_core::{Cause, Fallback, NodeId, Time, World};
 
+use super::error_rate::ErrorRate;
 use crate::interpreter::faults::Faults;
 use crate::interpreter::health::Baseline;
 use crate::interpreter::record::failure::{RECOVERY_CHECK, timeout_key};
@@ -35,8 +36,9 @@ pub(crate) struct RecoveryWatch {
     reads: Progress,
     writes: Progress,
     by_operation: BTreeMap<String, Progress>,
-    /// The writes that were first sent to each node.
-    by_node: BTreeMap<NodeId, Progress>,
+    /// The reads and the writes that were first sent to each node.
+    by_node: BTreeMap<(NodeId, bool), Progress>,
+    error_rate: ErrorRate,
     /// For reads and for writes: when the last one succeeded, and when the first failure since was sent.
     outages: [(Time, Option<Time>); 2],
 }
@@ -87,9 +89,17 @@ impl RecoveryWatch {
         faults: &Faults,
         baseline: &Baseline,
     ) -> bool {
-        let Some(since) = faults.calm_since() else { return false };
+        let Some(since) = faults.calm_since() else {
+            return faults.changed == Time::ZERO && self.error_rate.is_learning(now);
+        };
+        if self.error_rate.is_failing(now, since, patience) {
+            return true;
+        }
         let operations = self.by_operation.values().filter(|_| crate::custom::of(plan).is_none());
-        let nodes = self.by_node.values().filter(|_| baseline.writes.is_symmetric);
+        let must_serve = |(node, is_write): &(NodeId, bool)| {
+            if *is_write { baseline.writes.is_symmetric } else { baseline.fallback(*node) == Fallback::Never }
+        };
+        let nodes = self.by_node.iter().filter(|(key, _)| must_serve(key)).map(|(_, progress)| progress);
         [&self.reads, &self.writes].into_iter().chain(operations).chain(nodes).any(|progress| {
             // A single node that has restarted keeps no old connection, and a search restarts it often.
             let last = progress.last_failure.filter(|at| *at > since).or((plan.nodes > 1).then_some(since));
@@ -124,9 +134,17 @@ impl RecoveryWatch {
         let (since, succeeded) = (faults.calm_since().unwrap_or(Time::MAX), answered.is_some());
         let (all, kind) = if *is_write { (&mut self.writes, "write") } else { (&mut self.reads, "read") };
         let all_are_late = all.is_late(since, timeout, open.invoked..op.time, succeeded);
-        if *is_write {
-            let own = self.by_node.entry(open.first).or_default();
-            own.is_late(since, timeout, open.invoked..op.time, *answered == Some(open.first));
+        let own = self.by_node.entry((open.first, *is_write)).or_default();
+        own.is_late(since, timeout, open.invoked..op.time, *answered == Some(open.first));
+        // Transactions abort, and a custom workload may refuse anything.
+        let plan = reporter.plan;
+        let has_rate =
+            plan.system.roles.len() > 1 && plan.isolation.is_none() && crate::custom::of(plan).is_none();
+        let mut share = None;
+        if has_rate && faults.changed == Time::ZERO {
+            self.error_rate.learn(open.invoked, succeeded);
+        } else if open.invoked > since {
+            share = self.error_rate.observe(since, open.invoked, succeeded, timeout);
         }
         // The rules of a custom workload may forbid one of its operations for good.
         let own = self.by_operation.entry(op.f.clone()).or_default();
@@ -136,13 +154,18 @@ impl RecoveryWatch {
         // After a known slow recovery, another one counts if the system has served clients in between.
         let is_another = self.reported_at < since && own.succeeded > Some(self.reported_at);
         let is_new = self.reported.is_none() || is_another && !reporter.known.is_empty();
-        ((all_are_late || is_late) && is_new && reporter.record.crashed.is_empty()).then(|| {
-            let (key, what) = (timeout_key(reporter.plan), if all_are_late { kind } else { &op.f });
-            format!(
-                "the system did not recover within {timeout:?}{key}: no {what} succeeded from the last fault at {since} until {}",
-                op.time
-            )
-        })
+        ((all_are_late || is_late || share.is_some()) && is_new && reporter.record.crashed.is_empty()).then(
+            || {
+                let (key, what) = (timeout_key(reporter.plan), if all_are_late { kind } else { &op.f });
+                let reason = match share.filter(|_| !all_are_late && !is_late) {
+                    Some(percent) => {
+                        format!("{percent}% of the requests failed, and none had before the first fault")
+                    }
+                    None => format!("no {what} succeeded from the last fault at {since} until {}", op.time),
+                };
+                format!("the system did not recover within {timeout:?}{key}: {reason}")
+            },
+        )
     }
 
     /// Reports the slow recovery that an operation has shown at this time.

@@ -61,9 +61,9 @@ impl Triage<'_> {
 
     /// The fault that is the only one to precede all these occurrences, such as `kill db`.
     pub(super) fn common_fault(&self, all: &[&Occurrence]) -> Option<String> {
-        let label = |fault: &InjectedFault| match fault.services.first() {
-            Some(service) if !self.names.is_empty() => format!("{} {service}", fault.kind),
-            _ => fault.kind.to_string(),
+        let label = |fault: &InjectedFault| match fault.services.join(" | ") {
+            services if services.is_empty() || self.names.is_empty() => fault.kind.to_string(),
+            services => format!("{} {services}", fault.kind),
         };
         let labels = |found: &&Occurrence| {
             found.suspects.iter().map(|at| label(&self.faults[*at])).collect::<BTreeSet<_>>()
@@ -117,7 +117,10 @@ impl Triage<'_> {
             .map(|fault| fault.from)
             .find(|from| self.start.is_some_and(|start| *from >= start));
         let Some(calm) = calm.filter(|calm| *calm <= since) else { return Vec::new() };
-        let until = self.faults.get(last + 1).map_or(Time::MAX, |next| next.from).max(found.at);
+        // Later lines may be about the end of the run.
+        let end = self.history.ops().last().map_or(Time::ZERO, |op| op.time);
+        let found_at = if found.at == Time::MAX { end } else { found.at };
+        let until = self.faults.get(last + 1).map_or(end, |next| next.from).max(found_at);
         let rank = |tally: &Tally| Reverse((is_error(&tally.text), tally.counts[1] == 0, tally.counts[2]));
         let mut lines = Vec::new();
         for node in NodeId::first(self.nodes) {

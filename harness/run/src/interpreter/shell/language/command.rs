@@ -78,7 +78,9 @@ impl Destination {
         }
         let named =
             Destination::NAMED.iter().find(|(own, _)| *own == name).map(|(_, destination)| *destination);
-        named.ok_or_else(|| format!("`@{name}` is not @n1 to @n{nodes}, @leader, @follower or @target"))
+        let names: Vec<String> = plan.system.names().iter().map(|(_, name)| format!("@{name}")).collect();
+        let all = if names.is_empty() { format!("@n1 to @n{nodes}") } else { names.join(", ") };
+        named.ok_or_else(|| format!("`@{name}` is not {all}, @leader, @follower or @target"))
     }
 }
 
