@@ -88,8 +88,8 @@ impl Observer {
             };
             if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result as i32) }
         };
-        // With this flag, a signal interrupts a call only until this process has received it. Linux before 5.19
-        // lacks the flag.
+        // With this flag, a signal interrupts a call only until this process has received it. Linux before
+        // 5.19 lacks the flag.
         let install = || match install(flags | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV) {
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => install(flags),
             result => result,

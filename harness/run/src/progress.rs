@@ -102,7 +102,7 @@ impl Observer for Logged<'_> {
         }
         match event {
             Event::Injected(id, kind, target) => {
-                self.0.event(&Event::Injected(*id, *kind, &self.1.apply(target)))
+                self.0.event(&Event::Injected(*id, *kind, &self.1.apply(target)));
             }
             Event::Violation(text) => self.0.event(&Event::Violation(&self.1.apply(text))),
             Event::Problem(text) => self.0.event(&Event::Problem(&self.1.apply(text))),

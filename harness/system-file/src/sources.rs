@@ -257,6 +257,6 @@ mod tests {
         let mut sources = Sources { folder: root.path().to_owned(), ..Sources::default() };
         let found = sources.search(["", "lib", "./kv"].map(PathBuf::from).into());
         assert_eq!(found, ["app.py", "kv/wal.py"].map(PathBuf::from));
-        assert_eq!(Vec::from_iter(sources.omitted.keys()), [Path::new("lib")]);
+        assert_eq!(sources.omitted.keys().collect::<Vec<_>>(), [Path::new("lib")]);
     }
 }

@@ -28,7 +28,7 @@ fn is_at_node(crash: &Crash, anomaly: &Anomaly) -> bool {
     anomaly.details.get("node").is_some_and(|node| *node == crash.node.to_string())
 }
 
-fn is_damaged(operation: &&FileOperation) -> bool {
+fn is_damaged(operation: &FileOperation) -> bool {
     matches!(operation.fate.as_str(), "lost" | "torn")
 }
 
@@ -47,7 +47,7 @@ impl RunFolder {
         };
         // Many writes must not hide a lost rename.
         let mut groups: Vec<Vec<&FileOperation>> = Vec::new();
-        for lost in crash.operations.iter().filter(is_damaged) {
+        for lost in crash.operations.iter().filter(|operation| is_damaged(operation)) {
             match groups.iter_mut().find(|group| (&group[0].call, &group[0].path) == (&lost.call, &lost.path))
             {
                 Some(group) => group.push(lost),

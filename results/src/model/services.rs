@@ -39,8 +39,8 @@ pub struct ServiceCell {
     /// The longest time in which clients' reads, or their writes, failed or were blocked.
     #[serde(rename = "outage_ns")]
     pub outage: Time,
-    /// The longest time from the end of the fault until nodes were ready, clients were served and earlier work
-    /// was visible. `None` if that was never observed.
+    /// The longest time from the end of the fault until nodes were ready, clients were served and earlier
+    /// work was visible. `None` if that was never observed.
     #[serde(rename = "recovery_ns")]
     pub recovery: Option<Time>,
     /// `invalid` or `known` if a finding followed the fault.

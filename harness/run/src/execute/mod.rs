@@ -15,16 +15,18 @@ mod world;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{
-    AnyProbe, Cause, FaultKind, History, Invariant, NodeId, NodeNames, Problem, Roles, Setup, Time, Value,
-    Verdict, WorldError,
+    AnyProbe, Cause, FaultKind, History, Invariant, Link, NodeId, NodeNames, Problem, Roles, Setup, Time,
+    Value, Verdict, WorldError,
 };
+use rashomon_live::LogFindings;
 use rashomon_results::services::ServiceTable;
-use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, index};
+use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, index};
 use rashomon_system_file::{KnownEntry, secrets};
 use rashomon_workloads::Workload;
 use thiserror::Error;
@@ -216,16 +218,16 @@ pub(crate) struct Subject {
     shell: Option<Shell>,
 }
 
-impl Subject {
-    /// The command that repeats the run in this folder.
-    fn command(&self, settings: &Settings, folder: &RunFolder) -> String {
-        if self.shell.is_none() {
-            return settings.command.clone();
-        }
-        let script = folder.path().join(SCRIPT_FILE).display().to_string();
-        format!("{} < {}", settings.command, shlex::try_quote(&script).unwrap_or_default())
+/// The command that repeats the run in this folder.
+fn command(settings: &Settings, folder: &RunFolder, has_shell: bool) -> String {
+    if !has_shell {
+        return settings.command.clone();
     }
+    let script = folder.path().join(SCRIPT_FILE).display().to_string();
+    format!("{} < {}", settings.command, shlex::try_quote(&script).unwrap_or_default())
+}
 
+impl Subject {
     /// A workload that a system file defines.
     fn custom(rules: CustomTest) -> Subject {
         Subject {
@@ -283,20 +285,36 @@ impl Subject {
     }
 }
 
-/// Runs `source` in the world that `start` creates, checks the history, and writes the results to `folder`.
-fn execute(
+/// What is known about a run when its nodes have ended.
+struct Performed {
+    /// The plan, with the faults of a shell.
+    plan: Plan,
+    stored_plan: Value,
+    command: String,
+    checkers: &'static [&'static str],
+    record: Record,
+    failure: Option<InterpreterError>,
+    roles: Roles,
+    connections: Vec<(Link, u16)>,
+    untested: Vec<UntestedFault>,
+    logs: BTreeMap<NodeId, LogFindings>,
+    server_messages: Option<u64>,
+}
+
+/// Runs `source` in the world that `start` creates, and ends that world.
+fn perform(
     source: Source<'_>,
-    subject: Subject,
-    folder: RunFolder,
+    Subject { invariants, clients, mut checkers, mut shell, .. }: Subject,
+    folder: &RunFolder,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
     start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
-) -> Result<FinishedRun, RunError> {
-    let begun = Instant::now();
-    let (mut plan, command) = (source.interpreter_plan(), subject.command(settings, &folder));
-    let mut stored_plan = write_plan(source.plan(), &command, &folder)?;
-    crate::plan::portable::store(&plan, &folder)?;
+) -> Result<Performed, RunError> {
+    let mut plan = source.interpreter_plan();
+    let command = command(settings, folder, shell.is_some());
+    let mut stored_plan = write_plan(source.plan(), &command, folder)?;
+    crate::plan::portable::store(&plan, folder)?;
     let (history, schedule) = (folder.history_writer()?, folder.schedule_writer()?);
     let mut sink = Files { history, schedule, state: StateRecorder::default() };
 
@@ -310,12 +328,9 @@ fn execute(
     folder.write_names(names)?;
     let roles =
         Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
-    let Subject { invariants, clients, mut checkers, availability, rules, repeats, earlier, mut shell } =
-        subject;
     sink.state = state_recorder(&plan, world.nodes());
-    let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
     let mut clients = source.workload(clients);
-    let monitor = world.is_real().then(|| start_monitor(&plan, &folder, world.as_ref()));
+    let monitor = world.is_real().then(|| start_monitor(&plan, folder, world.as_ref()));
     let interpreter = Interpreter::new(
         world.as_mut(),
         clients.as_mut(),
@@ -325,18 +340,19 @@ fn execute(
         observer,
         interrupted,
     );
-    let (entries, limits) = (settings.known(source.plan()), settings.limits(&plan));
+    let entries = settings.known(source.plan());
     let (mut record, failure) =
         source.with_clients(interpreter).with_monitor(monitor).with_known(entries).run_with(shell.as_mut());
-    let mut learned = std::mem::take(&mut record.learned);
     let state = std::mem::take(&mut sink.state).finish();
     drop(sink);
     if let Some(Shell { script, .. }) = shell {
         // What the system promises may depend on the faults, so the plan gets those that were typed.
         folder.write_result(SCRIPT_FILE, &secrets::redact(&script))?;
-        plan = with_injected_faults(plan, &record, &folder)?;
-        stored_plan = write_plan(&plan, &command, &folder)?;
-        checkers = if rules.is_none() { Subject::of(&plan, false).checkers } else { checkers };
+        plan = with_injected_faults(plan, &record, folder)?;
+        stored_plan = write_plan(&plan, &command, folder)?;
+        if crate::custom::of(&plan).is_none() {
+            checkers = Subject::of(&plan, false).checkers;
+        }
     }
     if !state.is_empty() {
         folder.write_state(state)?;
@@ -355,7 +371,7 @@ fn execute(
     }
     untested.extend(crate::verdict::untested_data(&mut record, !names.is_empty(), world.as_mut()));
     let connections = world.connections();
-    write_trace(world.as_mut(), &folder)?;
+    write_trace(world.as_mut(), folder)?;
 
     observer.event(&Event::Phase(Phase::Stopping));
     let finished = world.finish();
@@ -365,7 +381,53 @@ fn execute(
     record.notes.extend(notes::ignored_keys(&plan));
     assertions::check(&logs, &mut record);
     notes::logs(logs.clone(), &mut record);
-    let server_messages = record_end(finished, &roles, &folder, &mut record)?;
+    let server_messages = record_end(finished, &roles, folder, &mut record)?;
+    Ok(Performed {
+        plan,
+        stored_plan,
+        command,
+        checkers,
+        record,
+        failure,
+        roles,
+        connections,
+        untested,
+        logs,
+        server_messages,
+    })
+}
+
+/// Runs `source` in the world that `start` creates, checks the history, and writes the results to `folder`.
+fn execute(
+    source: Source<'_>,
+    mut subject: Subject,
+    folder: RunFolder,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+    start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
+) -> Result<FinishedRun, RunError> {
+    let begun = Instant::now();
+    let promises: Vec<_> =
+        subject.invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
+    let (rules, earlier) = (subject.rules.take(), std::mem::take(&mut subject.earlier));
+    let Subject { availability, repeats, .. } = subject;
+    let Performed {
+        plan,
+        stored_plan,
+        command,
+        checkers,
+        mut record,
+        failure,
+        roles,
+        connections,
+        untested,
+        logs,
+        server_messages,
+    } = perform(source, subject, &folder, settings, observer, interrupted, start)?;
+    let (entries, limits, names) =
+        (settings.known(source.plan()), settings.limits(&plan), &plan.system.names());
+    let mut learned = std::mem::take(&mut record.learned);
 
     observer.event(&Event::Phase(Phase::Checking));
     let (mut verdicts, history, is_excerpt) =

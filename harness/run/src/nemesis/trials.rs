@@ -23,7 +23,8 @@ const OF_EACH_SERVICE: [FaultKind; 6] = [
     FaultKind::Restart,
     FaultKind::Isolate,
 ];
-/// Minimum number of power failures. Each has about an even chance to show a lost last write.
+/// Minimum number of power failures. Each has about an even chance to show a lost last write. A single
+/// node has few other trials, and gets twice as many.
 const POWER_FAILURES: usize = 4;
 
 /// What one trial does. Without a role, it aims at the system as a whole.
@@ -98,7 +99,9 @@ impl Trials {
             tries: plan.learned.trials.clone(),
         };
         let is_power = |trial: &&Trial| trial.kind() == Some(FaultKind::PowerOff);
-        let round = POWER_FAILURES.div_ceil(trials.ordinary.iter().filter(is_power).count().max(1));
+        let is_single = roles.iter().map(|(_, nodes)| nodes.len()).sum::<usize>() == 1;
+        let failures = POWER_FAILURES * if is_single { 2 } else { 1 };
+        let round = failures.div_ceil(trials.ordinary.iter().filter(is_power).count().max(1));
         for repetition in 0..round {
             let is_due = |trial: &&Trial| {
                 trials.count(trial) as usize <= repetition && (repetition == 0 || is_power(trial))
@@ -224,8 +227,10 @@ mod tests {
         let roles = [one("app"), RoleInfo { faults: false, ..one("store") }, RoleInfo::new("worker", "")];
         let roles = Roles::assign(&roles, &NodeId::first(4)).unwrap();
         let (kinds, at_least) = (vec![Kill, PowerOff, Pause, Clock], Some(LONG_OUTAGE));
-        let mut plan = Random { kinds, search, at_least, ..Random::default() };
-        earlier.iter().for_each(|name| *plan.learned.trials.entry(name.clone()).or_default() += 1);
+        let mut plan = Random { kinds, at_least, search, ..Random::default() };
+        for name in earlier {
+            *plan.learned.trials.entry(name.clone()).or_default() += 1;
+        }
         let mut trials = Trials::new(&plan, &roles, &mut Seed(1).rng());
         trials.calls.insert(("worker".into(), "app".into()));
         trials

@@ -4,7 +4,9 @@ use rashomon_core::FaultKind;
 use rashomon_live::{DiskKind, FabricKind};
 use rashomon_results::UntestedFault;
 
-use super::{Capabilities, DEFAULT_KINDS, Environment, Faults, Plan, PlanFile, is_applicable, programs};
+use super::{
+    Capabilities, DEFAULT_KINDS, Environment, Faults, Nemesis, Plan, PlanFile, is_applicable, programs,
+};
 use crate::System;
 use crate::registry::Program;
 
@@ -42,6 +44,15 @@ impl Choice {
         };
         let disk = system.kind.is_program().then(|| asked.disk.unwrap_or_else(DiskKind::best));
         Choice { fabric, disk, tun_error, wanted }
+    }
+
+    /// Leaves out the slow disk before a power failure on ext4. Its syncs take time by themselves, and a
+    /// delay would need a trap.
+    pub(super) fn adapt(&self, mut nemesis: Nemesis) -> Nemesis {
+        if let Nemesis::Random(random) = &mut nemesis {
+            random.no_slow_disk |= self.disk == Some(DiskKind::Ext4);
+        }
+        nemesis
     }
 
     /// The wanted faults that fit the system, but need another machine, user or fabric.

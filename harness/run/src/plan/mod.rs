@@ -448,13 +448,10 @@ impl Plan {
             .iter_mut()
             .filter(|_| is_search)
             .for_each(|pool| pool.draw(seed, &system, nodes, &world));
-        let mut nemesis = faults
+        let nemesis = faults
             .on_top_of(asked.nemesis.take(), nodes, &system, &asked.options, asked.time_limit, &world)
             .map_err(|reason| PlanError::of_flags(reason.to_owned()))?;
-        if let (Nemesis::Random(random), Some(DiskKind::Ext4)) = (&mut nemesis, choice.disk) {
-            // Its syncs take time by themselves, and a delay would need a trap.
-            random.no_slow_disk = true;
-        }
+        let nemesis = choice.adapt(nemesis);
         let time_limit = asked.time_limit.unwrap_or_else(|| default_time_limit(&nemesis, &system));
         check::time_limit(time_limit).map_err(|reason| wrong("\"time-limit\"", reason))?;
         check::nemesis(&nemesis, &system, nodes, &world).map_err(|(token, reason)| wrong(&token, reason))?;

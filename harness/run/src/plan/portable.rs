@@ -98,10 +98,10 @@ fn locate_system(plan: &mut PlanFile, run: &RunFolder, copy: &SystemCopy) -> Res
     for (name, reason) in copy.omitted.iter().filter(|(name, _)| !stored.with_file_name(name).exists()) {
         missing.entry(reason).or_default().push(name.display().to_string());
     }
-    for (reason, names) in missing {
-        let more = if names.len() > MAX_NAMED { " and more, see system.json" } else { "" };
-        let names = names[..names.len().min(MAX_NAMED)].join(", ");
-        notes.push(format!("not copied ({reason}): {names}{more}; add what is needed beside that copy"));
+    for (reason, paths) in missing {
+        let more = if paths.len() > MAX_NAMED { " and more, see system.json" } else { "" };
+        let listed = paths[..paths.len().min(MAX_NAMED)].join(", ");
+        notes.push(format!("not copied ({reason}): {listed}{more}; add what is needed beside that copy"));
     }
     Ok(notes)
 }

@@ -77,8 +77,8 @@ pub fn render_parts(parts: &Parts<'_>) -> String {
         return page(parts);
     }
     let apply = |text: &Option<String>| text.as_ref().map(|text| names.apply(text));
-    let named = |op: &Op| Op { node: apply(&op.node), error: apply(&op.error), ..op.clone() };
-    let history = History::excerpt(parts.history.ops().iter().map(named).collect());
+    let with_names = |op: &Op| Op { node: apply(&op.node), error: apply(&op.error), ..op.clone() };
+    let history = History::excerpt(parts.history.ops().iter().map(with_names).collect());
     let (mut logs, mut state) = (parts.logs.to_vec(), parts.state.to_vec());
     let subjects = state.iter_mut().flat_map(|view| &mut view.lanes).map(|lane| &mut lane.subject);
     for node in logs.iter_mut().map(|log| &mut log.node).chain(subjects) {

@@ -204,7 +204,9 @@ impl Page {
         let rows = services.rows();
         let Some((head, rows)) = rows.split_first() else { return };
         let mut table = Table::new(&head.iter().map(|name| (name.as_str(), Align::Left)).collect::<Vec<_>>());
-        rows.iter().for_each(|row| table.marked_row(row.clone(), row.iter().any(|cell| cell == "FINDING")));
+        for row in rows {
+            table.marked_row(row.clone(), row.iter().any(|cell| cell == "FINDING"));
+        }
         let paint = self.paint;
         self.blank();
         // A wrapped cell would look like another row.

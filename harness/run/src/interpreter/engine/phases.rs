@@ -1,8 +1,8 @@
 //! The phases of a run: the warm-up, the workload under faults, and the end.
 //!
 //! After the time limit, open operations have one more deadline to end; the rest becomes `info`. The
-//! interpreter heals every fault and verifies that. After the scenarios with clients, its backlog and its settle
-//! time, the system must be healthy.
+//! interpreter heals every fault and verifies that. After the scenarios with clients, its backlog and its
+//! settle time, the system must be healthy.
 
 use std::time::Duration;
 

@@ -102,8 +102,8 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// A fault ends at 10 s. Job N was acknowledged at `jobs[N].0` s, and is done at `jobs[N].1` s. Returns the
-    /// first result, and when clients were first held.
+    /// A fault ends at 10 s. Job N was acknowledged at `jobs[N].0` s, and is done at `jobs[N].1` s. Returns
+    /// the first result, and when clients were first held.
     fn watch(is_awaited: bool, jobs: &[(u32, u32)]) -> (Option<(u32, Work)>, Option<u32>) {
         let (mut watch, mut backlog) =
             (BacklogWatch { is_awaited, ..Default::default() }, Backlog::default());

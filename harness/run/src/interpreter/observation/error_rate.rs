@@ -101,8 +101,8 @@ impl ErrorRate {
 mod tests {
     use super::*;
 
-    /// Ten requests a second, of which `fails` some. A fault ends before the 100th. Returns whether the system
-    /// is failing at the 130th, and the first percentage that is reported.
+    /// Ten requests a second, of which `fails` some. A fault ends before the 100th. Returns whether the
+    /// system is failing at the 130th, and the first percentage that is reported.
     fn watch(fails: fn(u32) -> bool) -> (bool, Option<u64>) {
         let (mut rate, time) =
             (ErrorRate::default(), |count| Time::ZERO + Duration::from_millis(100) * count);

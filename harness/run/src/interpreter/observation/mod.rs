@@ -13,7 +13,7 @@ pub(super) mod recovery;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Kind, NodeId, Role, Serves, Time, World};
+use rashomon_core::{Kind, NodeId, Serves, Time, World};
 use rashomon_results::{Note, NoteKind, counted};
 use rashomon_workloads::Workload;
 
@@ -175,9 +175,12 @@ impl ExternalView {
         record.notes.push(Note::new(NoteKind::Reached, reached));
 
         let mut missed = Vec::new();
-        let serves = |role: &Role| role.serves != Serves::Nothing;
-        let servers: usize =
-            faults.roles.iter().filter(|(role, _)| serves(role)).map(|(_, own)| own.len()).sum();
+        let servers: usize = faults
+            .roles
+            .iter()
+            .filter(|(role, _)| role.serves != Serves::Nothing)
+            .map(|(_, own)| own.len())
+            .sum();
         if *failovers == 0 && (servers > 1 || leader.is_some()) {
             missed
                 .push(format!("a failover{}", if leader.is_none() { " (no leader was found)" } else { "" }));

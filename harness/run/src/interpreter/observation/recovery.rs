@@ -78,9 +78,19 @@ impl Progress {
     }
 }
 
+/// Whether a system has several services, and a healthy one fails no request. Transactions abort, and a
+/// custom workload may refuse anything.
+fn has_steady_requests(plan: &Plan) -> bool {
+    let has_levels =
+        |name: &&str| rashomon_checkers::registry::find(name).is_some_and(|entry| entry.has_levels);
+    plan.system.roles.len() > 1
+        && crate::custom::of(plan).is_none()
+        && crate::registry::workload(&plan.workload).is_some_and(|info| !info.checkers.iter().any(has_levels))
+}
+
 impl RecoveryWatch {
-    /// Whether some requests that used to succeed have not done so since the last fault. Requests that were not
-    /// sent for as long as `patience` do not count.
+    /// Whether some requests that used to succeed have not done so since the last fault. Requests that were
+    /// not sent for as long as `patience` do not count.
     pub(crate) fn is_failing(
         &self,
         now: Time,
@@ -136,12 +146,8 @@ impl RecoveryWatch {
         let all_are_late = all.is_late(since, timeout, open.invoked..op.time, succeeded);
         let own = self.by_node.entry((open.first, *is_write)).or_default();
         own.is_late(since, timeout, open.invoked..op.time, *answered == Some(open.first));
-        // Transactions abort, and a custom workload may refuse anything.
-        let plan = reporter.plan;
-        let has_rate =
-            plan.system.roles.len() > 1 && plan.isolation.is_none() && crate::custom::of(plan).is_none();
         let mut share = None;
-        if has_rate && faults.changed == Time::ZERO {
+        if faults.changed == Time::ZERO && has_steady_requests(reporter.plan) {
             self.error_rate.learn(open.invoked, succeeded);
         } else if open.invoked > since {
             share = self.error_rate.observe(since, open.invoked, succeeded, timeout);

@@ -67,8 +67,8 @@ impl Monitor {
         self.0.iter().for_each(|gauge| gauge.samples().nodes = pids.to_vec());
     }
 
-    /// The largest total delay in any `window` of the last `period`. One stall may show in several threads, so
-    /// their delays do not add up.
+    /// The largest total delay in any `window` of the last `period`. One stall may show in several threads,
+    /// so their delays do not add up.
     pub(crate) fn delay(&self, period: Duration, window: Duration) -> Duration {
         self.0.iter().map(|gauge| gauge.delay(period, window)).max().unwrap_or_default()
     }

@@ -127,7 +127,9 @@ impl Triage<'_> {
                 .push((found, signature));
         }
         let mut groups: Vec<_> = groups.into_values().collect();
-        groups.iter_mut().for_each(|group| group.sort_by_key(|(found, _)| found.at));
+        for group in &mut groups {
+            group.sort_by_key(|(found, _)| found.at);
+        }
         groups.sort_by_key(|group| (group[0].0.entry.is_some(), group[0].0.at));
         let new = groups.iter().filter(|group| group[0].0.entry.is_none()).count();
         groups.drain(new.min(MAX_KEPT)..new);

@@ -28,8 +28,9 @@ struct Tally {
 }
 
 impl Triage<'_> {
-    /// The positions of the faults that may have caused an anomaly: those since the last checkpoint that could
-    /// have shown it. `near` are those around its span of time, and `is_exact` says whether only they count.
+    /// The positions of the faults that may have caused an anomaly: those since the last checkpoint that
+    /// could have shown it. `near` are those around its span of time, and `is_exact` says whether only they
+    /// count.
     pub(super) fn suspects(
         &self,
         (from, until): (Time, Time),
@@ -105,7 +106,8 @@ impl Triage<'_> {
         (!has_succeeded).then(|| format!("`{request}` never succeeded again"))
     }
 
-    /// The lines that nodes have logged since the suspects of an occurrence began, and never before any fault.
+    /// The lines that nodes have logged since the suspects of an occurrence began, and never before any
+    /// fault.
     pub(super) fn new_lines(&self, found: &Occurrence, sentence: &str) -> Vec<String> {
         let (Some(first), Some(last)) = (found.suspects.first(), found.suspects.last()) else {
             return Vec::new();

@@ -78,8 +78,8 @@ impl Destination {
         }
         let named =
             Destination::NAMED.iter().find(|(own, _)| *own == name).map(|(_, destination)| *destination);
-        let names: Vec<String> = plan.system.names().iter().map(|(_, name)| format!("@{name}")).collect();
-        let all = if names.is_empty() { format!("@n1 to @n{nodes}") } else { names.join(", ") };
+        let listed: Vec<String> = plan.system.names().iter().map(|(_, name)| format!("@{name}")).collect();
+        let all = if listed.is_empty() { format!("@n1 to @n{nodes}") } else { listed.join(", ") };
         named.ok_or_else(|| format!("`@{name}` is not {all}, @leader, @follower or @target"))
     }
 }

@@ -59,7 +59,7 @@ fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Val
     if roles().any(|role| role == text) {
         return Ok((field, json!({"role": text})));
     }
-    let named = plan.system.names();
+    let of_nodes = plan.system.names();
     let members = |word: &str| {
         let roles = plan.system.setup(plan.nodes, &plan.options).map(|setup| setup.roles);
         let nodes = roles.as_ref().map(|roles| roles.nodes(word).to_vec()).filter(|nodes| !nodes.is_empty());
@@ -67,9 +67,9 @@ fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Val
         let alone = names.iter().copied().filter(|_| word == text);
         let known = alone
             .chain(plan.system.roles.iter().map(|role| role.name.as_str()))
-            .chain(named.iter().map(|(_, name)| name));
+            .chain(of_nodes.iter().map(|(_, name)| name));
         nodes
-            .or_else(|| Some(vec![named.parse(word).ok()?]))
+            .or_else(|| Some(vec![of_nodes.parse(word).ok()?]))
             .ok_or_else(|| unknown("target", word, known.collect::<std::collections::BTreeSet<_>>()))
     };
     let group =
@@ -84,7 +84,9 @@ fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Val
             if groups.len() > 1
                 && text.replace('|', " ").split_whitespace().all(|word| roles().any(|role| role == word))
             {
-                groups.iter_mut().for_each(|group| group.extend(&others));
+                for group in &mut groups {
+                    group.extend(&others);
+                }
             } else {
                 groups.push(others);
             }
