@@ -193,6 +193,16 @@ impl RunFolder {
         ScheduleWriter::create(&self.schedule_file())
     }
 
+    /// Records that a fresh cluster has taken over from this run. Its findings then count in that run alone.
+    pub fn mark_continued(&self) -> Result<(), StoreError> {
+        document::write_whole(&self.path().join("continued"), b"")
+    }
+
+    /// Whether a fresh cluster has taken over from this run.
+    pub fn is_continued(&self) -> bool {
+        self.path().join("continued").exists()
+    }
+
     /// Stores the names of the nodes, if they have any.
     pub fn write_names(&self, names: &NodeNames) -> Result<(), StoreError> {
         if names.is_empty() {

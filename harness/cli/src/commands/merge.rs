@@ -102,7 +102,8 @@ fn suites_of(path: &Path) -> Result<Vec<Suite>, StoreError> {
         case.info.run = run.filter(|run| run.is_dir()).map(|run| run.display().to_string());
     }
     // Runs of single commands, and of a command that was killed, are in no suite.
-    for run in RunFolder::all(path)?.iter().filter(|run| !listed.contains(run.path())) {
+    for run in RunFolder::all(path)?.iter().filter(|run| !listed.contains(run.path()) && !run.is_continued())
+    {
         suites.push(suite_of(run)?);
     }
     if suites.is_empty() {

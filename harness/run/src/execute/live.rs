@@ -53,6 +53,7 @@ pub fn live(
             return Ok(last);
         };
         observer.event(&Event::Problem("a known failure has ended the run; a fresh cluster takes over"));
+        last.folder.mark_continued()?;
         earlier.push(last.verdict);
         plan = next;
     }

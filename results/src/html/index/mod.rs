@@ -83,6 +83,7 @@ fn read(out: &Path) -> Result<Contents, StoreError> {
     for run in RunFolder::all(out)? {
         all.rows.push(of_run(&run));
         if !listed.contains(&run.id())
+            && !run.is_continued()
             && let Ok(Some(mut verdict)) = run.verdict()
         {
             verdict.info.run = run.report_file().exists().then(|| run.id());
