@@ -65,6 +65,7 @@ fn a_fresh_cluster_takes_over_after_a_known_crash() {
         [&untested["kind"], &untested["reason"]],
         ["kill", "left out after known failures: all faults of this kind"]
     );
+    assert_eq!(store::list(&expect(&folder, "merge test --out all --json", 0, "known")["cases"]).count(), 1);
 }
 
 #[test]

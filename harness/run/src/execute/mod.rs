@@ -469,7 +469,10 @@ fn execute(
         verdict.notes.extend(folder.losses(anomaly, &history)?);
     }
     if is_cut_short(&verdict) {
-        learned.avoided = Avoidance::of_run(&record.faults);
+        let is_used =
+            |entry: &&KnownEntry| verdict.unused_known.iter().all(|unused| unused.place != entry.place);
+        let named: Vec<FaultKind> = entries.iter().filter(is_used).filter_map(|entry| entry.fault).collect();
+        learned.avoided = Avoidance::of_run(&record.faults, &named);
     }
     let info = RunInfo {
         run: Some(folder.path().display().to_string()),

@@ -32,12 +32,14 @@ struct Failure {
 }
 
 impl Avoidance {
-    /// The last fault of a run that a known failure has ended.
-    pub(crate) fn of_run(faults: &[InjectedFault]) -> Avoidance {
+    /// The last fault of a run that a known failure has ended, if possible of a kind that its entries have
+    /// `named`.
+    pub(crate) fn of_run(faults: &[InjectedFault], named: &[FaultKind]) -> Avoidance {
         // These only prepare or follow another fault.
         let is_main =
             |fault: &&InjectedFault| !matches!(fault.kind, FaultKind::SlowDisk | FaultKind::Restart);
-        let failure = faults.iter().rfind(is_main).or(faults.last()).map(|fault| Failure {
+        let last = faults.iter().rfind(|fault| named.contains(&fault.kind));
+        let failure = last.or(faults.iter().rfind(is_main)).or(faults.last()).map(|fault| Failure {
             fault: fault.kind,
             point: fault.point.as_ref().map(|point| point.skipping(0)),
             is_recent: true,

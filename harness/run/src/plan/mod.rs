@@ -413,8 +413,7 @@ impl Plan {
         if bugs.len() < asked.bugs.len() {
             return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
         }
-        let is_search =
-            base.as_ref().is_some_and(|base| base.nemesis.as_ref().and_then(Nemesis::closed_loop).is_some());
+        let is_search = base.as_ref().and_then(|base| base.nemesis.as_ref()?.closed_loop()).is_some();
         faults.kinds.iter_mut().filter(|_| is_search).for_each(KindList::make_pool);
         let choice = machine::Choice::new(&asked, &system, &faults, base.is_some());
         if let Some(base) = base {
