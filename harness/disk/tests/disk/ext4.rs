@@ -109,7 +109,7 @@ pub(crate) fn a_sync_keeps_what_it_keeps_on_ext4() {
         }
         let root = File::open(&ext4).unwrap();
         // SAFETY: The kernel reads the flag during the call.
-        assert_eq!(unsafe { libc::ioctl(root.as_raw_fd(), SHUTDOWN as _, &NO_LOG_FLUSH) }, 0);
+        assert_eq!(unsafe { libc::ioctl(root.as_raw_fd(), SHUTDOWN.into(), &NO_LOG_FLUSH) }, 0);
         drop(root);
         unmount(&ext4, UnmountFlags::empty()).unwrap();
         mount();

@@ -471,8 +471,8 @@ fn execute(
     if is_cut_short(&verdict) {
         let is_used =
             |entry: &&KnownEntry| verdict.unused_known.iter().all(|unused| unused.place != entry.place);
-        let named: Vec<FaultKind> = entries.iter().filter(is_used).filter_map(|entry| entry.fault).collect();
-        learned.avoided = Avoidance::of_run(&record.faults, &named);
+        let kinds: Vec<FaultKind> = entries.iter().filter(is_used).filter_map(|entry| entry.fault).collect();
+        learned.avoided = Avoidance::of_run(&record.faults, &kinds);
     }
     let info = RunInfo {
         run: Some(folder.path().display().to_string()),
