@@ -26,7 +26,8 @@ impl Interpreter<'_> {
             self.faults.scheduler.observe_calls(calls);
         }
         if !self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_at_checkpoint) {
-            return self.backlog_watch.is_awaited = false;
+            self.backlog_watch.is_awaited = false;
+            return;
         }
         let patience = self.world.call_limit() + Duration::from_secs(1);
         let is_failing = !self.backlog_watch.is_awaited
