@@ -574,11 +574,8 @@ fn has_keys(workload: &str) -> bool {
 
 /// The isolation level to check: the plan's, or else the system's.
 fn isolation(asked: Option<&str>, system: &System, workload: &str) -> Result<Option<Level>, String> {
-    let checkers = registry::workload(workload).map_or(&[][..], |info| info.checkers);
-    let has_levels =
-        |name: &&str| rashomon_checkers::registry::find(name).is_some_and(|entry| entry.has_levels);
     match asked.or(system.isolation.as_deref()) {
-        Some(level) if checkers.iter().any(has_levels) => {
+        Some(level) if registry::has_transactions(workload) => {
             level.parse::<Level>().map(Some).map_err(|error| error.to_string())
         }
         Some(_) if asked.is_some() => {

@@ -116,6 +116,13 @@ pub fn workload(name: &str) -> Option<WorkloadInfo> {
     workloads().into_iter().find(|info| info.name == name)
 }
 
+/// Whether the checkers of a built-in workload have isolation levels.
+pub(crate) fn has_transactions(name: &str) -> bool {
+    let has_levels =
+        |name: &&str| rashomon_checkers::registry::find(name).is_some_and(|entry| entry.has_levels);
+    workload(name).is_some_and(|info| info.checkers.iter().any(has_levels))
+}
+
 /// The checker of that name. The isolation level defaults to the strongest.
 pub fn checker(name: &str, isolation: Option<Level>) -> Option<Box<dyn Checker>> {
     rashomon_checkers::registry::find(name).map(|entry| entry.checker(isolation))

@@ -69,7 +69,7 @@ fn layout<'a>(
 ) -> BTreeMap<&'a str, (usize, usize)> {
     let mut columns: BTreeMap<&str, usize> = BTreeMap::new();
     let is_called = |service: &&str| calls.iter().any(|(from, to)| to == service && from != to);
-    // The clients come first. Workers that nobody calls stand beside the entry to the system.
+    // The clients come first. Workers without callers stand beside the entry to the system.
     for root in services.iter().copied().filter(|service| !is_called(service)).chain(services.iter().copied())
     {
         let mut next = vec![root];

@@ -19,7 +19,7 @@ impl Interpreter<'_> {
         self.workload.inner_mut().backlog().filter(|backlog| self.meter.is_none() && !backlog.is_empty())
     }
 
-    /// Tells a closed loop what it needs to know between two trials.
+    /// Passes the calls between roles, and the health at a checkpoint, to a closed loop.
     pub(super) fn inform_closed_loop(&mut self, now: Time) {
         if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
             let calls = self.calls();
@@ -29,10 +29,10 @@ impl Interpreter<'_> {
             self.backlog_watch.is_awaited = false;
             return;
         }
-        let patience = self.world.call_limit() + Duration::from_secs(1);
+        let window = self.world.call_limit() + Duration::from_secs(1);
         let is_failing = !self.backlog_watch.is_awaited
             && (self.world.ready().len() < self.nodes.len()
-                || self.recovery.is_failing(now, patience, self.plan, &self.faults, &self.baseline));
+                || self.recovery.is_failing(now, window, self.plan, &self.faults, &self.baseline));
         self.backlog_watch.is_awaited = !is_failing && self.waiting_work().is_some();
         let health = if is_failing {
             Health::Failing

@@ -10,7 +10,7 @@ use rashomon_core::{Time, Value};
 use rashomon_workloads::Backlog;
 
 /// A backlog may shrink for this multiple of the time for which it may stand still.
-const PATIENCE: u32 = 2;
+const MAX_LIMITS: u32 = 2;
 /// The shortest and the longest pause between two reads of a key.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 
@@ -83,7 +83,7 @@ impl BacklogWatch {
         let end =
             held.max(since + if self.has_missed && !has_new_work { timeout / 4 } else { timeout }) + settle;
         let is_overdue = backlog.next_read().is_some_and(|(last_read, _)| last_read > end);
-        if backlog.progress() > held + (timeout + settle) * PATIENCE {
+        if backlog.progress() > held + (timeout + settle) * MAX_LIMITS {
             Work::TooSlow(now.since(held))
         } else if is_overdue && has_new_work {
             Work::Stuck(now.since(since))

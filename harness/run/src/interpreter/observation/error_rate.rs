@@ -90,10 +90,10 @@ impl ErrorRate {
         is_late.then(|| u64::from(failures) * 100 / u64::from(count))
     }
 
-    /// Whether a recovery has yet to show. What happened longer ago than `patience` does not count.
-    pub(super) fn is_failing(&self, now: Time, since: Time, patience: Duration) -> bool {
+    /// Whether a recovery has yet to show. What happened longer ago than `window` does not count.
+    pub(super) fn is_failing(&self, now: Time, since: Time, window: Duration) -> bool {
         let Requests { streak, last, last_failure, .. } = self.after;
-        self.is_open(since) && now < if streak < STREAK.0 { last } else { last_failure } + patience
+        self.is_open(since) && now < if streak < STREAK.0 { last } else { last_failure } + window
     }
 }
 

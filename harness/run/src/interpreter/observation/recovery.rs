@@ -81,20 +81,18 @@ impl Progress {
 /// Whether a system has several services, and a healthy one fails no request. Transactions abort, and a
 /// custom workload may refuse anything.
 fn has_steady_requests(plan: &Plan) -> bool {
-    let has_levels =
-        |name: &&str| rashomon_checkers::registry::find(name).is_some_and(|entry| entry.has_levels);
     plan.system.roles.len() > 1
         && crate::custom::of(plan).is_none()
-        && crate::registry::workload(&plan.workload).is_some_and(|info| !info.checkers.iter().any(has_levels))
+        && !crate::registry::has_transactions(&plan.workload)
 }
 
 impl RecoveryWatch {
     /// Whether some requests that used to succeed have not done so since the last fault. Requests that were
-    /// not sent for as long as `patience` do not count.
+    /// not sent for as long as `window` do not count.
     pub(crate) fn is_failing(
         &self,
         now: Time,
-        patience: Duration,
+        window: Duration,
         plan: &Plan,
         faults: &Faults,
         baseline: &Baseline,
@@ -102,7 +100,7 @@ impl RecoveryWatch {
         let Some(since) = faults.calm_since() else {
             return faults.changed == Time::ZERO && self.error_rate.is_learning(now);
         };
-        if self.error_rate.is_failing(now, since, patience) {
+        if self.error_rate.is_failing(now, since, window) {
             return true;
         }
         let operations = self.by_operation.values().filter(|_| crate::custom::of(plan).is_none());
@@ -113,7 +111,7 @@ impl RecoveryWatch {
         [&self.reads, &self.writes].into_iter().chain(operations).chain(nodes).any(|progress| {
             // A single node that has restarted keeps no old connection, and a search restarts it often.
             let last = progress.last_failure.filter(|at| *at > since).or((plan.nodes > 1).then_some(since));
-            progress.succeeded.is_some_and(|at| at < since) && last.is_some_and(|at| now < at + patience)
+            progress.succeeded.is_some_and(|at| at < since) && last.is_some_and(|at| now < at + window)
         })
     }
 

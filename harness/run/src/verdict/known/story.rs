@@ -1,4 +1,4 @@
-//! Tells what led to a finding: the faults before it, and the lines that were new in the logs.
+//! Describes what led to a finding: the faults before it, and the lines that were new in the logs.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +42,7 @@ impl Triage<'_> {
             let is_near = near.iter().any(|other| std::ptr::eq(*other, fault));
             checkpoint.map_or(is_near, |at| fault.from >= *at && (is_near || !is_exact))
         };
-        // A restart can go wrong even if nobody has missed the node.
+        // A restart can go wrong even if no request needed the node.
         let could_harm =
             |fault: &InjectedFault| fault.from <= until && (fault.took_effect || fault.kind.ends_process());
         let earlier: Vec<usize> = (0..self.faults.len()).filter(|at| could_harm(&self.faults[*at])).collect();
