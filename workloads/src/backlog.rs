@@ -96,13 +96,22 @@ impl Backlog {
         }
     }
 
-    fn add(&mut self, op: &Op, number: i64) {
-        self.keys.entry(op.key.clone()).or_default().writes.insert(number, op.time);
+    /// Whether the key with this number has a waiting write.
+    pub(crate) fn has(&self, key: i64) -> bool {
+        self.keys.contains_key(&Some(key.to_string()))
+    }
+
+    pub(crate) fn insert(&mut self, key: Option<String>, number: i64, acknowledged: Time) {
+        self.keys.entry(key).or_default().writes.insert(number, acknowledged);
+    }
+
+    pub(crate) fn add(&mut self, op: &Op, number: i64) {
+        self.insert(op.key.clone(), number, op.time);
         self.latest.push_front((op.key.clone(), number, op.time));
         self.latest.truncate(LATEST);
     }
 
-    fn read(&mut self, op: &Op, is_shown: impl Fn(i64) -> bool) {
+    pub(crate) fn read(&mut self, op: &Op, is_shown: impl Fn(i64) -> bool) {
         let Some(waiting) = self.keys.get_mut(&op.key) else { return };
         waiting.last_read = op.time;
         if waiting.writes.extract_if(.., |number, _| is_shown(*number)).count() > 0 {

@@ -9,7 +9,7 @@ use rashomon_core::{Kind, NodeId, Op, ParseError, Value};
 
 use crate::{
     AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
-    EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Register, RemovalSet, Set,
+    EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Records, Register, RemovalSet, Set,
     Stream, Transactions, UniqueIds, Watch, Znodes,
 };
 
@@ -72,9 +72,14 @@ pub trait Workload: Generator<Invocation> {
     /// workloads, only a system's `settle` says that they may.
     fn track_backlog(&mut self, _has_settle: bool) {}
 
-    /// The acknowledged writes that no read has shown yet. The operation `read` shows those of its key.
+    /// The acknowledged writes that no read has shown yet.
     fn backlog(&mut self) -> Option<&mut Backlog> {
         None
+    }
+
+    /// The operation that shows the writes of one key of the backlog.
+    fn backlog_operation(&self) -> &'static str {
+        "read"
     }
 
     /// Learns that a node may just have crashed or restarted. One crash can cause several calls.
@@ -107,6 +112,12 @@ pub trait Workload: Generator<Invocation> {
     /// here, for example until a queue is empty.
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
         (completion.kind != Kind::Ok).then(|| invocation.clone())
+    }
+
+    /// Whether a successful final read lacks work that may still appear. The run then repeats the read for a
+    /// while, the last time with the value `"final"`.
+    fn is_behind(&self, _completion: &Op) -> bool {
+        false
     }
 
     /// Takes the text that the user gives with `--input`, or says what is wrong with it. `None` if it needs
@@ -210,6 +221,7 @@ pub fn all() -> &'static [WorkloadInfo] {
         Register::SESSIONS,
         Set::INFO,
         RemovalSet::INFO,
+        Records::INFO,
         Counter::INFO,
         Transactions::APPEND,
         Transactions::RW_REGISTER,

@@ -6,6 +6,7 @@ use super::{CheckerEntry, Setup};
 use crate::Checker;
 use crate::collections::counters::{self, EventualCounter};
 use crate::collections::queues::{TotalQueue, UnorderedQueue};
+use crate::collections::records::Records;
 use crate::collections::set::{EventualSet, Set};
 use crate::coordination::atomic_commitment::AtomicCommitment;
 use crate::coordination::consensus::Consensus;
@@ -152,6 +153,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("g-counter", |_| Box::new(EventualCounter::grow_only())).of("counter"),
     CheckerEntry::new("pn-counter", |_| Box::new(EventualCounter::positive_negative())).of("counter"),
     CheckerEntry { is_conclusive: true, ..CheckerEntry::new("unique-ids", |_| Box::new(UniqueIds)) },
+    CheckerEntry { is_conclusive: true, ..CheckerEntry::new("records", |_| Box::new(Records)).of("record") },
     CheckerEntry::new("echo", |_| Box::new(Echo)),
     // Agreement.
     CheckerEntry {

@@ -17,6 +17,11 @@ use crate::ParseError;
 /// A request or reply: a JSON object.
 pub type Body = Map<String, Value>;
 
+/// An optional field of a reply to a read that found nothing. Its text shows what the system answered.
+pub const MISSING: &str = "missing";
+/// An optional field of a reply about a job that has not finished. Its text shows the state of the job.
+pub const PENDING: &str = "pending";
+
 /// An example of a request and of the reply when it succeeds, both as JSON.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct RequestExample<'a> {

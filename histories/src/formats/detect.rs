@@ -135,6 +135,8 @@ fn special_checker(operations: &Operations<'_>) -> Option<&'static str> {
         Some("echo")
     } else if only(&["call", "outcome", "ledger", "configure"]) && any("ledger") {
         Some("effects")
+    } else if only(&["create", "fetch"]) && any("fetch") {
+        Some("records")
     } else if only(&["generate"]) {
         Some("unique-ids")
     } else if only(&["broadcast", "read"]) && any("broadcast") {

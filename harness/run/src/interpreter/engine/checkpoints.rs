@@ -13,6 +13,9 @@ use crate::interpreter::record::failure::RECOVERY_CHECK;
 use crate::interpreter::{Failure, Halt, Step, TICK};
 use crate::nemesis::{ClosedLoop, Health};
 
+/// The anomalies that checkers report for missing work.
+const LOSSES: [&str; 3] = ["lost-element", "lost-record", "unfinished-job"];
+
 impl Interpreter<'_> {
     /// The backlog, unless a measurement needs an even load.
     fn waiting_work(&mut self) -> Option<&mut Backlog> {
@@ -99,7 +102,7 @@ impl Interpreter<'_> {
             Work::Missing => {
                 backlog.forget();
                 // Another fault could bring the work back. But a known loss must not end the trials.
-                let may_be_known = self.reporter.known.iter().any(|entry| entry.names("lost-element"));
+                let may_be_known = self.reporter.known.iter().any(|entry| LOSSES.iter().any(|name| entry.names(name)));
                 if !may_be_known && !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
                     let text = "vacuous: the faults ended early, since some acknowledged work did not appear";
                     self.reporter.record.problems.push(Problem::new(Cause::Vacuous, text));
@@ -131,11 +134,19 @@ impl Interpreter<'_> {
 
     fn read_backlog(&mut self, now: Time, calm: Time) -> Step {
         let thread = *self.backlog_watch.reader.get_or_insert_with(|| self.pool.add_thread(self.nodes[0]));
+        let f = self.workload().backlog_operation();
         let backlog = self.workload.inner_mut().backlog().filter(|_| !self.pool.is_busy(thread));
-        if let Some(read) = backlog.and_then(|backlog| self.backlog_watch.next_read(now, calm, backlog)) {
+        if let Some(read) = backlog.and_then(|backlog| self.backlog_watch.next_read(now, calm, backlog, f)) {
             self.call(thread, read, Fallback::Always)?;
         }
         Ok(())
+    }
+
+    /// How long a final read is repeated while it is behind.
+    pub(crate) fn catch_up_time(&self) -> Duration {
+        // A new finding needs no second wait.
+        let has_waited = self.backlog_watch.has_missed && self.reporter.known.is_empty();
+        if has_waited { Duration::ZERO } else { self.baseline.recovery_timeout }
     }
 
     /// Waits until acknowledged work is visible, or will not become so. Fails if final reads would mistake

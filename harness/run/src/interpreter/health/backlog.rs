@@ -37,8 +37,8 @@ pub(crate) struct BacklogWatch {
     pub(crate) reader: Option<usize>,
     /// Since when clients send no new work.
     held: Option<Time>,
-    /// When the reader last sent a read.
-    last_sent: Time,
+    /// When the reader last sent a read, and its key.
+    last_sent: (Time, Option<String>),
     /// Whether some work was found missing. The run then waits less for more of it.
     pub(crate) has_missed: bool,
 }
@@ -56,12 +56,14 @@ impl BacklogWatch {
 
     /// The read that is due, if any. Each key is read less often as `calm`, the end of the last fault, gets
     /// older.
-    pub(crate) fn next_read(&mut self, now: Time, calm: Time, backlog: &Backlog) -> Option<Invocation> {
+    pub(crate) fn next_read(&mut self, now: Time, calm: Time, backlog: &Backlog, f: &'static str) -> Option<Invocation> {
         let pause = (now.since(self.held.unwrap_or(calm)) / 8).clamp(PAUSES.0, PAUSES.1);
         let (last_read, key) = backlog.next_read()?;
-        (now >= last_read + pause && now >= self.last_sent + PAUSES.0 / 5).then(|| {
-            self.last_sent = now;
-            Invocation { f: "read".into(), key: key.cloned(), value: Value::Null, node: None }
+        // A key whose read has failed is still the next one.
+        let is_too_soon = key == self.last_sent.1.as_ref() && now < self.last_sent.0 + PAUSES.0 / 5;
+        (now >= last_read + pause && !is_too_soon).then(|| {
+            self.last_sent = (now, key.cloned());
+            Invocation { f: f.into(), key: key.cloned(), value: Value::Null, node: None }
         })
     }
 

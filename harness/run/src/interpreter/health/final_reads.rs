@@ -28,6 +28,8 @@ struct Reader {
     last_ok: Time,
     /// The last completion, if it was not `ok`.
     failed: Option<Op>,
+    /// Since when its reads are [behind](rashomon_workloads::Workload::is_behind) without progress.
+    behind: Option<Time>,
 }
 
 /// Reads every key through every node that serves it and was not `killed`, with one new process for each
@@ -101,7 +103,7 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
             let fallback = run.baseline().fallback(node);
             readers.insert(
                 run.new_client(node),
-                Reader { left, home: node, node, fallback, due: Some(now), last_ok: now, failed: None },
+                Reader { left, home: node, node, fallback, due: Some(now), last_ok: now, failed: None, behind: None },
             );
         }
     }
@@ -116,6 +118,15 @@ fn advance(
     Completed { open, op, is_malformed, .. }: Completed,
 ) -> bool {
     let (now, is_ok) = (run.now(), op.kind == Kind::Ok);
+    if is_ok && run.workload().is_behind(&op) && open.invocation.value != "final" {
+        let is_late = now >= *reader.behind.get_or_insert(now) + run.catch_up_time();
+        if is_late {
+            reader.left[0].value = "final".into();
+        }
+        (reader.last_ok, reader.failed, reader.due) = (now, None, Some(if is_late { now } else { now + RETRY }));
+        return false;
+    }
+    reader.behind.take_if(|since| is_ok && now < *since + run.catch_up_time());
     // A program may answer with an error for a key that it has never stored.
     let is_unwritten =
         run.plan().system.kind.is_black_box() && run.baseline().writes.is_unwritten(op.key.as_ref());

@@ -185,8 +185,9 @@ fn span(checker: &str, anomaly: &Anomaly, history: &History) -> Option<(Time, Ti
         .iter()
         .filter(|op| op.kind == Kind::Ok && op.key == wrong.key && (is_register || op.f == wrong.f));
     let began_after = |op: &Op, end: &Op| history.partner_of(op).is_some_and(|call| call.index > end.index);
-    let (right, wrong) = if invoked.value == "final" && wrong.key.is_none() {
-        // Only the final read of a set that converges has to show an element.
+    let (right, wrong) = if checker == "records" || invoked.value == "final" && wrong.key.is_none() {
+        // Only the final read of a set that converges has to show an element. An anomaly of a record
+        // has both ends of its span.
         (witness, wrong)
     } else if anomaly.name == "lost-element" {
         // Every read that began after the witness lacks the element.

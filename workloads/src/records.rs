@@ -1,0 +1,203 @@
+//! Records with ids that the server makes, as in a REST API. A record may be a job that must finish.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rand::RngExt;
+use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
+use rashomon_core::rpc::{Body, MISSING, PENDING};
+use rashomon_core::{Kind, Op, Time, Value};
+use serde_json::json;
+
+use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
+use crate::{Backlog, Field};
+
+/// Values begin above this number, so that they differ from serial ids, and are long enough for a title.
+const FIRST: i64 = 1000;
+/// Number of the latest records that are fetched again after a crash.
+const RECENT: usize = 8;
+
+/// The records workload. Each record has a unique value, which is also the key of its operations.
+#[derive(Debug, Default)]
+pub struct Records {
+    created: i64,
+    /// The acknowledged records, by value.
+    records: BTreeMap<i64, Record>,
+    /// The records of the backlog that clients fetch next.
+    due: VecDeque<i64>,
+    backlog: Backlog,
+}
+
+#[derive(Debug)]
+struct Record {
+    id: Value,
+    acknowledged: Time,
+    /// Whether a fetch has found it complete. Otherwise it is in the backlog, or the run has given up on it.
+    is_seen: bool,
+}
+
+impl Records {
+    /// What the harness needs to know.
+    pub const INFO: WorkloadInfo = WorkloadInfo {
+        name: "records",
+        summary: "create records with unique values, and fetch them by the ids that the server has made",
+        notes: "An id is a string or an integer. For an unknown id, `value` is `null`. For a job that has not \
+                finished, the reply has its state as a string in `pending`. A finished job without a value has \
+                `\"done\":true`. [Test a REST API](../guide/rest.md) maps these requests to HTTP.",
+        ops: &["create", "fetch"],
+        requests: &[
+            RequestExample {
+                request: r#"{"type":"create","value":1007}"#,
+                reply: r#"{"type":"create_ok","id":"f3a9"}"#,
+            },
+            RequestExample {
+                request: r#"{"type":"fetch","id":"f3a9"}"#,
+                reply: r#"{"type":"fetch_ok","value":1007}"#,
+            },
+        ],
+        checkers: &["records", "stats", "availability"],
+        make: || Box::<Records>::default(),
+        fields: &[Field::unique("value")],
+        ..WorkloadInfo::DEFAULT
+    };
+
+    fn next_due(&mut self) -> Option<i64> {
+        let number = std::iter::from_fn(|| self.due.pop_front()).find(|number| self.backlog.has(*number))?;
+        self.due.push_back(number);
+        Some(number)
+    }
+}
+
+fn fetch(number: i64) -> Invocation {
+    Invocation::new("fetch", number.to_string(), Value::Null)
+}
+
+fn number(key: Option<&String>) -> Option<i64> {
+    key?.parse().ok()
+}
+
+/// Whether the result of a fetch shows a record that exists and has finished.
+fn is_complete(result: &Value) -> bool {
+    !result.is_object()
+}
+
+impl Generator<Invocation> for Records {
+    fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
+        // Fetches of the backlog outnumber new records, so that it grows only if the system is behind.
+        let draw = context.rng.random_range(0..6_u8);
+        let due = (draw < 3).then(|| self.next_due()).flatten();
+        let any = self.records.range(FIRST + context.rng.random_range(0..=self.created)..).next();
+        let invocation = due.or(any.map(|(number, _)| *number).filter(|_| draw < 4)).map_or_else(
+            || {
+                self.created += 1;
+                Invocation::new("create", (FIRST + self.created).to_string(), FIRST + self.created)
+            },
+            fetch,
+        );
+        Next::Do(context.thread(), invocation)
+    }
+
+    fn update(&mut self, _thread: usize, op: &Op) {
+        let Some(number) = number(op.key.as_ref()).filter(|_| op.kind == Kind::Ok) else { return };
+        if op.f == "create" {
+            self.records.insert(number, Record { id: op.value.clone(), acknowledged: op.time, is_seen: false });
+            self.backlog.add(op, number);
+            self.due.push_back(number);
+        } else if let Some(record) = self.records.get_mut(&number) {
+            record.is_seen |= is_complete(&op.value);
+            self.backlog.read(op, |_| is_complete(&op.value));
+        }
+    }
+}
+
+impl Workload for Records {
+    fn request(&self, invocation: &Invocation) -> Request {
+        if invocation.f == "create" {
+            return Request::new("create", [("value", invocation.value.clone())]);
+        }
+        let record = number(invocation.key.as_ref()).and_then(|number| self.records.get(&number));
+        Request::new("fetch", [("id", record.map(|record| record.id.clone()).unwrap_or_default())]).read_only()
+    }
+
+    fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
+        expect_type(reply, &format!("{}_ok", invocation.f))?;
+        if invocation.f == "create" {
+            let id = reply.get("id").filter(|id| id.is_i64() || id.is_u64() || id.is_string() && *id != "");
+            return id.cloned().ok_or_else(|| "`id` is neither an integer nor a non-empty string".to_owned());
+        }
+        if let Some((name, text)) = [PENDING, MISSING].iter().find_map(|name| Some((*name, reply.get(*name)?.as_str()?))) {
+            return Ok(json!({name: text}));
+        }
+        match reply.get("value") {
+            Some(Value::Null) => Ok(json!({MISSING: "`value` is null"})),
+            // A column for prices returns 1007.0.
+            Some(value) if let Some(number) = value.as_f64().filter(|number| number.fract() == 0.0) => {
+                Ok((number as i64).into())
+            }
+            None if reply.get("done") == Some(&true.into()) => Ok("done".into()),
+            _ => Err("`value` is not an integer".to_owned()),
+        }
+    }
+
+    fn backlog(&mut self) -> Option<&mut Backlog> {
+        Some(&mut self.backlog)
+    }
+
+    fn backlog_operation(&self) -> &'static str {
+        "fetch"
+    }
+
+    /// A crash most likely loses the latest records, so the next checkpoint must see them again.
+    fn observe_crash(&mut self) {
+        for (number, record) in self.records.iter_mut().rev().take(RECENT) {
+            if std::mem::take(&mut record.is_seen) {
+                self.backlog.insert(Some(number.to_string()), *number, record.acknowledged);
+                self.due.push_back(*number);
+            }
+        }
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        self.records.keys().copied().map(fetch).collect()
+    }
+
+    fn is_behind(&self, completion: &Op) -> bool {
+        !is_complete(&completion.value)
+    }
+
+    fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        if invocation.f == "create" {
+            self.created = self.created.max(invocation.value.as_i64().unwrap_or_default() - FIRST);
+            invocation.key = Some(invocation.value.to_string());
+            return Ok(());
+        }
+        let text = |id: &Value| id.as_str().map_or_else(|| id.to_string(), str::to_owned);
+        let id = text(&invocation.value["id"]);
+        let found = self.records.iter().find(|(_, record)| text(&record.id) == id);
+        let (number, _) = found.ok_or_else(|| format!("no `create` has returned the id {id}"))?;
+        *invocation = Invocation { node: invocation.node, ..fetch(*number) };
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_in_the_backlog_until_it_is_complete_and_again_after_a_crash() {
+        let mut records = Records::default();
+        let mut waiting_after = |f: &str, value: Value| {
+            let op = Op::new(rashomon_core::Process::Client(0), Kind::Ok, f, value);
+            records.update(0, &Op { key: Some("1001".to_owned()), ..op });
+            records.backlog.len()
+        };
+        assert_eq!(waiting_after("create", json!("a")), 1);
+        assert_eq!(waiting_after("fetch", json!({"pending": "open"})), 1);
+        assert_eq!(waiting_after("fetch", json!(1001)), 0);
+        records.observe_crash();
+        assert_eq!(records.next_due(), Some(1001));
+        records.backlog.forget();
+        records.observe_crash();
+        assert_eq!(records.next_due(), None);
+    }
+}
