@@ -249,6 +249,11 @@ pub trait World {
         Ok(())
     }
 
+    /// Ends the warm-up. What containers have installed so far becomes durable.
+    fn end_warm_up(&mut self) -> Result<(), WorldError> {
+        Ok(())
+    }
+
     /// Sets how long a program may take to get ready after a restart.
     fn set_recovery_timeout(&mut self, _timeout: Duration) {}
 

@@ -118,6 +118,9 @@ impl Program {
     /// Why a correct program with this file might not survive a crash in its first start, if there is a
     /// reason.
     pub fn first_start_obstacle(&self, nodes: u16) -> Option<&'static str> {
+        if !self.roles.iter().any(|role| role.first_start_faults) {
+            return Some("no role has `first-start-faults = true`, which is not the default with an image");
+        }
         self.roles.iter().find_map(|role| match role.launch.process() {
             None => Some("the first start of existing hosts cannot be repeated"),
             Some(process) if process.first_command.is_some() || process.restart_command.is_some() => Some(

@@ -17,7 +17,8 @@ impl LiveWorld {
         self.events.retain(|event| !matches!(event, Event::CrashPoint { .. }));
         for (node, state) in &self.states {
             let own = breakpoints.iter().filter(|breakpoint| breakpoint.nodes.contains(node));
-            let patterns: Vec<Pattern> = own.flat_map(|breakpoint| &breakpoint.points).map(pattern).collect();
+            let points = own.flat_map(|breakpoint| &breakpoint.points);
+            let patterns: Vec<Pattern> = points.filter(|point| self.may_crash_at(*node, point)).map(pattern).collect();
             if let Some(control) = state.storage.control().filter(|_| !patterns.is_empty()) {
                 control.arm(patterns).map_err(doing(format!("setting the crash points of {node}")))?;
             }
@@ -27,11 +28,32 @@ impl LiveWorld {
 
     pub(super) fn seen_points(&self) -> Result<Vec<(CrashPoint, u64)>, WorldError> {
         let mut points = Vec::new();
-        for control in self.states.values().filter_map(|state| state.storage.control()) {
+        for (node, state) in &self.states {
+            let Some(control) = state.storage.control() else { continue };
             let classes = control.classes().map_err(doing("reading the crash points"))?;
-            points.extend(classes.into_iter().map(|(class, count)| (point(class), count)));
+            let own = classes.into_iter().map(|(class, count)| (point(class), count));
+            points.extend(own.filter(|(point, _)| self.may_crash_at(*node, point)));
         }
         Ok(points)
+    }
+
+    fn has_first_start_faults(&self, node: NodeId) -> bool {
+        self.context(node).is_none_or(|context| context.role().first_start_faults)
+    }
+
+    fn may_crash_at(&self, node: NodeId, point: &CrashPoint) -> bool {
+        point.during != NodePhase::FirstStart || self.has_first_start_faults(node)
+    }
+
+    /// Syncs the disks of the nodes whose first start has no faults.
+    pub(super) fn sync_first_starts(&mut self) -> Result<(), WorldError> {
+        for node in self.nodes.clone() {
+            if self.states[&node].storage.has_disk() && !self.has_first_start_faults(node) {
+                let result = self.state_mut(node).with_disk(|disk| disk.sync());
+                result.map_err(doing(format!("syncing the disk of {node}")))?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn disk_held(&mut self, node: NodeId, class: Class) {

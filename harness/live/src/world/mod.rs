@@ -463,6 +463,10 @@ impl World for LiveWorld {
         self.run_setup(interrupted)
     }
 
+    fn end_warm_up(&mut self) -> Result<(), WorldError> {
+        self.sync_first_starts()
+    }
+
     fn set_recovery_timeout(&mut self, timeout: Duration) {
         if self.config.program.is_some() {
             self.restart_timeout = timeout;

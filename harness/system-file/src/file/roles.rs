@@ -28,6 +28,7 @@ pub struct Role {
     /// The request types that the role serves; `None` for all.
     pub(crate) serves: Option<Vec<String>>,
     pub faults: bool,
+    pub first_start_faults: bool,
     /// The positions of the roles that must be ready before this role starts.
     pub after: Vec<usize>,
     /// The positions of the roles that must only have started.
@@ -207,6 +208,7 @@ impl Role {
             serves: None,
             after_start: Vec::new(),
             faults,
+            first_start_faults: table.read("first-start-faults", Field::flag)?.unwrap_or(launch.container().is_none()),
             clients,
             host_name: table.read("hostname", host_name)?,
             aliases: table

@@ -196,6 +196,7 @@ impl Interpreter<'_> {
 
     /// Runs the workload under the faults of the plan.
     fn run_workload(&mut self, shell: Option<&mut Shell>) -> Step {
+        self.world.end_warm_up().map_err(InterpreterError::from)?;
         let usage = self.prepare_measurement()?;
         let start = self.world.now();
         self.reporter.observer.event(&Event::Tick(start));

@@ -56,8 +56,9 @@ impl<'a> FirstStarts<'a> {
             return None;
         }
         let mut attempt = search.choose(Moment::FirstStart, &self.cluster, &mut self.rng)?;
-        if self.plan.system.kind.program().is_some_and(crate::registry::Program::has_start_order) {
-            // A role may need the roles before it for its first start.
+        if let Some(program) = self.plan.system.kind.program()
+            && (program.has_start_order() || program.roles.iter().any(|role| !role.first_start_faults)) {
+            // A role may need the roles before it for its first start, or must be spared in it.
             attempt.fault = attempt.fault.at(Target::Source);
         }
         Some(Crash { id: None, attempt, named: None })
