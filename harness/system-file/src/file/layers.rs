@@ -41,13 +41,13 @@ impl Folder {
     /// The folder of a system file on disk. `built_in` returns the folder of the built-in program of a name.
     pub(crate) fn on_disk(path: &Path, file: &str, built_in: fn(&str) -> Option<Folder>) -> Folder {
         let files = Folder::Disk(path.to_owned(), Vec::new()).with_base_names(file);
-        let base = files.iter().skip(1).find_map(|base| built_in(split_variant(base).0));
+        let base = files.iter().skip(1).find_map(|base| built_in(base));
         Folder::Disk(path.to_owned(), base.map(|folder| folder.embedded().to_vec()).unwrap_or_default())
     }
 
     /// The name of a file and those of its bases, up to the first one that cannot be read.
     pub(super) fn with_base_names(&self, file: &str) -> Vec<String> {
-        let base = |file: &String| Some(self.parse(file).ok()?.take("base")?.raw().ok()?.to_owned());
+        let base = |file: &String| Some(split_variant(self.parse(file).ok()?.take("base")?.raw().ok()?).0.to_owned());
         std::iter::successors(Some(file.to_owned()), base).take(MAX_BASES + 1).collect()
     }
 
@@ -92,8 +92,8 @@ impl Folder {
         Source { origin: &origin, text: &text }.parse().map(|table| table.with(&FILE))
     }
 
-    /// The table that `base` names: a built-in program, a variant of one, or a file.
-    fn base(&self, name: &str) -> Result<Table, ProgramError> {
+    /// The table that `base` names: a built-in program or a file, or a variant of either.
+    fn base(&self, name: &str, depth: usize) -> Result<Table, ProgramError> {
         let (program, variant) = split_variant(name);
         let file = format!("{program}.toml");
         match self {
@@ -104,17 +104,28 @@ impl Folder {
                 table.take("explore");
                 Ok(table)
             }
-            Folder::Disk(..) | Folder::Embedded(_) => self.parse(name),
+            Folder::Disk(..) | Folder::Embedded(_) => Ok(with_variant(self.table_at(program, depth)?, variant)?.0),
         }
     }
 
     fn table(&self, file: &str) -> Result<Table, ProgramError> {
-        let layers = with_bases(self.parse(file)?, |base| {
-            self.base(base.raw()?)
-                .map_err(|error| if error.line.is_none() { base.error(error) } else { error })
-        })?;
-        Ok(layers.into_iter().reduce(|base, over| over.based_on(base)).expect("the file itself is a layer"))
+        self.table_at(file, 0)
     }
+
+    /// A file with its bases. It is itself the base of `depth` other files.
+    fn table_at(&self, file: &str, depth: usize) -> Result<Table, ProgramError> {
+        let mut table = self.parse(file)?;
+        let Some(field) = table.take("base") else { return Ok(table) };
+        if depth == MAX_BASES {
+            return Err(too_deep(&field));
+        }
+        let base = self.base(field.raw()?, depth + 1);
+        Ok(table.based_on(base.map_err(|error| if error.line.is_none() { field.error(error) } else { error })?))
+    }
+}
+
+fn too_deep(base: &Field) -> ProgramError {
+    base.error(format!("the bases form a cycle, or are more than {MAX_BASES}"))
 }
 
 fn read_text(path: &Path) -> Result<String, String> {
@@ -134,7 +145,7 @@ fn with_bases(
     let mut layers = vec![table];
     while let Some(base) = layers[0].take("base") {
         if layers.len() > MAX_BASES {
-            return Err(base.error(format!("the bases form a cycle, or are more than {MAX_BASES}")));
+            return Err(too_deep(&base));
         }
         layers.insert(0, find(&base)?);
     }
