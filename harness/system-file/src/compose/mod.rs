@@ -5,6 +5,7 @@
 
 mod tool;
 
+mod build_context;
 mod keys;
 mod service;
 mod variables;
@@ -72,7 +73,8 @@ impl Project {
                 keys.iter().map(|(key, services)| format!("`{key}` of {}", services.join(", "))).collect();
             format!("ignored in the Compose file: {} ({reason})", keys.join("; "))
         };
-        ignored.into_iter().map(line).collect()
+        let advice = self.services.iter().find_map(|service| Some(service.context.as_ref()?.note()));
+        ignored.into_iter().map(line).chain(advice).collect()
     }
 
     /// Why the project cannot be tested as it is: one line for each service and key.
@@ -104,7 +106,7 @@ impl Project {
         }
         // Two variants may build different images under one name, so a build keeps its own results.
         let images = BUILDS.get(&format!("{:?} {names:?}", self.compose), || {
-            self.compose.build(&names)?;
+            self.compose.build(&built)?;
             built
                 .iter()
                 .map(|service| Ok((service.image.clone(), Image::load(&service.image, export)?)))

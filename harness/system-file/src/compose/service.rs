@@ -4,6 +4,7 @@ use rashomon_adapters::secrets;
 use rustix::thread::CapabilitySet;
 use serde_json::{Value, json};
 
+use super::build_context::BuildContext;
 use super::keys::{self, NO_EFFECT, NO_LIMITS, NO_PRIVILEGES, ONE_NETWORK};
 use crate::image::HealthCheck;
 use crate::image::container::{DEFAULT_CAPABILITIES, Options};
@@ -51,6 +52,8 @@ pub struct Service {
     /// The keys that keep it from being tested, each with the reason.
     pub refused: Vec<(String, String)>,
     pub(super) ignored: Vec<(String, String)>,
+    /// Its build context, if that contains results.
+    pub(super) context: Option<BuildContext>,
     pub(super) count: u64,
     pub(super) is_built: bool,
     /// The keys of its role, as a system file would have them.
@@ -134,7 +137,7 @@ impl Service {
         match key {
             // Compose has applied these, or `read` does. The supervisor acts as `init`.
             "image" | "env_file" | "profiles" | "extends" | "domainname" | "links" | "init" => {}
-            "build" => self.is_built = true,
+            "build" => (self.is_built, self.context) = (true, BuildContext::with_results(value)),
             "command" | "entrypoint" => {
                 let command =
                     shlex::try_join(elements(value).map(text)).map_err(|error| error.to_string())?;

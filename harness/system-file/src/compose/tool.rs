@@ -8,6 +8,7 @@ use rashomon_linux::doing;
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde_json::{Value, json};
 
+use super::Service;
 use crate::image::engine::{Engine, output, with_progress};
 
 /// Compose, for the files of one project.
@@ -80,10 +81,23 @@ impl Compose {
         Ok(config["services"]["all"]["environment"].clone())
     }
 
-    pub(super) fn build(&self, services: &[&str]) -> io::Result<()> {
-        let mut command = self.command(&self.files);
+    pub(super) fn build(&self, services: &[&Service]) -> io::Result<()> {
+        let (mut files, mut copies) = (self.files.clone(), Vec::new());
+        for (position, service) in services.iter().enumerate() {
+            let is_same = |other: &&&Service| other.context == service.context;
+            let is_first = !services[..position].iter().any(|other| is_same(&other));
+            let Some(context) = service.context.as_ref().filter(|_| is_first) else { continue };
+            let (folder, build) = context.copy()?;
+            let users = services.iter().filter(is_same).map(|user| (user.name.clone(), json!({"build": build})));
+            let file = folder.path().join("compose.json");
+            std::fs::write(&file, json!({"services": users.collect::<Value>()}).to_string())?;
+            files.push(file);
+            copies.push(folder);
+        }
+        let services: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
+        let mut command = self.command(&files);
         // An attestation would give each build a new id, even if nothing has changed.
-        command.args(["build", "--"]).args(services).env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
+        command.args(["build", "--"]).args(&services).env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
         with_progress(&format!("building {}", services.join(", ")), || output(&mut command)).map(drop)
     }
 }
