@@ -99,7 +99,8 @@ impl Generator<Invocation> for Records {
     fn update(&mut self, _thread: usize, op: &Op) {
         let Some(number) = number(op.key.as_ref()).filter(|_| op.kind == Kind::Ok) else { return };
         if op.f == "create" {
-            self.records.insert(number, Record { id: op.value.clone(), acknowledged: op.time, is_seen: false });
+            self.records
+                .insert(number, Record { id: op.value.clone(), acknowledged: op.time, is_seen: false });
             self.backlog.add(op, number);
             self.due.push_back(number);
         } else if let Some(record) = self.records.get_mut(&number) {
@@ -115,7 +116,8 @@ impl Workload for Records {
             return Request::new("create", [("value", invocation.value.clone())]);
         }
         let record = number(invocation.key.as_ref()).and_then(|number| self.records.get(&number));
-        Request::new("fetch", [("id", record.map(|record| record.id.clone()).unwrap_or_default())]).read_only()
+        Request::new("fetch", [("id", record.map(|record| record.id.clone()).unwrap_or_default())])
+            .read_only()
     }
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
@@ -124,7 +126,9 @@ impl Workload for Records {
             let id = reply.get("id").filter(|id| id.is_i64() || id.is_u64() || id.is_string() && *id != "");
             return id.cloned().ok_or_else(|| "`id` is neither an integer nor a non-empty string".to_owned());
         }
-        if let Some((name, text)) = [PENDING, MISSING].iter().find_map(|name| Some((*name, reply.get(*name)?.as_str()?))) {
+        if let Some((name, text)) =
+            [PENDING, MISSING].iter().find_map(|name| Some((*name, reply.get(*name)?.as_str()?)))
+        {
             return Ok(json!({name: text}));
         }
         match reply.get("value") {

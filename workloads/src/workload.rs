@@ -9,8 +9,8 @@ use rashomon_core::{Kind, NodeId, Op, ParseError, Value};
 
 use crate::{
     AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
-    EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Records, Register, RemovalSet, Set,
-    Stream, Transactions, UniqueIds, Watch, Znodes,
+    EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Records, Register,
+    RemovalSet, Set, Stream, Transactions, UniqueIds, Watch, Znodes,
 };
 
 /// A request body, and whether the request only reads.

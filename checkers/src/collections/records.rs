@@ -74,7 +74,12 @@ fn check_fetches(create: Pair<'_>, fetches: &[Pair<'_>], anomalies: &mut Anomali
     if let Some(at) = fetches.iter().position(is_wrong) {
         let ops = [create].into_iter().chain(fetches[at.saturating_sub(1)..=at].iter().copied());
         anomalies.report("wrong-value", ops, || {
-            format!("{}, but a fetch (op {}) returned {}", created(), fetches[at].invoke.index, result(&fetches[at]))
+            format!(
+                "{}, but a fetch (op {}) returned {}",
+                created(),
+                fetches[at].invoke.index,
+                result(&fetches[at])
+            )
         });
     }
     for (state, name, found) in
@@ -117,7 +122,8 @@ impl Decide for Records {
                 has_values |= result(last) != "done";
             }
         }
-        let delays = if late > 0 { format!(", {late} after being missing for a while") } else { String::new() };
+        let delays =
+            if late > 0 { format!(", {late} after being missing for a while") } else { String::new() };
         let facts = format!("{} records acknowledged, {found} found{delays}", records.len());
         let tested = match found {
             0 => Err(""),

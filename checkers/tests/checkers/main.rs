@@ -42,6 +42,7 @@ mod lookups;
 mod monitors;
 mod oracle;
 mod queues;
+mod records;
 mod registry;
 mod sentences;
 mod set_oracle;

@@ -10,7 +10,7 @@ use rashomon_core::rpc::RequestExample;
 use crate::error::AdapterError;
 use crate::fields::{Field, Key, ProgramError, Shape, Table};
 use crate::requests::RequestTypes;
-use crate::{CLIENT, Endpoint, LastSeen, Template, Tls, etcd, http, nats, postgres, redis, zookeeper};
+use crate::{CLIENT, Endpoint, SharedState, Template, Tls, etcd, http, nats, postgres, redis, zookeeper};
 
 /// Fills in the placeholders of one node.
 pub type Expand<'a> = &'a dyn Fn(&Template) -> String;
@@ -30,11 +30,11 @@ pub trait Adapter: Debug + Send + Sync {
         None
     }
 
-    /// The endpoint of one node. The clients of all nodes share `last_seen`.
+    /// The endpoint of one node. The clients of all nodes share `shared`.
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
-        last_seen: &LastSeen,
+        shared: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError>;
 }
 

@@ -52,6 +52,8 @@ keys! {
         "base": Text, "what every URL begins with";
         "headers": Entries(&Text), "the headers of all requests";
         "fail": List(&Number), "the statuses which say that nothing happened";
+        "login": Table(&HTTP_REQUEST), "the request that [logs in](../guide/rest.md#logins). Its field `token` selects \
+            `{login.token}`, and its cookies are sent back";
         .. Table(&HTTP_REQUEST)
     }
 
@@ -64,7 +66,10 @@ keys! {
         "headers": Entries(&Text), "more headers";
         "json": Any, "the body, as JSON";
         "text": Text, "the body, as text";
-        "expect": Entries(&Any), "what the reply has if the request took effect, by JSON pointer";
+        "form": Entries(&Any), "the body, as the fields of a URL-encoded form";
+        "expect": Entries(&Any), "what the reply has if the request took effect, by selector";
+        "eventually": Entries(&Any), "for `fetch`: what the reply has when the [job](../guide/rest.md#jobs) has \
+            finished, by selector";
         .. Text
     }
 

@@ -21,6 +21,8 @@ pub(crate) struct RequestType {
     pub(crate) fields: BTreeSet<String>,
     pub(crate) reply: String,
     pub(crate) reply_fields: BTreeSet<String>,
+    /// The fields of the reply that are lists.
+    pub(crate) lists: BTreeSet<String>,
     /// Whether the reply can have any other fields.
     pub(crate) is_open: bool,
 }
@@ -37,6 +39,7 @@ impl RequestType {
             fields: fields(&request),
             reply: kind(&reply),
             reply_fields: fields(&reply),
+            lists: reply.iter().filter(|(_, value)| value.is_array()).map(|(name, _)| name.clone()).collect(),
             is_open: reply.contains_key(ANY_FIELD),
         };
         (kind(&request), known)
@@ -89,11 +92,16 @@ impl RequestTypes {
         for (kind, example) in examples.into_iter().map(RequestType::of) {
             let known = all.entry(kind).or_default();
             known.reply = example.reply;
+            known.lists = example.lists;
             known.is_open |= example.is_open;
             known.fields.extend(example.fields);
             known.reply_fields.extend(example.reply_fields);
         }
         RequestTypes(all)
+    }
+
+    pub(crate) fn has(&self, kind: &str) -> bool {
+        self.0.contains_key(kind)
     }
 
     /// The fields that a template for all requests may name.

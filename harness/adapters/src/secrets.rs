@@ -1,7 +1,7 @@
 //! Values that a system file takes from the environment or from a Compose project. Results have `{env.NAME}`
-//! in their place.
+//! in their place. The tokens of logins are secrets too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{PoisonError, RwLock};
 
 use rashomon_core::Value;
@@ -15,6 +15,15 @@ const MIN_LENGTH: usize = 4;
 /// Each encoding of each secret with its placeholder, longest first. Global to the process, like the
 /// environment.
 static SECRETS: RwLock<Vec<(String, String)>> = RwLock::new(Vec::new());
+
+/// Maximum number of encoded tokens. A server may send a new cookie with each reply.
+const MAX_TOKENS: usize = 1000;
+
+/// The secrets that logins have returned, oldest first. `None` unless a system file has a login.
+static TOKENS: RwLock<Option<VecDeque<String>>> = RwLock::new(None);
+
+/// The texts of [`publish`].
+static PUBLIC: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 
 /// The variables of `.env` files. The environment takes precedence.
 static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
@@ -34,24 +43,66 @@ pub fn define(name: &str, value: &str) {
 
 /// Makes a value a secret, with the placeholder `{env.NAME}`.
 pub fn hide(name: &str, value: &str) {
-    let json = Value::from(value).to_string();
+    insert(&format!("{{env.{name}}}"), value);
+}
+
+/// Returns the encodings that are new.
+fn insert(placeholder: &str, value: &str) -> Vec<String> {
+    let (json, mut new) = (Value::from(value).to_string(), Vec::new());
+    let public = PUBLIC.read().unwrap_or_else(PoisonError::into_inner);
     let mut secrets = SECRETS.write().unwrap_or_else(PoisonError::into_inner);
     for form in [value, &escaped(value), &json[1..json.len() - 1]].into_iter().chain(value.lines()) {
-        if form.len() >= MIN_LENGTH && secrets.iter().all(|(known, _)| known != form) {
+        if form.len() >= MIN_LENGTH
+            && secrets.iter().all(|(known, _)| known != form)
+            && !public.iter().any(|text| text.contains(form))
+        {
             let position = secrets.partition_point(|(known, _)| known.len() > form.len());
-            secrets.insert(position, (form.to_owned(), format!("{{env.{name}}}")));
+            secrets.insert(position, (form.to_owned(), placeholder.to_owned()));
+            new.push(form.to_owned());
         }
+    }
+    new
+}
+
+/// Stops replacing the parts of a well-known name, now and later. `{env.PASSWORD}:7.2` in place of an image
+/// would reveal that the password is `redis`.
+pub fn publish(name: &str) {
+    PUBLIC.write().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned());
+    SECRETS.write().unwrap_or_else(PoisonError::into_inner).retain(|(secret, _)| !name.contains(secret));
+}
+
+/// Announces that logins will add secrets while nodes run.
+pub(crate) fn expect_tokens() {
+    TOKENS.write().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
+}
+
+/// Makes a token or a cookie a secret, with the placeholder `{login.NAME}`.
+pub(crate) fn hide_token(name: &str, value: &str) {
+    let mut tokens = TOKENS.write().unwrap_or_else(PoisonError::into_inner);
+    let tokens = tokens.get_or_insert_default();
+    tokens.extend(insert(&format!("{{login.{name}}}"), value));
+    for old in tokens.drain(..tokens.len().saturating_sub(MAX_TOKENS)) {
+        SECRETS.write().unwrap_or_else(PoisonError::into_inner).retain(|(secret, _)| *secret != old);
     }
 }
 
-/// Whether any secrets are registered.
-pub fn exist() -> bool {
-    !SECRETS.read().unwrap_or_else(PoisonError::into_inner).is_empty()
+/// Whether secrets may be added while nodes run.
+pub fn has_tokens() -> bool {
+    TOKENS.read().unwrap_or_else(PoisonError::into_inner).is_some()
 }
 
-/// All secrets in plain text, for a child process that calls [`import`].
+/// Whether any secrets are registered or expected.
+pub fn exist() -> bool {
+    has_tokens() || !SECRETS.read().unwrap_or_else(PoisonError::into_inner).is_empty()
+}
+
+/// The secrets in plain text, for a child process that calls [`import`]. The tokens of earlier runs are left
+/// out, since they may not fit into its environment.
 pub fn export() -> String {
-    serde_json::json!(*SECRETS.read().unwrap_or_else(PoisonError::into_inner)).to_string()
+    let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
+    let lasting: Vec<_> =
+        secrets.iter().filter(|(_, placeholder)| placeholder.starts_with("{env.")).collect();
+    serde_json::json!(lasting).to_string()
 }
 
 /// Replaces the secrets of this process with the result of [`export`].
@@ -63,7 +114,8 @@ pub fn import(text: &str) -> serde_json::Result<()> {
 /// Replaces each secret in `text` with its placeholder.
 pub fn redact(text: &str) -> String {
     let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
-    secrets.iter().fold(text.to_owned(), |text, (secret, placeholder)| text.replace(secret, placeholder))
+    let found = secrets.iter().filter(|(secret, _)| text.contains(secret));
+    found.fold(text.to_owned(), |text, (secret, placeholder)| text.replace(secret, placeholder))
 }
 
 /// The secrets in `text`, each with its placeholder.

@@ -20,7 +20,7 @@ pub(crate) const MAX_REPLY: usize = 4 * 1024 * 1024;
 /// Creates a socket in the network of the clients.
 pub type NewSocket<'a> = &'a (dyn Fn() -> io::Result<TcpSocket> + Sync);
 
-type PendingAttempt<'a> = Pin<Box<dyn Future<Output = Attempt> + Send + 'a>>;
+pub(crate) type PendingAttempt<'a> = Pin<Box<dyn Future<Output = Attempt> + Send + 'a>>;
 
 /// A node, as its clients see it.
 pub trait Endpoint: Debug + Send + Sync {

@@ -32,7 +32,7 @@ impl Template {
                 rest = after;
                 continue;
             }
-            let name = rest.split_once('}').filter(|(name, _)| brace == "{" && is_name(name));
+            let name = rest.split_once('}').filter(|(name, _)| brace == "{" && is_name(without_format(name)));
             let Some((name, after)) = name else {
                 let shown: String = text[text.len() - rest.len() - 1..].chars().take(20).collect();
                 return Err(format!(
@@ -42,7 +42,9 @@ impl Template {
             if !plain.is_empty() {
                 parts.push(Part::Text(std::mem::take(&mut plain)));
             }
-            parts.push(Part::Placeholder(name.to_owned()));
+            parts.push(Part::Placeholder(without_format(name).to_owned()));
+            // A placeholder that is not alone always becomes text.
+            parts.extend((name != without_format(name)).then(|| Part::Text(String::new())));
             rest = after;
         }
         plain.push_str(rest);
@@ -108,7 +110,7 @@ impl Template {
 }
 
 /// A JSON value with placeholders in its strings. A string that is nothing but one placeholder stands for the
-/// JSON value itself.
+/// JSON value itself, unless it has the form `{name:text}`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum JsonTemplate {
     /// A value without placeholders.
@@ -153,6 +155,11 @@ pub fn split_command(text: &str) -> Result<Vec<String>, TemplateError> {
     let words = shlex::split(text)
         .ok_or_else(|| TemplateError("a quote is not closed, or it ends with a backslash".to_owned()))?;
     if words.is_empty() { Err(TemplateError("it is empty".to_owned())) } else { Ok(words) }
+}
+
+/// The name in a placeholder such as `{value:text}`.
+fn without_format(placeholder: &str) -> &str {
+    placeholder.strip_suffix(":text").unwrap_or(placeholder)
 }
 
 fn is_name(text: &str) -> bool {
@@ -209,6 +216,7 @@ mod tests {
         let json = |text| JsonTemplate::Text(Template::parse(text).unwrap()).of_request(&request());
         assert_eq!(json("{value}"), json!(3));
         assert_eq!(json("{txn}"), json!([["r", "1", null]]));
+        assert_eq!(json("{value:text}"), json!("3"));
         assert_eq!(json("v{value}"), json!("v3"));
         assert_eq!(json(""), json!(""));
     }

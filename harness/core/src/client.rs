@@ -105,7 +105,8 @@ impl Attempt {
     pub fn or_missing_key(self, request: &Body) -> Attempt {
         match (&self, request.get("type").and_then(Value::as_str)) {
             (Attempt::Error(error), Some(kind @ ("read" | "read_set" | "fetch")))
-                if error.code == ErrorCode::KeyDoesNotExist && (request.contains_key("key") || request.contains_key("id") && kind == "fetch") =>
+                if error.code == ErrorCode::KeyDoesNotExist
+                    && (request.contains_key("key") || request.contains_key("id") && kind == "fetch") =>
             {
                 Attempt::Reply(Body::from_iter([
                     ("type".to_owned(), format!("{kind}_ok").into()),

@@ -249,6 +249,11 @@ pub trait World {
         Ok(())
     }
 
+    /// Describes a type of request that has never succeeded, and that the program keeps rejecting as wrong.
+    fn constant_rejection(&self) -> Option<String> {
+        None
+    }
+
     /// Ends the warm-up. What containers have installed so far becomes durable.
     fn end_warm_up(&mut self) -> Result<(), WorldError> {
         Ok(())

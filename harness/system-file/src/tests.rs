@@ -32,6 +32,10 @@ fn a_mistake_names_its_line() {
         ("{value}", "{val}", "kv.toml:13: `json`: unknown placeholder `val`"),
         ("value = \"/value\"", "value = \"value\"", "kv.toml:12: `value`: `value` is not a JSON pointer"),
         ("value = \"/value\"", "vlue = \"/value\"", "kv.toml:12: unknown field `vlue` of `read`"),
+        ("\"/value\"", "'$.a['", "kv.toml:12: `value`: `$.a[` is not a JSONPath"),
+        ("get =", "eventually.'/a' = 1, get =", "kv.toml:12: `read`: only `fetch`"),
+        ("json =", "form.a = 1, json =", "kv.toml:13: `write`: a request has only one of"),
+        ("{value}", "{login.token}", "kv.toml:13: `json`: unknown placeholder `login.token`"),
         ("get =", "got =", "kv.toml:12: `read` needs a method"),
         ("421", "42", "kv.toml:14: `fail`: 42 is not between 300 and 599"),
         ("read-write", "read-wrote", "kv.toml:3: `workloads`: unknown workload `read-wrote`"),
@@ -130,6 +134,7 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
         ("1..20", "20..1", "kv.toml:19: `seat`: `20..1` is not a range"),
         ("{history}", "{ip}", "kv.toml:20: `check`: it belongs to no node"),
         ("check =", "# ", "kv.toml:18: `seats`: it needs a `check` or a `model`"),
+        ("name =", "base = 'base.toml:no'\nname =", "kv.toml:1: `base`: base.toml: unknown variant `no`"),
         ("name =", "base = 'kv.toml'\nname =", "kv.toml:1: `base`: the bases form a cycle"),
     ] {
         let error = parse(&SHOP.replace(from, to)).unwrap_err().to_string();

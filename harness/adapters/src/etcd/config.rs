@@ -11,7 +11,7 @@ use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
 use crate::server::{Endpoint, Server};
 use crate::template::Template;
-use crate::{LastSeen, Tls};
+use crate::{SharedState, Tls};
 
 /// Configuration of etcd clients. The mapping of requests is fixed.
 #[derive(Clone, Debug)]
@@ -71,18 +71,13 @@ impl Adapter for EtcdClient {
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
-        last_seen: &LastSeen,
+        shared: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let host = expand(&self.address);
         let (address, tls) =
             (socket_address(&host)?, self.tls.as_ref().map(|tls| tls.of_node(&host, expand)));
-        let etcd = Etcd {
-            host,
-            tls,
-            login: self.login.clone(),
-            options: self.options,
-            last_seen: last_seen.clone(),
-        };
+        let etcd =
+            Etcd { host, tls, login: self.login.clone(), options: self.options, shared: shared.clone() };
         Ok(Box::new(Server::new(address, etcd)))
     }
 }

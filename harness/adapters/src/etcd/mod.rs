@@ -24,9 +24,9 @@ use tokio::net::TcpStream;
 
 use crate::adapter::Login;
 use crate::http::HttpConnection;
-use crate::last_seen::LastSeen;
 use crate::reply::{success, without_text};
 use crate::server::Protocol;
+use crate::shared_state::SharedState;
 use crate::{Tls, beginning, plain};
 pub(crate) use config::EtcdClient;
 use config::{EtcdOptions, EtcdWatch};
@@ -61,7 +61,7 @@ pub(crate) struct Etcd {
     tls: Option<Tls>,
     login: Option<Login>,
     options: EtcdOptions,
-    last_seen: LastSeen,
+    shared: SharedState,
 }
 
 impl Protocol for Etcd {
@@ -177,7 +177,7 @@ impl Session<'_> {
     /// Records the revision of a reply. Returns false if the client has already seen a later revision.
     fn has_seen(&self, request: &Body, reply: &Value) -> bool {
         let session = request.get("session").and_then(Value::as_u64).unwrap_or_default();
-        self.etcd.last_seen.note(session, revision(reply) as i64)
+        self.etcd.shared.note(session, revision(reply) as i64)
     }
 
     /// Watches all keys from a revision on, until the stream is complete up to the revision that is current

@@ -184,7 +184,7 @@ fn merge(base: &mut Vec<Field>, over: Vec<Field>, path: &[&str]) {
         !over.iter().any(|new| new.name != old.name && are_alternatives(path, &old.name, &new.name))
     });
     let is_data = !path.ends_with(&["explore", "settings"])
-        && path.iter().any(|name| ["settings", "env", "json", "expect"].contains(name));
+        && path.iter().any(|name| ["settings", "env", "json", "expect", "eventually"].contains(name));
     for new in over {
         let Some(position) = base.iter().position(|old| old.name == new.name) else {
             base.push(new);
@@ -218,7 +218,7 @@ fn are_alternatives(path: &[&str], one: &str, other: &str) -> bool {
         ["node"] | ["roles", _] => &[&["command", "hosts"], &["count", "hosts"], &["image", "hosts"]],
         ["defaults", "nemesis"] => &[&["kinds", "script"], &["interval", "script"]],
         ["client", "http", request] if *request != "headers" => {
-            &[&["get", "put", "post", "delete", "patch"], &["json", "text"]]
+            &[&["get", "put", "post", "delete", "patch"], &["json", "text", "form"]]
         }
         _ => &[],
     };

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::Uri;
-use hyper::header::{HeaderName, HeaderValue};
+use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use rashomon_core::Value;
 use rashomon_core::rpc::RequestExample;
 
 use super::Http;
+use super::login::{LOGIN, LoginEndpoint, Session, TOKEN};
+use super::selector::Selector;
 use crate::adapter::{Adapter, Expand, socket_address};
 use crate::client_keys::{HTTP, HTTP_REQUEST};
 use crate::error::AdapterError;
@@ -16,7 +18,7 @@ use crate::fields::{Field, NODE_PLACEHOLDERS, ProgramError, Table};
 use crate::requests::{RequestType, RequestTypes, defined};
 use crate::server::{Endpoint, Server};
 use crate::template::{JsonTemplate, Template};
-use crate::{LastSeen, Tls};
+use crate::{SharedState, Tls};
 
 type Headers = Vec<(HeaderName, Template)>;
 
@@ -30,6 +32,10 @@ pub(crate) struct HttpClient {
     pub(crate) fail: Vec<u16>,
     /// The requests, by type.
     pub(crate) requests: BTreeMap<String, HttpRequest>,
+    /// Whether clients send the request `login` by themselves.
+    logs_in: bool,
+    /// The texts that requests put before and after a value.
+    affixes: Vec<(String, String)>,
 }
 
 /// How a request of one type is expressed over HTTP.
@@ -41,16 +47,17 @@ pub(crate) struct HttpRequest {
     pub(crate) body: HttpBody,
     /// The headers of this request, including the common headers.
     pub(crate) headers: Headers,
-    /// Whether reply fields are used unchanged. Otherwise strings that contain JSON, such as numbers, are
-    /// parsed.
-    pub(crate) is_verbatim: bool,
-    /// Expected values of a successful reply, by JSON pointer. A different value of the same type means that
-    /// the request had no effect.
-    pub(crate) expect: Vec<(String, Value)>,
-    /// The type of the reply.
-    pub(crate) reply: String,
-    /// Where each field of the reply is found, by JSON pointer.
-    pub(crate) fields: BTreeMap<String, String>,
+    /// Expected values of a successful reply. A different value of the same type means that the request had
+    /// no effect.
+    pub(super) expect: Vec<(Selector, Value)>,
+    /// The values of a reply about a job that has finished.
+    pub(super) eventually: Vec<(Selector, Value)>,
+    /// The schema of the request and its reply.
+    pub(super) known: RequestType,
+    /// Where each field of the reply is found.
+    pub(super) fields: BTreeMap<String, Selector>,
+    /// The location in the file, for error messages.
+    pub(super) place: String,
 }
 
 #[derive(Clone, Debug)]
@@ -58,6 +65,7 @@ pub(crate) enum HttpBody {
     Empty,
     Json(JsonTemplate),
     Text(Template),
+    Form(Vec<(String, Template)>),
 }
 
 impl HttpClient {
@@ -76,6 +84,13 @@ impl HttpClient {
         // In common headers, a setting takes precedence over a request field of the same name.
         let mut fields = types.placeholders();
         fields.retain(|name| !table.scope.settings.contains_key(*name) && !NODE_PLACEHOLDERS.contains(name));
+        // A custom workload may have an operation of this name.
+        let login = if types.has(LOGIN) { None } else { table.take(LOGIN) };
+        let token = login
+            .as_ref()
+            .is_some_and(|login| login.table("").is_ok_and(|keys| keys.has("token")))
+            .then_some(TOKEN);
+        fields.extend(token);
         let headers = read_headers(&mut table, &fields, Vec::new())?;
         let fail = match table.take("fail") {
             Some(field) => {
@@ -84,11 +99,35 @@ impl HttpClient {
             None => Vec::new(),
         };
         let read = |field: Field| {
-            let known = types.get(&field, &HTTP)?;
-            Ok((field.name.clone(), HttpRequest::read(&field, known, headers.clone())?))
+            let mut known = types.get(&field, &HTTP)?.clone();
+            known.fields.extend(token.map(str::to_owned));
+            Ok((field.name.clone(), HttpRequest::read(&field, &known, headers.clone())?))
         };
-        let requests = table.rest().map(read).collect::<Result<_, _>>()?;
-        Ok(HttpClient { base, tls, fail, requests })
+        let mut requests: BTreeMap<_, _> = table.rest().map(read).collect::<Result<_, _>>()?;
+        let affixes =
+            requests.values().flat_map(|request| request.body.templates()).filter_map(affixes).collect();
+        if let Some(login) = &login {
+            let known = RequestType { reply_fields: ["token".to_owned()].into(), ..RequestType::default() };
+            // An idempotency key of the next request must not be spent on its login.
+            let common = headers.into_iter().filter(|(_, value)| value.fields().next().is_none());
+            requests.insert(LOGIN.to_owned(), HttpRequest::read(login, &known, common.collect())?);
+            crate::secrets::expect_tokens();
+        }
+        Ok(HttpClient { base, tls, fail, requests, logs_in: login.is_some(), affixes })
+    }
+
+    /// Turns a string that a request has made of a number, such as `"item 7"`, back into that number.
+    pub(super) fn without_affixes(&self, value: Value) -> Value {
+        let number = |(before, after): &(String, String)| {
+            // Digits at the ends could be part of a plain number.
+            let text = value.as_str().filter(|text| text.parse::<i64>().is_err())?;
+            text.strip_prefix(before)?.strip_suffix(after)?.parse::<i64>().ok()
+        };
+        match (self.affixes.iter().find_map(number), value) {
+            (Some(number), _) => number.into(),
+            (None, Value::Array(list)) => list.into_iter().map(|value| self.without_affixes(value)).collect(),
+            (None, other) => other,
+        }
     }
 }
 
@@ -96,7 +135,7 @@ impl HttpRequest {
     const METHODS: [(&str, &str); 5] =
         [("get", "GET"), ("put", "PUT"), ("post", "POST"), ("delete", "DELETE"), ("patch", "PATCH")];
 
-    fn read(field: &Field, known: &RequestType, common: Headers) -> Result<HttpRequest, ProgramError> {
+    fn read(field: &Field, known: &RequestType, mut common: Headers) -> Result<HttpRequest, ProgramError> {
         let placeholders = known.placeholders();
         let name = format!("`{}`", field.name);
         let mut table = field.table(&name)?.with(&HTTP_REQUEST);
@@ -116,22 +155,31 @@ impl HttpRequest {
         }
         let (method, path) =
             method.ok_or_else(|| table.error(format!("{name} needs a method, such as get = \"/PATH\"")))?;
-        let body = match (table.take("json"), table.take("text")) {
-            (None, None) => HttpBody::Empty,
-            (Some(json), None) => HttpBody::Json(json.json_template(&placeholders)?),
-            (None, Some(text)) => HttpBody::Text(text.template(&placeholders)?),
-            (Some(_), Some(text)) => return Err(text.error("a request has either `json` or `text`")),
-        };
-        let mut expect = Vec::new();
-        if let Some(field) = table.take("expect") {
-            for value in field.table("`expect`")?.rest() {
-                expect.push((pointer(&value, &value.name)?, value.json()?));
+        let body = match ["json", "text", "form"].map(|key| table.take(key)) {
+            [None, None, None] => HttpBody::Empty,
+            [Some(json), None, None] => HttpBody::Json(json.json_template(&placeholders)?),
+            [None, Some(text), None] => HttpBody::Text(text.template(&placeholders)?),
+            [None, None, Some(form)] => {
+                common.retain(|(name, _)| name != CONTENT_TYPE);
+                let pair = |field: Field| {
+                    Ok((field.name.clone(), field.parse_template(&field.word()?, &placeholders)?))
+                };
+                HttpBody::Form(form.table("`form`")?.rest().map(pair).collect::<Result<_, _>>()?)
             }
-        }
+            _ => return Err(field.error("a request has only one of `json`, `text` and `form`")),
+        };
+        let mut conditions = |key| -> Result<Vec<_>, ProgramError> {
+            table
+                .entries(key)?
+                .iter()
+                .map(|value| Ok((Selector::read(value, &value.name)?, value.json()?)))
+                .collect()
+        };
+        let (expect, eventually) = (conditions("expect")?, conditions("eventually")?);
         let mut fields = BTreeMap::new();
         for reply in &known.reply_fields {
             if let Some(field) = table.take_other(reply) {
-                fields.insert(reply.clone(), pointer(&field, &field.text()?)?);
+                fields.insert(reply.clone(), Selector::read(&field, &field.text()?)?);
             }
         }
         let headers = read_headers(&mut table, &placeholders, common)?;
@@ -140,24 +188,58 @@ impl HttpRequest {
                 if field.name == "type" {
                     return Err(field.error("a field of a reply needs another name"));
                 }
-                fields.insert(field.name.clone(), pointer(&field, &field.text()?)?);
+                fields.insert(field.name.clone(), Selector::read(&field, &field.text()?)?);
             }
         }
-        let is_verbatim = known.is_open && known.reply_fields.is_empty();
         if let Some(field) = table.rest().next() {
             return Err(table.unknown(&field, known.reply_fields.iter().map(String::as_str)));
         }
-        Ok(HttpRequest {
+        let request = HttpRequest {
             method,
             path,
             body,
             headers,
-            is_verbatim,
             expect,
-            reply: known.reply.clone(),
+            eventually,
+            known: known.clone(),
             fields,
-        })
+            place: field.place(),
+        };
+        if !request.eventually.is_empty() && !request.is_fetch() {
+            return Err(field.error("only `fetch` of the workload `records` can have `eventually`"));
+        }
+        Ok(request)
     }
+
+    /// Whether reply fields are used unchanged. Otherwise strings that contain JSON, such as numbers, are
+    /// parsed.
+    pub(super) fn is_verbatim(&self) -> bool {
+        self.known.is_open && self.known.reply_fields.is_empty()
+    }
+
+    /// Whether it fetches a record.
+    pub(super) fn is_fetch(&self) -> bool {
+        self.known.reply == "fetch_ok" && !self.known.is_open
+    }
+}
+
+impl HttpBody {
+    fn templates(&self) -> Vec<&Template> {
+        match self {
+            HttpBody::Empty => Vec::new(),
+            HttpBody::Json(json) => json.templates(),
+            HttpBody::Text(text) => vec![text],
+            HttpBody::Form(fields) => fields.iter().map(|(_, value)| value).collect(),
+        }
+    }
+}
+
+/// The texts before and after the value in a template such as `user{value}@example.com`.
+fn affixes(template: &Template) -> Option<(String, String)> {
+    let is_value = matches!(template.placeholders().collect::<Vec<_>>()[..], ["value" | "element"]);
+    let text = template.expand(|_| "\0");
+    let (before, after) = text.split_once('\0').filter(|_| is_value)?;
+    Some((before.to_owned(), after.to_owned()))
 }
 
 /// Merges the `headers` field of `table` into `headers`, replacing headers of the same name.
@@ -172,23 +254,14 @@ fn read_headers(table: &mut Table, fields: &[&str], mut headers: Headers) -> Res
     Ok(headers)
 }
 
-/// Validates a JSON pointer, which is empty (the whole document) or starts with a slash.
-fn pointer(field: &Field, text: &str) -> Result<String, ProgramError> {
-    if text.is_empty() || text.starts_with('/') {
-        return Ok(text.to_owned());
-    }
-    Err(field.error(format!("`{text}` is not a JSON pointer; perhaps it is `/{text}`")))
-}
-
 impl Adapter for HttpClient {
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
-        let (kind, needed) = RequestType::of(example);
+        let (kind, mut needed) = RequestType::of(example);
         let request = defined(&self.requests, &kind)?;
-        let body = match &request.body {
-            HttpBody::Empty => Vec::new(),
-            HttpBody::Json(json) => json.templates(),
-            HttpBody::Text(text) => vec![text],
-        };
+        needed.fields.insert(TOKEN.to_owned());
+        // The state of a job is worth a check even if the API does not return its value.
+        needed.reply_fields.retain(|_| request.eventually.is_empty());
+        let body = request.body.templates();
         let headers = request.headers.iter().map(|(_, value)| value);
         needed
             .fits(&kind, body.into_iter().chain([&request.path]).chain(headers), request.fields.keys())
@@ -208,7 +281,7 @@ impl Adapter for HttpClient {
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
-        _: &LastSeen,
+        shared: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let base = expand(&self.base);
         let (_, rest) = base.split_once("://").unwrap_or_default();
@@ -217,13 +290,20 @@ impl Adapter for HttpClient {
         let address =
             socket_address(&if host.contains(':') { host.to_owned() } else { format!("{host}:{port}") })?;
         let tls = self.tls.as_ref().map(|tls| tls.of_node(host, expand));
+        let session = self.logs_in.then(Session::default);
         let http = Http {
             host: host.to_owned(),
             prefix: prefix.trim_end_matches('/').to_owned(),
             tls,
             client: self,
+            session: session.clone(),
+            shared: shared.clone(),
         };
-        Ok(Box::new(Server::new(address, http)))
+        let server = Server::new(address, http);
+        Ok(match session {
+            Some(session) => Box::new(LoginEndpoint { server, session, turn: tokio::sync::Mutex::default() }),
+            None => Box::new(server),
+        })
     }
 }
 
@@ -246,7 +326,7 @@ mod tests {
         assert_eq!((write.method, write.path.url_of_request(&request).as_str()), ("PUT", "/kv/a%20b"));
         let HttpBody::Json(body) = &write.body else { panic!("{write:?}") };
         assert_eq!(body.of_request(&request), json!({"value": 3}));
-        assert_eq!(http.requests["read"].fields["value"], "/value");
-        assert_eq!((write.reply.as_str(), write.fields.len()), ("write_ok", 0));
+        assert_eq!(http.requests["read"].fields["value"].to_string(), "/value");
+        assert_eq!((write.known.reply.as_str(), write.fields.len()), ("write_ok", 0));
     }
 }

@@ -1,12 +1,14 @@
 //! Programs that speak HTTP/1.1.
 
 mod config;
+mod login;
+mod reply;
+mod selector;
 mod stream;
 
 use std::error::Error as _;
 use std::fmt;
 use std::future::poll_fn;
-use std::mem::discriminant;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Context;
@@ -15,18 +17,21 @@ use std::time::Duration;
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{CONTENT_TYPE, HOST, TRANSFER_ENCODING};
-use hyper::{Request, StatusCode};
+use hyper::{HeaderMap, Request, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
-use crate::reply::{success, without_text};
+use crate::reply::success;
 use crate::server::{Connection, MAX_REPLY, Protocol};
-use crate::{Tls, beginning};
+use crate::template::escaped;
+use crate::{SharedState, Tls};
 pub(crate) use config::HttpClient;
 use config::{HttpBody, HttpRequest};
+use login::{LOGIN, Session, TOKEN};
+use reply::HttpReply;
 use stream::Stream;
 
 /// One node of a program, over HTTP.
@@ -38,6 +43,9 @@ pub(crate) struct Http {
     prefix: String,
     tls: Option<Tls>,
     client: Arc<HttpClient>,
+    /// `None` without a `login`.
+    session: Option<Session>,
+    shared: SharedState,
 }
 
 type Driver = http1::Connection<Stream, String>;
@@ -58,6 +66,8 @@ pub(crate) struct HttpConnection {
     /// Whether the last reply had an explicit length or end marker. Otherwise it ends with the connection,
     /// and a kill may have truncated it.
     is_framed: bool,
+    /// The headers of the last reply.
+    headers: HeaderMap,
 }
 
 impl Connection for HttpConnection {
@@ -87,26 +97,86 @@ impl Protocol for Http {
             let text = format!("the system file has no request `{kind}`");
             return Ok(Attempt::Error(RpcError::new(ErrorCode::NotSupported, text)));
         };
-        let message = match self.message(expressed, request) {
+        let sent =
+            self.session.as_ref().filter(|_| kind != LOGIN).map(|session| session.credentials().clone());
+        let with_token: Option<Body> = sent.as_ref().map(|sent| {
+            request.clone().into_iter().chain([(TOKEN.to_owned(), sent.token.clone().into())]).collect()
+        });
+        let mut message = match self.message(expressed, with_token.as_ref().unwrap_or(request)) {
             Ok(message) => message,
             Err(error) => {
                 let text = format!("`{kind}` expands to an invalid request: {error}");
                 return Ok(Attempt::Error(RpcError::new(ErrorCode::MalformedRequest, text)));
             }
         };
+        if let Some(sent) = &sent {
+            sent.add_cookies(message.headers_mut());
+        }
         let line = format!("{} {}", message.method(), message.uri());
         let (status, body) = connection.exchange(message).await?;
         let reply = HttpReply { request: &line, status, body: &body, is_framed: connection.is_framed };
-        classify(expressed, &self.client.fail, &reply)
+        let result = match (&self.session, &sent) {
+            (Some(session), None) => {
+                let begun = session.begin(expressed, &reply, &connection.headers);
+                begun.map(|()| success("login_ok", [])).map_err(Attempt::from)
+            }
+            (Some(session), Some(sent)) => {
+                session.observe(sent, status, &connection.headers);
+                reply.classify(expressed, &self.client)
+            }
+            (None, _) => reply.classify(expressed, &self.client),
+        };
+        self.record_acceptance(kind, expressed, &reply, &result);
+        result
     }
 }
 
 impl Http {
+    /// Records what a reply shows about the definition of its request.
+    fn record_acceptance(
+        &self,
+        kind: &str,
+        expressed: &HttpRequest,
+        reply: &HttpReply<'_>,
+        result: &Result<Attempt, Attempt>,
+    ) {
+        let reason = match result {
+            Ok(Attempt::Reply(_) | Attempt::Error(RpcError { code: ErrorCode::PreconditionFailed, .. })) => {
+                return self.shared.accept(kind);
+            }
+            Err(reason) if kind == LOGIN && self.session.is_some() && reply.status.as_u16() < 400 => {
+                Some(reason.to_string())
+            }
+            _ if reply.is_rejection(expressed, &self.client.fail) => Some(reply.to_string()),
+            _ => reply.unmatched(&expressed.expect),
+        };
+        let advice = match reply.status.as_u16() {
+            401 | 403 if self.session.is_none() => {
+                "\nA `login` in [client.http] can get a token or a cookie."
+            }
+            300..=399 => "\nClients follow no redirection.",
+            _ => "",
+        };
+        if let Some(reason) = reason {
+            self.shared.reject(
+                kind,
+                format!("{}: {reason}{advice}", expressed.place),
+                std::time::Instant::now(),
+            );
+        }
+    }
+
     fn message(&self, expressed: &HttpRequest, request: &Body) -> hyper::http::Result<Request<String>> {
         let (content_type, body) = match &expressed.body {
             HttpBody::Empty => (None, String::new()),
             HttpBody::Json(json) => (Some("application/json"), json.of_request(request).to_string()),
             HttpBody::Text(text) => (Some("text/plain"), text.of_request(request)),
+            HttpBody::Form(fields) => {
+                let pairs = fields.iter().map(|(name, value)| {
+                    format!("{}={}", escaped(name), escaped(&value.of_request(request)))
+                });
+                (Some("application/x-www-form-urlencoded"), pairs.collect::<Vec<_>>().join("&"))
+            }
         };
         let mut message = Request::builder().method(expressed.method).uri(format!(
             "{}{}",
@@ -135,6 +205,7 @@ impl HttpConnection {
             http: None,
             closed: false,
             is_framed: false,
+            headers: HeaderMap::new(),
         }
     }
 
@@ -179,7 +250,7 @@ impl HttpConnection {
                 .map_err(ExchangeError::Handshake)?;
             self.http = Some(http1::handshake(stream).await.map_err(ExchangeError::Protocol)?);
         }
-        let HttpConnection { http: Some((sender, driver)), closed, is_framed, .. } = self else {
+        let HttpConnection { http: Some((sender, driver)), closed, is_framed, headers, .. } = self else {
             unreachable!("it is set")
         };
         let mut exchange = pin!(async {
@@ -187,7 +258,9 @@ impl HttpConnection {
             let status = response.status();
             *is_framed = response.body().size_hint().exact().is_some()
                 || response.headers().contains_key(TRANSFER_ENCODING);
-            Ok((status, read_body(response.into_body(), timeout).await?))
+            let (head, body) = response.into_parts();
+            *headers = head.headers;
+            Ok((status, read_body(body, timeout).await?))
         });
         let mut drive =
             |cx: &mut Context<'_>| *closed = *closed || Pin::new(&mut *driver).poll(cx).is_ready();
@@ -261,79 +334,3 @@ async fn read_body(
     }
     Ok(bytes)
 }
-
-/// The reply of a node.
-struct HttpReply<'a> {
-    /// The method and the path of the request.
-    request: &'a str,
-    status: StatusCode,
-    body: &'a [u8],
-    /// Whether the body is known to be complete.
-    is_framed: bool,
-}
-
-/// Converts a reply into the result of the attempt.
-fn classify(expressed: &HttpRequest, fail: &[u16], received: &HttpReply<'_>) -> Result<Attempt, Attempt> {
-    let HttpRequest { expect, reply, fields, .. } = expressed;
-    let HttpReply { request, status, body, is_framed } = *received;
-    let text = || {
-        format!("{request}: status {}: {}", status.as_u16(), beginning(body).trim_end().replace("\r\n", "\n"))
-    };
-    if fail.contains(&status.as_u16()) {
-        // These status codes mean that another node may serve the request.
-        let elsewhere = status.is_redirection() || [421, 429, 503].contains(&status.as_u16());
-        let code = if elsewhere { ErrorCode::TemporarilyUnavailable } else { ErrorCode::Abort };
-        return Ok(Attempt::Error(RpcError::new(code, text())));
-    }
-    if [StatusCode::NOT_FOUND, StatusCode::NO_CONTENT].contains(&status)
-        && fields.keys().filter(|name| *name != RECEIPT).eq(["value"])
-    {
-        return Ok(success(reply, [("value".to_owned(), Value::Null)]));
-    }
-    if !status.is_success() {
-        return Err(text().into());
-    }
-    if expect.is_empty() && fields.is_empty() {
-        return Ok(success(reply, []));
-    }
-    let document: Value = serde_json::from_slice(body).or_else(|error| {
-        // A store of plain text returns a string of `value-size` without quotes.
-        let plain = String::from_utf8_lossy(body);
-        let is_plain = !expressed.is_verbatim && plain.starts_with('v') && fields.values().eq([""]);
-        let size = crate::value_size::parse_header(&plain).filter(|_| is_plain).map(|(_, size)| size);
-        if !is_framed && (error.is_eof() || is_plain && size.is_none_or(|size| body.len() < size)) {
-            return Err(format!("connection lost in the middle of a reply: {}", text()).into());
-        }
-        size.map(|_| plain.trim_end_matches(['\r', '\n']).into())
-            .ok_or_else(|| Attempt::Malformed(format!("the reply is not JSON: {}", text())))
-    })?;
-    let mut mismatch = None;
-    for (pointer, expected) in expect {
-        match document.pointer(pointer.trim_end_matches('?')).unwrap_or(&Value::Null) {
-            found if found == expected => {}
-            found
-                if discriminant(found) == discriminant(expected)
-                    || found.is_null() && pointer.ends_with('?') =>
-            {
-                mismatch
-                    .get_or_insert_with(|| format!("`{pointer}` is not {expected} in {}", beginning(body)));
-            }
-            // A reply of another shape may report an error, such as a timeout after the request took effect.
-            _ => return Err(format!("`{pointer}` is missing or has an unexpected type: {}", text()).into()),
-        }
-    }
-    if let Some(text) = mismatch {
-        return Ok(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text)));
-    }
-    let found = fields.iter().map(|(name, pointer)| match document.pointer(pointer.trim_end_matches('?')) {
-        Some(value) if expressed.is_verbatim => Ok((name.clone(), value.clone())),
-        None if pointer.ends_with('?') => Ok((name.clone(), Value::Null)),
-        receipt if name == RECEIPT => Ok((name.clone(), receipt.cloned().unwrap_or_default())),
-        Some(value) => Ok((name.clone(), without_text(value.clone()))),
-        None => Err(Attempt::Malformed(format!("no `{pointer}` in the reply: {}", text()))),
-    });
-    Ok(success(reply, found.collect::<Result<Vec<_>, _>>()?))
-}
-
-/// The field of a reply that identifies a delivery. It is sent back unchanged, and an empty queue has none.
-const RECEIPT: &str = "receipt";

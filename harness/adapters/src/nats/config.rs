@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rashomon_core::rpc::RequestExample;
 
 use super::Nats;
-use crate::LastSeen;
+use crate::SharedState;
 use crate::adapter::{Adapter, Expand, Login, address, socket_address};
 use crate::error::AdapterError;
 use crate::fields::{ProgramError, Table};
@@ -49,7 +49,7 @@ impl Adapter for NatsClient {
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
-        _: &LastSeen,
+        _: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = socket_address(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, Nats::new(self))))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rashomon_core::rpc::{Body, RequestExample};
 
 use super::Postgres;
-use crate::LastSeen;
+use crate::SharedState;
 use crate::adapter::{Adapter, Expand, Login, address, socket_address};
 use crate::client_keys::{POSTGRES, POSTGRES_REQUEST};
 use crate::error::AdapterError;
@@ -121,7 +121,7 @@ impl Adapter for PostgresClient {
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
-        _: &LastSeen,
+        _: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = socket_address(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, Postgres(self))))

@@ -7,7 +7,7 @@ use rashomon_core::Value;
 use rashomon_core::rpc::RequestExample;
 
 use super::Redis;
-use crate::LastSeen;
+use crate::SharedState;
 use crate::adapter::{Adapter, Expand, Login, address, socket_address};
 use crate::client_keys::{REDIS, REDIS_REQUEST};
 use crate::error::AdapterError;
@@ -91,7 +91,7 @@ impl Adapter for RedisClient {
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
-        _: &LastSeen,
+        _: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = socket_address(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, Redis(self))))

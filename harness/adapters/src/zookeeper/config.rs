@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rashomon_core::rpc::RequestExample;
 
 use super::ZooKeeper;
-use crate::LastSeen;
+use crate::SharedState;
 use crate::adapter::{Adapter, Expand, address, socket_address};
 use crate::error::AdapterError;
 use crate::fields::{ProgramError, Table};
@@ -52,9 +52,9 @@ impl Adapter for ZooKeeperClient {
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
-        last_seen: &LastSeen,
+        shared: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = socket_address(&expand(&self.address))?;
-        Ok(Box::new(Server::new(address, ZooKeeper { read: self.read, last_seen: last_seen.clone() })))
+        Ok(Box::new(Server::new(address, ZooKeeper { read: self.read, shared: shared.clone() })))
     }
 }

@@ -11,9 +11,9 @@ use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::last_seen::LastSeen;
 use crate::reply::{success, without_text};
 use crate::server::{Connection, MAX_REPLY, Protocol};
+use crate::shared_state::SharedState;
 use crate::stream;
 pub(crate) use config::ZooKeeperClient;
 use config::ZooKeeperRead;
@@ -41,7 +41,7 @@ const SYNC: i32 = 9;
 #[derive(Debug)]
 pub(crate) struct ZooKeeper {
     pub(super) read: ZooKeeperRead,
-    pub(super) last_seen: LastSeen,
+    pub(super) shared: SharedState,
 }
 
 /// A connection with its session.
@@ -90,7 +90,7 @@ impl Protocol for ZooKeeper {
             Some("read") => self.read(connection, field("session").as_u64().unwrap_or_default(), &path).await,
             Some("write") => {
                 let seen = connection.write(&path, &crate::plain(field("value"))).await?;
-                self.last_seen.note(field("session").as_u64().unwrap_or_default(), seen);
+                self.shared.note(field("session").as_u64().unwrap_or_default(), seen);
                 Ok(success("write_ok", []))
             }
             Some("cas") => connection.cas(&path, field("from"), field("to")).await,
@@ -121,7 +121,7 @@ impl ZooKeeper {
             }
         }
         let item = connection.get(path).await?;
-        if !self.last_seen.note(session, item.seen) {
+        if !self.shared.note(session, item.seen) {
             let text = "the server is behind what this client has seen";
             return Ok(Attempt::Error(RpcError::unavailable(text, None)));
         }

@@ -91,7 +91,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     }
     if arguments.pcap && rashomon_system_file::secrets::exist() {
         return Err(CommandError::usage(
-            &"--pcap would record the secrets that the system file takes from {env.NAME}",
+            &"--pcap would record the secrets that the system file takes from {env.NAME} or from a login",
         ));
     }
     let mut driver = Driver::for_plan(Environment::Processes, &work.plan, &arguments.output)?

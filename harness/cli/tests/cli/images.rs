@@ -265,3 +265,23 @@ fn mistakes_name_the_service_the_key_and_the_reason() {
         wait(with_engine(&folder, "test store.toml").spawn().unwrap()).exits(254).logs(error);
     }
 }
+
+#[test]
+fn what_the_first_start_writes_is_durable_unless_the_role_asks_for_faults() {
+    // The store syncs its own files, but not this one.
+    let script = "[ -e log ] || cat /bin/sh >copy; [ \"$(cat copy)\" = \"$(cat /bin/sh)\" ] && exec test-store correct n1 0.0.0.0 . 0.0.0.0";
+    let role = format!("nodes = 1\n[node]\nimage = 'store'\nentrypoint = ''' sh -c '{script}' '''\n");
+    for (line, code) in [("", 0), ("first-start-faults = true", 1)] {
+        let Some(outcome) = test(&folder(&format!("{role}{line}")), &power_failures()[..1]) else { return };
+        outcome.ended.exits(code);
+    }
+    let crash = json!({"point": {"operation": "write x", "during": "first-start"}, "do": {"fault": "kill"}});
+    test(&folder(&role), &[crash]).unwrap().ended.exits(254).logs("first-start-faults");
+}
+
+#[test]
+fn a_secret_is_not_replaced_in_the_name_of_an_image() {
+    let folder = folder("nodes = 1\n[node]\nenv.PASSWORD = '{env.PASSWORD}'\nimage = 'redis:7.2'");
+    let child = with_engine(&folder, "test store.toml").env("PASSWORD", "redis").spawn().unwrap();
+    wait(child).exits(254).logs("pulling redis:7.2");
+}

@@ -24,6 +24,7 @@ mod maelstrom;
 mod operations;
 mod parsers;
 mod portable;
+mod records;
 mod results;
 mod scripted;
 mod shell;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{io, mem};
 
-use rashomon_adapters::LastSeen;
+use rashomon_adapters::SharedState;
 use rashomon_adapters::json_lines::{self, Input};
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
@@ -46,7 +46,7 @@ pub(crate) struct ClientEnvironment<'a> {
     /// The node's folder, for their files.
     pub(crate) dir: &'a Path,
     /// What the clients of all nodes have seen.
-    pub(crate) last_seen: &'a LastSeen,
+    pub(crate) shared: &'a SharedState,
     /// The clock of the run, for their logs.
     pub(crate) clock: Clock,
 }

@@ -63,7 +63,7 @@ impl AnyServer {
             ClientProtocol::Adapter(adapter) => AnyServer::Tcp(
                 (0..2)
                     .map(|_| {
-                        Arc::clone(adapter).endpoint(&|text| context.expand(text), environment.last_seen)
+                        Arc::clone(adapter).endpoint(&|text| context.expand(text), environment.shared)
                     })
                     .collect::<Result<_, _>>()
                     .map_err(|reason| secrets::redact(&reason.to_string()))?,

@@ -18,7 +18,8 @@ impl LiveWorld {
         for (node, state) in &self.states {
             let own = breakpoints.iter().filter(|breakpoint| breakpoint.nodes.contains(node));
             let points = own.flat_map(|breakpoint| &breakpoint.points);
-            let patterns: Vec<Pattern> = points.filter(|point| self.may_crash_at(*node, point)).map(pattern).collect();
+            let patterns: Vec<Pattern> =
+                points.filter(|point| self.may_crash_at(*node, point)).map(pattern).collect();
             if let Some(control) = state.storage.control().filter(|_| !patterns.is_empty()) {
                 control.arm(patterns).map_err(doing(format!("setting the crash points of {node}")))?;
             }

@@ -305,15 +305,14 @@ impl LiveWorld {
         }
     }
 
-    /// Makes sure that no secret stays in the configuration files after the run.
+    /// Makes sure that no secret stays in the configuration files and logs after the run.
     pub(super) fn start_redactor(&mut self) -> io::Result<()> {
         let Some(program) = self.config.program.as_deref().filter(|_| secrets::exist()) else {
             return Ok(());
         };
         let variants = [Some(program), program.upgrade.as_deref()].into_iter().flatten();
-        // The files of a container end with its mounts.
-        let contexts = self.contexts().filter(|context| context.container().is_none());
-        let contexts = contexts
+        let contexts = self
+            .contexts()
             .flat_map(|context| variants.clone().map(move |program| NodeContext { program, ..context }));
         self.redactor = Some(Redactor::start(&self.config.executable, contexts)?);
         Ok(())

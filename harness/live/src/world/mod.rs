@@ -24,7 +24,7 @@ use std::sync::atomic::AtomicBool;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use rashomon_adapters::LastSeen;
+use rashomon_adapters::SharedState;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
     Breakpoint, Call, CrashPoint, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Link,
@@ -88,6 +88,7 @@ pub struct LiveWorld {
     /// Runs the clients.
     runtime: Runtime,
     clients: ClientPool,
+    client_state: SharedState,
     presence: Arc<BTreeMap<NodeId, Presence>>,
     fabric: Fabric,
     /// The threads that read the output of processes that have ended.
@@ -208,7 +209,7 @@ impl LiveWorld {
             .map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
         let (mut states, mut servers) = (BTreeMap::new(), BTreeMap::new());
-        let last_seen = &LastSeen::default();
+        let shared = &SharedState::default();
         for (node, machine) in machines {
             let dir = config.dir.join("nodes").join(node.to_string());
             let data = dir.join("data");
@@ -224,7 +225,7 @@ impl LiveWorld {
                 Some(context) => {
                     let executable = &config.executable;
                     let environment =
-                        ClientEnvironment { machine: &clients, executable, dir: &dir, last_seen, clock };
+                        ClientEnvironment { machine: &clients, executable, dir: &dir, shared, clock };
                     AnyServer::of_program(context, environment)
                 }
             };
@@ -266,6 +267,7 @@ impl LiveWorld {
             name_server: None,
             possible_job: None,
             redactor: None,
+            client_state: shared.clone(),
             config,
             nodes,
             clock,
@@ -461,6 +463,10 @@ impl World for LiveWorld {
 
     fn set_up(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
         self.run_setup(interrupted)
+    }
+
+    fn constant_rejection(&self) -> Option<String> {
+        self.client_state.constant_rejection()
     }
 
     fn end_warm_up(&mut self) -> Result<(), WorldError> {

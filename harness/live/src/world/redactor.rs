@@ -81,7 +81,9 @@ struct NodeFiles {
 
 impl NodeFiles {
     fn of(context: NodeContext<'_>) -> NodeFiles {
-        let paths = context.role().files().iter().map(|file| context.expand(&file.path).into());
+        // The files of a container end with its mounts.
+        let files = context.role().files().iter().filter(|_| context.container().is_none());
+        let paths = files.map(|file| context.expand(&file.path).into());
         NodeFiles { dir: context.dir(), paths: paths.collect() }
     }
 
@@ -96,7 +98,24 @@ impl NodeFiles {
         }
     }
 
+    /// Masks the tokens that a node has logged before a client received them.
+    fn mask_logs(&self) -> io::Result<()> {
+        for entry in fs::read_dir(self.dir.with_file_name(""))? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|end| end == "log") {
+                let mut bytes = fs::read(&path)?;
+                if secrets::mask(&mut bytes) {
+                    fs::File::options().write(true).open(path)?.write_all_at(&bytes, 0)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn redact(&self) {
+        if secrets::has_tokens() {
+            self.mask_logs().or_log("masking tokens in logs");
+        }
         // The folder exists only if the harness was killed during a copy.
         let _ = fs::remove_dir_all(self.dir.with_file_name(UNMASKED_COPY));
         // A file may never have been written.

@@ -54,8 +54,8 @@ pub enum InterpreterError {
     /// The record could not be written.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// No request succeeded before the first fault. The text has the last request, its error and the output
-    /// around it.
+    /// No request succeeded before the first fault, or the system file does not fit the replies. The text has
+    /// a request and its result.
     #[error("{0}")]
     NoService(String),
 }

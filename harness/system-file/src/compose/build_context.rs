@@ -31,13 +31,16 @@ impl BuildContext {
     pub(super) fn with_results(build: &Value) -> Option<BuildContext> {
         let root = PathBuf::from(build["context"].as_str()?);
         let names = [&format!("{}.dockerignore", text(&build["dockerfile"])), ".dockerignore"];
-        let patterns = names.iter().find_map(|name| fs::read_to_string(root.join(name)).ok()).unwrap_or_default();
+        let patterns =
+            names.iter().find_map(|name| fs::read_to_string(root.join(name)).ok()).unwrap_or_default();
         let path = |line: &str| root.join(line.trim().trim_start_matches("**/").trim_start_matches('/'));
         let mut ignored: Vec<PathBuf> = Vec::new();
         for line in patterns.lines() {
             match line.trim().strip_prefix('!') {
                 Some(kept) if kept.contains(['*', '?', '[']) => ignored.clear(),
-                Some(kept) => ignored.retain(|one| !path(kept).starts_with(one) && !one.starts_with(path(kept))),
+                Some(kept) => {
+                    ignored.retain(|one| !path(kept).starts_with(one) && !one.starts_with(path(kept)))
+                }
                 None => ignored.push(path(line)),
             }
         }
@@ -66,7 +69,9 @@ impl BuildContext {
     /// Advice for the user's own builds.
     pub(super) fn note(&self) -> String {
         let name = self.results[0].strip_prefix(&self.root).unwrap_or(&self.results[0]).display();
-        format!("`{name}` was left out of the build context. Add it to .dockerignore, so that your own builds omit it too")
+        format!(
+            "`{name}` was left out of the build context. Add it to .dockerignore, so that your own builds omit it too"
+        )
     }
 
     /// Makes the copy. Returns its folder, and the keys of `build` that select it.
@@ -84,7 +89,13 @@ impl BuildContext {
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let failed = || doing(format!("copying {} for a build without {}, which .dockerignore does not name", from.display(), self.results[0].display()));
+        let failed = || {
+            doing(format!(
+                "copying {} for a build without {}, which .dockerignore does not name",
+                from.display(),
+                self.results[0].display()
+            ))
+        };
         let metadata = from.symlink_metadata().map_err(failed())?;
         let result = if metadata.is_dir() {
             for entry in fs::create_dir(to).and_then(|()| fs::read_dir(from)).map_err(failed())? {
@@ -118,7 +129,8 @@ mod tests {
     fn a_build_gets_all_files_but_the_results() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
-        let files = ["app/runs/page", "data/kept", "cache/big", "test/out/1/plan.json", "test/out/1/nodes/log"];
+        let files =
+            ["app/runs/page", "data/kept", "cache/big", "test/out/1/plan.json", "test/out/1/nodes/log"];
         for file in files.map(|file| root.join(file)) {
             fs::create_dir_all(file.parent().unwrap()).and_then(|()| fs::write(file, "")).unwrap();
         }

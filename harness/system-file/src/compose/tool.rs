@@ -88,7 +88,8 @@ impl Compose {
             let is_first = !services[..position].iter().any(|other| is_same(&other));
             let Some(context) = service.context.as_ref().filter(|_| is_first) else { continue };
             let (folder, build) = context.copy()?;
-            let users = services.iter().filter(is_same).map(|user| (user.name.clone(), json!({"build": build})));
+            let users =
+                services.iter().filter(is_same).map(|user| (user.name.clone(), json!({"build": build})));
             let file = folder.path().join("compose.json");
             std::fs::write(&file, json!({"services": users.collect::<Value>()}).to_string())?;
             files.push(file);

@@ -18,6 +18,10 @@ const MAX_SECRET: u64 = 64 << 10;
 pub(super) fn hide(compose: &Compose, config: &Value, raw: &Value, public: &str) -> io::Result<()> {
     let services: Vec<&str> = entries(&config["services"]).map(|(name, _)| name.as_str()).collect();
     let public = format!("{public} {} {}", services.join(" "), compose.folder().display());
+    for (name, keys) in entries(&raw["services"]) {
+        secrets::publish(name);
+        secrets::publish(text(&keys["image"]));
+    }
     let hide = |name: &str, value: &str| {
         if !is_plain(value, &public) {
             secrets::hide(name, value);

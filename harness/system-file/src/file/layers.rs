@@ -47,7 +47,9 @@ impl Folder {
 
     /// The name of a file and those of its bases, up to the first one that cannot be read.
     pub(super) fn with_base_names(&self, file: &str) -> Vec<String> {
-        let base = |file: &String| Some(split_variant(self.parse(file).ok()?.take("base")?.raw().ok()?).0.to_owned());
+        let base = |file: &String| {
+            Some(split_variant(self.parse(file).ok()?.take("base")?.raw().ok()?).0.to_owned())
+        };
         std::iter::successors(Some(file.to_owned()), base).take(MAX_BASES + 1).collect()
     }
 
@@ -104,7 +106,9 @@ impl Folder {
                 table.take("explore");
                 Ok(table)
             }
-            Folder::Disk(..) | Folder::Embedded(_) => Ok(with_variant(self.table_at(program, depth)?, variant)?.0),
+            Folder::Disk(..) | Folder::Embedded(_) => {
+                Ok(with_variant(self.table_at(program, depth)?, variant)?.0)
+            }
         }
     }
 
@@ -120,7 +124,8 @@ impl Folder {
             return Err(too_deep(&field));
         }
         let base = self.base(field.raw()?, depth + 1);
-        Ok(table.based_on(base.map_err(|error| if error.line.is_none() { field.error(error) } else { error })?))
+        Ok(table
+            .based_on(base.map_err(|error| if error.line.is_none() { field.error(error) } else { error })?))
     }
 }
 

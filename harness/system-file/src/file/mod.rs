@@ -60,6 +60,7 @@ fn parse_variant(
     file.check_names()?;
     let text: String =
         system_files.iter().flat_map(|name| folder.read(name)).map(|(_, text)| text + "\n").collect();
+    publish_images(file.clone())?;
     let project = super::compose::merge(&mut file, &text, export)?;
     let scope = file.scope.clone();
     let name = file.need("name")?;
@@ -148,6 +149,16 @@ fn parse_variant(
     let upgrade = file.take("upgrade-to");
     file.end()?;
     Ok((program, upgrade))
+}
+
+/// Keeps the names of images readable. A name that comes from a secret has only its placeholder here.
+fn publish_images(mut file: Table) -> Result<(), ProgramError> {
+    for role in file.entries("roles")?.into_iter().chain(file.take("node")) {
+        if let Some(image) = role.table("").ok().and_then(|mut keys| keys.take("image")) {
+            rashomon_adapters::secrets::publish(image.raw().unwrap_or_default());
+        }
+    }
+    Ok(())
 }
 
 fn durable(field: &Field) -> Result<Durable, ProgramError> {

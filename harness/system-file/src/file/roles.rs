@@ -208,7 +208,9 @@ impl Role {
             serves: None,
             after_start: Vec::new(),
             faults,
-            first_start_faults: table.read("first-start-faults", Field::flag)?.unwrap_or(launch.container().is_none()),
+            first_start_faults: table
+                .read("first-start-faults", Field::flag)?
+                .unwrap_or(launch.container().is_none()),
             clients,
             host_name: table.read("hostname", host_name)?,
             aliases: table

@@ -2,6 +2,7 @@
 //!
 //! - `test-store BEHAVIOUR NODE IP DIR PRIMARY` is a node that serves `GET /KEY` and `PUT /KEY/VALUE`.
 //! - `test-store BEHAVIOUR lines` is a client program, or a node for Maelstrom.
+//! - `test-store BEHAVIOUR records IP DIR` is an API with jobs and a login.
 //! - `test-store model` is the model of a custom workload.
 //!
 //! The node with the address `PRIMARY` executes all requests under one lock, so the store is linearizable.
@@ -14,6 +15,7 @@ mod http;
 mod lines;
 mod log;
 mod node;
+mod records;
 
 use std::io;
 
@@ -22,6 +24,7 @@ fn main() -> io::Result<()> {
     match words[..] {
         ["model"] => lines::model(),
         [behaviour, "lines"] => lines::serve(behaviour),
+        [behaviour, "records", ip, dir] => records::serve(behaviour, ip, dir.as_ref()),
         [behaviour, name, ip, dir, primary] => node::run(behaviour, name, ip, dir.as_ref(), primary),
         _ => Err(io::Error::other("unknown arguments")),
     }

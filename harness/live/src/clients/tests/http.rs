@@ -273,3 +273,70 @@ fn a_late_reply_is_not_taken_for_that_of_the_next_request() {
     // The server does not accept the second attempt before the client has closed the connection of the first.
     ok(&TestClients::of(vec![server], policy).read(), &json!({"type": "read_ok", "value": 2}));
 }
+
+/// Clients with these lines in `[client.http]`, of a server that closes the connection after each reply.
+fn scripted(lines: &str, replies: &[String]) -> (TestClients, JoinHandle<Vec<String>>) {
+    let close = |reply: &String| (vec![reply.replacen("\r\n", "\r\nConnection: close\r\n", 1)], End::Close);
+    let (port, thread) = listen(replies.iter().map(close).collect());
+    let program = parse(&format!(
+        "name = 'kv'\nworkloads = ['read-write']\nnode = {{ command = 'sh', ready = 'tcp://{{ip}}:1' }}\n\
+         [client.http]\nbase = 'http://{{ip}}:{port}'\n{lines}\n\
+         read = {{ get = '/', value = '$[?@.done==true].title' }}\n\
+         write = {{ post = '/', form = {{ title = 'a&b {{value}}', done = true }} }}"
+    ));
+    let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
+    (TestClients::patient(vec![of_program(&program.unwrap(), &addresses).unwrap()]), thread)
+}
+
+#[test]
+fn a_value_is_sent_in_a_form_and_selected_by_a_path() {
+    let list = reply(200, r#"[{"title":"a&b 1","done":true},{"title":"2"}]"#);
+    let lines = "read_set = { get = '/', value = '$[:1].title' }";
+    let (mut clients, thread) = scripted(lines, &[reply(200, ""), list.clone(), list]);
+    clients.call(1);
+    ok(&clients.read(), &json!({"type": "read_ok", "value": 1}));
+    ok(&clients.request(1, &json!({"type": "read_set"})), &json!({"type": "read_set_ok", "value": [1]}));
+    let request = &thread.join().unwrap()[0];
+    assert!(request.contains("x-www-form-urlencoded") && request.ends_with("title=a%26b%201&done=true"));
+}
+
+const TOKEN: &str =
+    "login = { post = '/login', token = '/jwt' }\nheaders.authorization = 'Bearer {login.token}'";
+
+#[test]
+fn a_refused_token_is_renewed_but_its_request_is_not_repeated() {
+    let token = |text| reply(200, &json!({"jwt": text}).to_string());
+    let replies = [
+        token("first-jwt"),
+        reply(401, "first-jwt expired"),
+        reply(500, ""),
+        token("next-jwt"),
+        reply(200, ""),
+    ];
+    let (mut clients, thread) = scripted(TOKEN, &replies);
+    info(&clients.call(1), "status 401: {login.token} expired");
+    fail(&clients.call(1), "cannot log in: POST /login: status 500");
+    ok(&clients.call(1), &json!({"type": "write_ok"}));
+    let requests = thread.join().unwrap();
+    let tokens =
+        requests.iter().map(|text| text.lines().find_map(|line| line.strip_prefix("authorization: Bearer")));
+    assert_eq!(tokens.collect::<Vec<_>>(), [None, Some(" first-jwt"), None, None, Some(" next-jwt")]);
+}
+
+#[test]
+fn a_token_that_the_selector_misses_is_not_shown() {
+    fail(&scripted(TOKEN, &[reply(200, r#"{"token":"abcdef"}"#)]).0.call(1), r#"{"token":"***"}"#);
+}
+
+#[test]
+fn cookies_are_sent_back_and_replaced() {
+    let set = |status, cookie| {
+        reply(status, "").replacen("\r\n", &format!("\r\nSet-Cookie: {cookie}; Path=/\r\n"), 1)
+    };
+    let replies = [set(302, "sid=a"), set(200, "csrftoken=c"), set(200, "sid=b"), reply(200, "")];
+    let (mut clients, thread) = scripted("login = { post = '/login' }", &replies);
+    (0..3).for_each(|_| ok(&clients.call(1), &json!({"type": "write_ok"})));
+    let requests = thread.join().unwrap();
+    assert!(requests[1].contains("cookie: sid=a\r\n"), "{requests:?}");
+    assert!(requests[3].contains("cookie: csrftoken=c; sid=b\r\nx-csrftoken: c\r\n"), "{requests:?}");
+}

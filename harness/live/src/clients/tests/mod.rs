@@ -6,7 +6,7 @@ use std::path::Path;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use rashomon_adapters::LastSeen;
+use rashomon_adapters::SharedState;
 use rashomon_core::client::Outcome;
 use rashomon_system_file::{NodeAddresses, Program};
 use serde_json::{Value, json};
@@ -61,7 +61,7 @@ fn of_program(program: &Program, addresses: &NodeAddresses) -> Result<AnyServer,
         machine: &machine,
         executable: root,
         dir: root,
-        last_seen: &LastSeen::default(),
+        shared: &SharedState::default(),
         clock: Clock::starting_now(),
     };
     AnyServer::of_program(NodeContext { program, addresses, run: root, node: NodeId(1) }, environment)

@@ -8,6 +8,7 @@ use super::Interpreter;
 use crate::interpreter::clients::pool::Open;
 use crate::interpreter::clients::router::route;
 use crate::interpreter::faults::separate;
+use crate::interpreter::health::selectors::{has_result, has_selectors, wrong_file};
 use crate::interpreter::health::{evidence, of_operation, request_line};
 use crate::interpreter::{Completed, Failure, Fallible, clients, serving};
 
@@ -58,8 +59,8 @@ impl Interpreter<'_> {
             Outcome::Ok(_, reply) if self.is_by_hand => Some(reply.clone()),
             _ => None,
         };
-        let anomaly =
-            if clients::decode_values(self.plan, &mut outcome) { "malformed-reply" } else { "damaged-value" };
+        let is_damaged = !clients::decode_values(self.plan, &mut outcome);
+        let has_result = self.plan.system.kind.is_program() && has_result(&outcome);
         let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
         // A custom workload may forbid all further writes, so a refused write counts as a success in the
         // final check.
@@ -78,7 +79,13 @@ impl Interpreter<'_> {
             self.workload.update(open.thread, &op);
         }
         if let Some(reason) = &malformed {
-            self.report_reply(anomaly, &open, &op, reason);
+            self.report_reply(is_damaged, &open, &op, reason)?;
+        } else if has_result {
+            self.record_match(&op.f);
+        } else if !self.is_by_hand
+            && let Some(reason) = self.world.constant_rejection()
+        {
+            return Err(wrong_file(&reason));
         }
         let (is_write, is_malformed) =
             (self.workload.inner().is_write(&open.invocation), malformed.is_some());
@@ -170,11 +177,25 @@ impl Interpreter<'_> {
         readers.into_iter().try_for_each(|thread| self.call(thread, read.clone(), Fallback::Always))
     }
 
-    fn report_reply(&mut self, anomaly: &str, open: &Open, op: &Op, reason: &str) {
+    /// Records that a reply to this operation has had a result where the system file expects it.
+    pub(crate) fn record_match(&mut self, f: &str) {
+        for failure in self.baseline.selectors.record_match(f) {
+            self.fail("replies", failure);
+        }
+    }
+
+    fn report_reply(&mut self, is_damaged: bool, open: &Open, op: &Op, reason: &str) -> Fallible {
+        let anomaly = if is_damaged { "damaged-value" } else { "malformed-reply" };
         let node = op.node.as_deref().unwrap_or_default();
         let text = format!("{node} claimed that `{}` succeeded, but {reason}", op.f);
         let mut failure = Failure::new(Class::MalformedReply, anomaly, &text);
         failure.anomaly.evidence.insert(0, request_line(self, &open.invocation));
-        self.fail("replies", if open.is_recorded { failure.shown_by(op) } else { failure });
+        let failure = if open.is_recorded { failure.shown_by(op) } else { failure };
+        if is_damaged || !has_selectors(self, &open.invocation) {
+            self.fail("replies", failure);
+        } else if let Some(failure) = self.baseline.selectors.record_malformed(&op.f, failure)? {
+            self.fail("replies", failure);
+        }
+        Ok(())
     }
 }

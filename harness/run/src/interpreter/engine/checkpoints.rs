@@ -102,7 +102,8 @@ impl Interpreter<'_> {
             Work::Missing => {
                 backlog.forget();
                 // Another fault could bring the work back. But a known loss must not end the trials.
-                let may_be_known = self.reporter.known.iter().any(|entry| LOSSES.iter().any(|name| entry.names(name)));
+                let may_be_known =
+                    self.reporter.known.iter().any(|entry| LOSSES.iter().any(|name| entry.names(name)));
                 if !may_be_known && !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
                     let text = "vacuous: the faults ended early, since some acknowledged work did not appear";
                     self.reporter.record.problems.push(Problem::new(Cause::Vacuous, text));

@@ -74,7 +74,8 @@ impl Interpreter<'_> {
         self.faults.stop();
         let recovered = self.end();
         self.reporter.conclude(self.world, RECOVERY_CHECK, recovered)?;
-        Ok(self.history.sink().flush()?)
+        self.history.sink().flush()?;
+        self.baseline.selectors.finish()
     }
 
     fn warm_up(&mut self) -> Step {
@@ -114,6 +115,7 @@ impl Interpreter<'_> {
         };
         let waited = self.world.now().since(begun);
         // The system file may be wrong. The crash is the cause only if the cluster serves without it.
+        self.baseline = health::Baseline::new(self.plan, &self.faults.roles);
         self.repeat_first_start()?;
         self.set_up_and_write()?;
         let text = format!("the system does not serve after a crash in its first start\n{reason}");

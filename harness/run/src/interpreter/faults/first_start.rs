@@ -57,7 +57,8 @@ impl<'a> FirstStarts<'a> {
         }
         let mut attempt = search.choose(Moment::FirstStart, &self.cluster, &mut self.rng)?;
         if let Some(program) = self.plan.system.kind.program()
-            && (program.has_start_order() || program.roles.iter().any(|role| !role.first_start_faults)) {
+            && (program.has_start_order() || program.roles.iter().any(|role| !role.first_start_faults))
+        {
             // A role may need the roles before it for its first start, or must be spared in it.
             attempt.fault = attempt.fault.at(Target::Source);
         }

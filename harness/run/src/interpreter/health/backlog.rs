@@ -56,7 +56,13 @@ impl BacklogWatch {
 
     /// The read that is due, if any. Each key is read less often as `calm`, the end of the last fault, gets
     /// older.
-    pub(crate) fn next_read(&mut self, now: Time, calm: Time, backlog: &Backlog, f: &'static str) -> Option<Invocation> {
+    pub(crate) fn next_read(
+        &mut self,
+        now: Time,
+        calm: Time,
+        backlog: &Backlog,
+        f: &'static str,
+    ) -> Option<Invocation> {
         let pause = (now.since(self.held.unwrap_or(calm)) / 8).clamp(PAUSES.0, PAUSES.1);
         let (last_read, key) = backlog.next_read()?;
         // A key whose read has failed is still the next one.

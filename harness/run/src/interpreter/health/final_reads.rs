@@ -103,7 +103,16 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
             let fallback = run.baseline().fallback(node);
             readers.insert(
                 run.new_client(node),
-                Reader { left, home: node, node, fallback, due: Some(now), last_ok: now, failed: None, behind: None },
+                Reader {
+                    left,
+                    home: node,
+                    node,
+                    fallback,
+                    due: Some(now),
+                    last_ok: now,
+                    failed: None,
+                    behind: None,
+                },
             );
         }
     }
@@ -123,7 +132,8 @@ fn advance(
         if is_late {
             reader.left[0].value = "final".into();
         }
-        (reader.last_ok, reader.failed, reader.due) = (now, None, Some(if is_late { now } else { now + RETRY }));
+        (reader.last_ok, reader.failed, reader.due) =
+            (now, None, Some(if is_late { now } else { now + RETRY }));
         return false;
     }
     reader.behind.take_if(|since| is_ok && now < *since + run.catch_up_time());

@@ -5,6 +5,7 @@
 //! limits. A check keeps no state in the run, so it can also take place in the middle of one.
 
 pub(super) mod backlog;
+pub(super) mod selectors;
 mod warm_up;
 mod final_reads;
 mod writes;
@@ -19,6 +20,7 @@ use super::record::failure::node_of;
 use super::{Failure, Interpreter, Load, Report, Step, TICK, names};
 use crate::plan::Plan;
 pub(super) use final_reads::final_reads;
+use selectors::Selectors;
 pub(super) use warm_up::{await_first_read, await_first_write, learn_fallbacks};
 use writes::{Writes, await_write};
 
@@ -35,6 +37,7 @@ pub(crate) struct Baseline {
     /// When the latest first start began.
     pub(super) first_start: Time,
     pub(super) writes: Writes,
+    pub(super) selectors: Selectors,
     /// When another node may serve a final read in place of each node.
     pub(super) fallbacks: BTreeMap<NodeId, Fallback>,
 }
@@ -42,7 +45,13 @@ pub(crate) struct Baseline {
 impl Baseline {
     pub(super) fn new(plan: &Plan, roles: &Roles) -> Baseline {
         let (recovery_timeout, writes) = (plan.system.recovery.timeout, Writes::new(plan, roles));
-        Baseline { recovery_timeout, first_start: Time::ZERO, writes, fallbacks: BTreeMap::new() }
+        Baseline {
+            recovery_timeout,
+            first_start: Time::ZERO,
+            writes,
+            selectors: Selectors::default(),
+            fallbacks: BTreeMap::new(),
+        }
     }
 
     /// Lengthens a default recovery timeout for a program that was slow to start.

@@ -47,7 +47,7 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
         }
     }
     if run.record().totals.ok > 0 || !run.record().checks.is_empty() || run.record().has_failed {
-        return Ok(());
+        return super::selectors::await_first_match(run);
     }
     let (tries, evidence) = (run.record().totals.ops, last.replace('\n', "\n  "));
     let text = format!(

@@ -1,0 +1,180 @@
+//! Logins over HTTP, with a token or with cookies.
+//!
+//! The clients of a node share one login. A reply that refuses it ends that attempt like any other status, and
+//! the next attempt logs in first. Nothing is sent again here, since a refused request may have had an effect.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use hyper::header::{COOKIE, HeaderValue, SET_COOKIE};
+use hyper::{HeaderMap, StatusCode};
+use rashomon_core::Value;
+use rashomon_core::client::Attempt;
+use rashomon_core::rpc::{Body, ErrorCode, RpcError};
+use tokio::time::{Instant, timeout_at};
+
+use super::Http;
+use super::config::HttpRequest;
+use super::reply::HttpReply;
+use crate::secrets::hide_token;
+use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
+
+/// The type of the request.
+pub(super) const LOGIN: &str = "login";
+/// The placeholder of the token.
+pub(super) const TOKEN: &str = "login.token";
+const MAX_COOKIES: usize = 50;
+/// A shorter cookie is a preference or a name, and hiding it would garble logs.
+const MIN_SECRET_COOKIE: usize = 8;
+/// The cookies that frameworks also expect in a header, against cross-site request forgery.
+const CSRF: [(&str, &str); 2] = [("csrftoken", "x-csrftoken"), ("XSRF-TOKEN", "x-xsrf-token")];
+
+/// What the latest login has returned.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Credentials {
+    /// The number of the login. A late reply to an earlier one changes nothing.
+    number: u64,
+    is_valid: bool,
+    pub(super) token: String,
+    cookies: BTreeMap<String, String>,
+}
+
+impl Credentials {
+    /// Adds the cookies to the headers of a request.
+    pub(super) fn add_cookies(&self, headers: &mut HeaderMap) {
+        let own = headers.get(COOKIE).and_then(|own| own.to_str().ok()).map(str::to_owned);
+        let all: Vec<_> = own
+            .into_iter()
+            .chain(self.cookies.iter().map(|(name, value)| format!("{name}={value}")))
+            .collect();
+        if let Some(value) = all.join("; ").parse().ok().filter(|_| !all.is_empty()) {
+            headers.insert(COOKIE, value);
+        }
+        for (cookie, header) in CSRF {
+            if let Some(Ok(value)) = self.cookies.get(cookie).map(|value| value.parse()) {
+                headers.entry(header).or_insert(value);
+            }
+        }
+    }
+
+    fn store_cookies(&mut self, headers: &HeaderMap) {
+        let lines = headers.get_all(SET_COOKIE).iter().flat_map(HeaderValue::to_str);
+        for (name, value) in lines.filter_map(|line| line.split(';').next()?.split_once('=')) {
+            let (name, value) = (name.trim(), value.trim());
+            if value.len() >= MIN_SECRET_COOKIE {
+                hide_token("cookie", value.trim_matches('"'));
+            }
+            self.cookies.remove(name);
+            if !value.trim_matches('"').is_empty() && self.cookies.len() < MAX_COOKIES {
+                self.cookies.insert(name.to_owned(), value.to_owned());
+            }
+        }
+    }
+}
+
+/// The login at one node.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Session(Arc<Mutex<Credentials>>);
+
+impl Session {
+    pub(super) fn credentials(&self) -> MutexGuard<'_, Credentials> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the credentials from the reply to a login.
+    pub(super) fn begin(
+        &self,
+        login: &HttpRequest,
+        reply: &HttpReply<'_>,
+        headers: &HeaderMap,
+    ) -> Result<(), String> {
+        // A login form redirects to the first page.
+        if !reply.status.is_success() && ![302, 303].contains(&reply.status.as_u16()) {
+            return Err(reply.to_string());
+        }
+        let text = || String::from_utf8_lossy(reply.body).trim().into();
+        let document: Value = serde_json::from_slice(reply.body).unwrap_or_else(|_| text());
+        let masked = without_strings(&document).to_string();
+        let reply = HttpReply { body: masked.as_bytes(), ..*reply };
+        reply.mismatch(&login.expect, &document).map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
+        let mut new =
+            Credentials { number: self.credentials().number + 1, is_valid: true, ..Credentials::default() };
+        new.store_cookies(headers);
+        if let Some(selector) = login.fields.get("token") {
+            let token =
+                selector.one(&document).filter(|token| token.is_number() || token.is_string() && token != "");
+            new.token = crate::plain(
+                &token.ok_or_else(|| format!("no token at `{selector}` in the reply: {reply}"))?,
+            );
+            // The token may come with its scheme, as in `Bearer abc`.
+            hide_token("token", new.token.rsplit(' ').next().unwrap_or_default());
+        } else if new.cookies.is_empty() {
+            return Err(format!("`login` has no `token`, and the reply sets no cookie: {reply}"));
+        }
+        *self.credentials() = new;
+        Ok(())
+    }
+
+    /// Handles the reply to a request that had the credentials `sent`.
+    pub(super) fn observe(&self, sent: &Credentials, status: StatusCode, headers: &HeaderMap) {
+        let mut current = self.credentials();
+        if current.number == sent.number {
+            current.store_cookies(headers);
+            // For an expired session, some frameworks send 403, or redirect to their login page.
+            current.is_valid &= ![401, 403, 302, 303].contains(&status.as_u16());
+        }
+    }
+}
+
+/// The shape of a reply in which any string may be a token.
+fn without_strings(value: &Value) -> Value {
+    match value {
+        Value::String(text) if !text.is_empty() => "***".into(),
+        Value::Array(list) => list.iter().map(without_strings).collect(),
+        Value::Object(fields) => fields.iter().map(|(name, value)| (name, without_strings(value))).collect(),
+        other => other.clone(),
+    }
+}
+
+/// A node whose clients log in.
+#[derive(Debug)]
+pub(super) struct LoginEndpoint {
+    pub(super) server: Server<Http>,
+    pub(super) session: Session,
+    /// Held during a login, since hashing a password for each client could overload the node.
+    pub(super) turn: tokio::sync::Mutex<()>,
+}
+
+impl LoginEndpoint {
+    async fn log_in(&self, socket: NewSocket<'_>, request: &Body, until: Instant) -> Result<(), Attempt> {
+        let _turn = timeout_at(until, self.turn.lock()).await.map_err(|_| "timed out".to_owned())?;
+        if self.session.credentials().is_valid {
+            return Ok(());
+        }
+        let mut login = request.clone();
+        login.insert("type".to_owned(), LOGIN.into());
+        match self.server.request(socket, &login, until).await {
+            Attempt::Reply(_) => Ok(()),
+            other => Err(other),
+        }
+    }
+}
+
+impl Endpoint for LoginEndpoint {
+    fn request<'a>(&'a self, socket: NewSocket<'a>, request: &'a Body, until: Instant) -> PendingAttempt<'a> {
+        Box::pin(async move {
+            match self.log_in(socket, request, until).await {
+                Ok(()) => self.server.request(socket, request, until).await,
+                Err(Attempt::Refused) => Attempt::Refused,
+                // The request itself was not sent.
+                Err(reason) => {
+                    Attempt::Error(RpcError::new(ErrorCode::Abort, format!("cannot log in: {reason}")))
+                }
+            }
+        })
+    }
+
+    fn process_ended(&self) {
+        self.server.process_ended();
+    }
+}

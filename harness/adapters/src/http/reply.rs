@@ -1,0 +1,183 @@
+//! What a reply over HTTP means for its attempt.
+
+use std::fmt;
+use std::mem::discriminant;
+
+use hyper::StatusCode;
+use rashomon_core::Value;
+use rashomon_core::client::Attempt;
+use rashomon_core::rpc::{ErrorCode, MISSING, PENDING, RpcError};
+
+use super::config::{HttpClient, HttpRequest};
+use super::selector::Selector;
+use crate::beginning;
+use crate::reply::{success, without_text};
+
+/// The field of a reply that identifies a delivery. It is sent back unchanged, and an empty queue has none.
+const RECEIPT: &str = "receipt";
+
+/// The reply of a node.
+pub(super) struct HttpReply<'a> {
+    /// The method and the path of the request.
+    pub(super) request: &'a str,
+    pub(super) status: StatusCode,
+    pub(super) body: &'a [u8],
+    /// Whether the body is known to be complete.
+    pub(super) is_framed: bool,
+}
+
+impl fmt::Display for HttpReply<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (request, body) = (crate::secrets::redact(self.request), beginning(self.body));
+        write!(f, "{request}: status {}: {}", self.status.as_u16(), body.trim_end().replace("\r\n", "\n"))
+    }
+}
+
+impl HttpReply<'_> {
+    /// Whether the status says that the request itself is wrong: its path, its body or its credentials.
+    pub(super) fn is_rejection(&self, expressed: &HttpRequest, fail: &[u16]) -> bool {
+        let is_listed = fail.contains(&self.status.as_u16());
+        // A custom workload may send requests that a correct program always refuses.
+        match self.status.as_u16() {
+            401 => !(is_listed && expressed.known.is_open),
+            301..=303 | 307 | 308 | 400 | 403 | 405 | 415 | 422 => !is_listed && !expressed.known.is_open,
+            _ => false,
+        }
+    }
+
+    /// Converts the reply into the result of the attempt.
+    pub(super) fn classify(&self, expressed: &HttpRequest, client: &HttpClient) -> Result<Attempt, Attempt> {
+        let HttpRequest { expect, eventually, known, fields, .. } = expressed;
+        let status = self.status.as_u16();
+        let reply = |name: &str, value: Value| Ok(success(&known.reply, [(name.to_owned(), value)]));
+        if client.fail.contains(&status) {
+            // These status codes mean that another node may serve the request.
+            let elsewhere = self.status.is_redirection() || [421, 429, 503].contains(&status);
+            let code = if elsewhere { ErrorCode::TemporarilyUnavailable } else { ErrorCode::Abort };
+            return Ok(Attempt::Error(RpcError::new(code, self.to_string())));
+        }
+        match status {
+            202 if expressed.is_fetch() => return reply(PENDING, self.line().into()),
+            204 | 404 | 410 if expressed.is_fetch() => return reply(MISSING, self.line().into()),
+            204 | 404 if fields.keys().filter(|name| *name != RECEIPT).eq(["value"]) => {
+                return reply("value", Value::Null);
+            }
+            200..300 => {}
+            _ => return Err(self.to_string().into()),
+        }
+        if expect.is_empty() && eventually.is_empty() && fields.is_empty() {
+            return Ok(success(&known.reply, []));
+        }
+        let document = self.document(expressed)?;
+        if let Some(text) = self.mismatch(expect, &document)? {
+            return Ok(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text)));
+        }
+        // Many frameworks pass on the `null` of their database, with status 200.
+        if expressed.is_fetch() && document.is_null() {
+            return reply(MISSING, self.line().into());
+        }
+        for (selector, expected) in eventually {
+            let found = selector.one(&document).or(selector.is_optional.then_some(Value::Null));
+            let Some(found) = found else { return reply(MISSING, self.lacks(selector).into()) };
+            if found != *expected {
+                let found = beginning(found.to_string().as_bytes());
+                return reply(PENDING, format!("`{selector}` is {found} and not {expected}").into());
+            }
+        }
+        if fields.is_empty() && !eventually.is_empty() {
+            return reply("done", true.into());
+        }
+        Ok(success(&known.reply, self.fields(expressed, client, &document)?))
+    }
+
+    /// The reply in one line, for a history.
+    fn line(&self) -> String {
+        self.to_string().split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    fn lacks(&self, selector: &Selector) -> String {
+        format!("no `{selector}` in the reply: {}", self.line())
+    }
+
+    fn document(&self, expressed: &HttpRequest) -> Result<Value, Attempt> {
+        serde_json::from_slice(self.body).or_else(|error| {
+            // A store of plain text returns a string of `value-size` without quotes.
+            let plain = String::from_utf8_lossy(self.body);
+            let is_whole = expressed.fields.values().map(Selector::is_whole_body).eq([true]);
+            let is_plain = !expressed.is_verbatim() && plain.starts_with('v') && is_whole;
+            let size = crate::value_size::parse_header(&plain).filter(|_| is_plain).map(|(_, size)| size);
+            if !self.is_framed
+                && (error.is_eof() || is_plain && size.is_none_or(|size| self.body.len() < size))
+            {
+                return Err(format!("connection lost in the middle of a reply: {self}").into());
+            }
+            size.map(|_| plain.trim_end_matches(['\r', '\n']).into())
+                .ok_or_else(|| Attempt::Malformed(format!("the reply is not JSON: {self}")))
+        })
+    }
+
+    /// The first selector of `expect` that a successful reply lacks, although it is not optional.
+    pub(super) fn unmatched(&self, expect: &[(Selector, Value)]) -> Option<String> {
+        let document = serde_json::from_slice(self.body).ok().filter(|_| self.status.is_success())?;
+        let is_missing = |selector: &&Selector| !selector.is_optional && selector.all(&document).is_empty();
+        expect.iter().map(|(selector, _)| selector).find(is_missing).map(|selector| self.lacks(selector))
+    }
+
+    /// Describes the first value that is not the expected one.
+    pub(super) fn mismatch(
+        &self,
+        expect: &[(Selector, Value)],
+        document: &Value,
+    ) -> Result<Option<String>, Attempt> {
+        let mut mismatch = None;
+        for (selector, expected) in expect {
+            match &selector.one(document).unwrap_or_default() {
+                found if found == expected => {}
+                found
+                    if discriminant(found) == discriminant(expected)
+                        || found.is_null() && selector.is_optional =>
+                {
+                    mismatch.get_or_insert_with(|| {
+                        format!("`{selector}` is not {expected} in {}", beginning(self.body))
+                    });
+                }
+                // A reply of another shape may report an error, such as a timeout after the request took effect.
+                _ => return Err(format!("`{selector}` is missing or has an unexpected type: {self}").into()),
+            }
+        }
+        Ok(mismatch)
+    }
+
+    fn fields(
+        &self,
+        expressed: &HttpRequest,
+        client: &HttpClient,
+        document: &Value,
+    ) -> Result<Vec<(String, Value)>, Attempt> {
+        let mut fields = Vec::new();
+        for (name, selector) in &expressed.fields {
+            let mut found = selector.one(document);
+            if found.is_none() && name == "value" && !expressed.known.is_open {
+                fields.push((MISSING.to_owned(), self.lacks(selector).into()));
+            }
+            if selector.is_list && (expressed.is_verbatim() || expressed.known.lists.contains(name)) {
+                found = Some(selector.all(document).into_iter().cloned().collect());
+            }
+            let value = match found {
+                // An id such as "12e4" is no number.
+                Some(value)
+                    if expressed.is_verbatim()
+                        || name == RECEIPT
+                        || name == "id" && expressed.known.reply == "create_ok" =>
+                {
+                    value
+                }
+                Some(value) => without_text(client.without_affixes(value)),
+                None if selector.is_optional || selector.is_list || name == RECEIPT => Value::Null,
+                None => return Err(Attempt::Malformed(self.lacks(selector))),
+            };
+            fields.push((name.clone(), value));
+        }
+        Ok(fields)
+    }
+}
