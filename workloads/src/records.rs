@@ -86,7 +86,7 @@ impl Generator<Invocation> for Records {
         let draw = context.rng.random_range(0..6_u8);
         let due = (draw < 3).then(|| self.next_due()).flatten();
         let any = self.records.range(FIRST + context.rng.random_range(0..=self.created)..).next();
-        let invocation = due.or(any.map(|(number, _)| *number).filter(|_| draw < 4)).map_or_else(
+        let invocation = due.or(any.map(|(number, _)| *number).filter(|_| draw == 3)).map_or_else(
             || {
                 self.created += 1;
                 Invocation::new("create", (FIRST + self.created).to_string(), FIRST + self.created)

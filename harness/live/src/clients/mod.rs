@@ -62,9 +62,7 @@ impl AnyServer {
         Ok(match &context.program.client {
             ClientProtocol::Adapter(adapter) => AnyServer::Tcp(
                 (0..2)
-                    .map(|_| {
-                        Arc::clone(adapter).endpoint(&|text| context.expand(text), environment.shared)
-                    })
+                    .map(|_| Arc::clone(adapter).endpoint(&|text| context.expand(text), environment.shared))
                     .collect::<Result<_, _>>()
                     .map_err(|reason| secrets::redact(&reason.to_string()))?,
                 context

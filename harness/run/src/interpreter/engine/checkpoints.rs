@@ -29,8 +29,12 @@ impl Interpreter<'_> {
             self.faults.scheduler.observe_calls(calls);
         }
         if !self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_at_checkpoint) {
-            self.backlog_watch.is_awaited = false;
+            (self.backlog_watch.is_awaited, self.backlog_watch.passed) = (false, None);
             return;
+        }
+        if self.backlog_watch.passed.is_some() {
+            let health = self.await_new_work(now);
+            return self.faults.scheduler.observe_health(health);
         }
         let window = self.world.call_limit() + Duration::from_secs(1);
         let is_failing = !self.backlog_watch.is_awaited
@@ -44,9 +48,17 @@ impl Interpreter<'_> {
         } else {
             self.reporter.record.checkpoints.push(now);
             self.observe_return(now);
-            Health::Good
+            self.await_new_work(now)
         };
         self.faults.scheduler.observe_health(health);
+    }
+
+    /// Delays the next trial after a checkpoint has emptied the backlog. Otherwise no fault would hit an open
+    /// job.
+    fn await_new_work(&mut self, now: Time) -> Health {
+        let backlog = self.workload.inner_mut().backlog().filter(|_| self.meter.is_none());
+        let is_early = backlog.is_some_and(|backlog| self.backlog_watch.is_refilling(now, backlog));
+        if is_early { Health::Behind } else { Health::Good }
     }
 
     /// Each role that needs another which faults may hit, with that role: by `after`, or by a connection.

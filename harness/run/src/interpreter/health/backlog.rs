@@ -14,6 +14,9 @@ const MAX_LIMITS: u32 = 2;
 /// The shortest and the longest pause between two reads of a key.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 
+/// After a checkpoint, the next fault waits for so many open writes, but no longer than this.
+const REFILL: (usize, Duration) = (3, Duration::from_millis(600));
+
 /// The state of a backlog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
@@ -33,6 +36,8 @@ pub(crate) struct BacklogWatch {
     pub(crate) is_awaited: bool,
     /// Whether the run has given up on the backlog. Final reads would then call it lost.
     pub(crate) has_failed: bool,
+    /// When the current checkpoint was passed.
+    pub(crate) passed: Option<Time>,
     /// The thread that reads.
     pub(crate) reader: Option<usize>,
     /// Since when clients send no new work.
@@ -52,6 +57,13 @@ impl BacklogWatch {
     /// Lets clients go on.
     pub(crate) fn release(&mut self) {
         (self.is_awaited, self.held) = (false, None);
+    }
+
+    /// Whether a checkpoint that was passed still waits for new work.
+    pub(crate) fn is_refilling(&mut self, now: Time, backlog: &Backlog) -> bool {
+        let passed = self.passed.unwrap_or(now);
+        self.passed = (backlog.len() < REFILL.0 && now < passed + REFILL.1).then_some(passed);
+        self.passed.is_some()
     }
 
     /// The read that is due, if any. Each key is read less often as `calm`, the end of the last fault, gets
@@ -129,6 +141,13 @@ mod tests {
             (work != Work::OnTime).then_some((now, work))
         });
         (result, held)
+    }
+
+    #[test]
+    fn each_checkpoint_waits_a_moment_for_new_work() {
+        let mut watch = BacklogWatch::default();
+        let waits = [5, 5, 6, 9].map(|at| watch.is_refilling(Time::ZERO + SECOND * at, &Backlog::default()));
+        assert_eq!(waits, [true, true, false, true]);
     }
 
     #[test]
