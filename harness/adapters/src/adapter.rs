@@ -25,6 +25,11 @@ pub trait Adapter: Debug + Send + Sync {
         None
     }
 
+    /// What the URLs of all requests begin with, if they have URLs.
+    fn base(&self) -> Option<&Template> {
+        None
+    }
+
     /// The TLS configuration, which HTTPS checks of nodes also use.
     fn tls(&self) -> Option<&Tls> {
         None
@@ -58,6 +63,8 @@ pub enum ClientProtocol {
     Command(Vec<Template>),
     /// `[client.stdio]`: the node itself receives every request unchanged, on standard input.
     Stdio,
+    /// The file has `[tests]` and no `[client]`, so the harness sends no requests.
+    None,
 }
 
 impl ClientProtocol {
@@ -91,7 +98,7 @@ impl ClientProtocol {
     pub fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         match self {
             ClientProtocol::Adapter(adapter) => adapter.expresses(example),
-            ClientProtocol::Command(_) | ClientProtocol::Stdio => Ok(()),
+            ClientProtocol::Command(_) | ClientProtocol::Stdio | ClientProtocol::None => Ok(()),
         }
     }
 }

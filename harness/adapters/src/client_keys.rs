@@ -1,7 +1,7 @@
 //! The keys of `[client]` and of the tables in it.
 
 use crate::etcd::config as etcd;
-use crate::fields::Shape::{Any, Choice, Either, Entries, List, Number, Table, Text};
+use crate::fields::Shape::{Any, Choice, Either, Entries, Flag, List, Number, Table, Text};
 use crate::fields::names;
 use crate::keys;
 use crate::zookeeper::config as zookeeper;
@@ -51,6 +51,8 @@ keys! {
     pub(crate) HTTP: SECURE, TIMEOUT {
         "base": Text, "what every URL begins with";
         "headers": Entries(&Text), "the headers of all requests";
+        "any-status": Flag => false, "for the workload [`recovery`](#recovery): `true` accepts any status \
+            below 500, unless the request has had a better one";
         "fail": List(&Number), "the statuses which say that nothing happened";
         "login": Table(&HTTP_REQUEST), "the request that [logs in](../guide/rest.md#logins). Its field `token` selects \
             `{login.token}`, and its cookies are sent back";

@@ -95,4 +95,4 @@ pub use time::{DurationRange, Time};
 pub use timers::Timers;
 pub use trace::{Trace, TraceEvent};
 pub use verdict::{Anomaly, Cause, Class, Problem, Validity, Verdict};
-pub use world::{Call, Event, SyncBegins, Usage, World, WorldError};
+pub use world::{Call, Event, SyncBegins, TestCommand, Usage, World, WorldError};

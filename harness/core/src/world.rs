@@ -44,6 +44,24 @@ impl Call {
     }
 }
 
+/// A command of the test suite that a program already has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestCommand {
+    /// Sends requests during faults.
+    Load,
+    /// Must pass while no fault is active.
+    Verify,
+}
+
+impl std::fmt::Display for TestCommand {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            TestCommand::Load => "load",
+            TestCommand::Verify => "verify",
+        })
+    }
+}
+
 /// The start of a sync.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncBegins {
@@ -261,6 +279,25 @@ pub trait World {
 
     /// Sets how long a program may take to get ready after a restart.
     fn set_recovery_timeout(&mut self, _timeout: Duration) {}
+
+    /// Starts a command of a program's tests. The previous one must have ended.
+    fn start_test(&mut self, _command: TestCommand) -> Result<(), WorldError> {
+        Ok(())
+    }
+
+    /// Asks that command to end, and kills it if it does not.
+    fn interrupt_test(&mut self) {}
+
+    /// Takes its result once it has ended. An error has a line about its end, followed by its output.
+    fn test_result(&mut self) -> Option<Result<(), String>> {
+        None
+    }
+
+    /// How many TCP connections the nodes have accepted from clients and tests. `None` if packets bypass the
+    /// harness.
+    fn accepted_connections(&self) -> Option<u64> {
+        None
+    }
 
     /// The nodes with a file that a fault has damaged, and that was not restored.
     fn damaged(&self) -> Vec<NodeId> {

@@ -11,7 +11,7 @@ use regex_lite::Regex;
 
 use super::definition::Program;
 use super::file::Folder;
-use super::file::commands::Pattern;
+use super::file::commands::{NodeCondition, Pattern};
 use super::file::launch::ProcessSpec;
 use super::file::roles::Role;
 use super::image::container::{Container, DIR};
@@ -129,6 +129,22 @@ impl<'a> NodeContext<'a> {
         self.role().ready.is_none()
             && self.process().is_some_and(|process| !process.runs_once)
             && self.container().is_some_and(|container| container.health_command().is_none())
+    }
+
+    /// The ports at 127.0.0.1 of the clients that lead to this node, each with the node's own port. For
+    /// `[tests]`, a node without `ports` publishes the port of its `ready`.
+    pub fn published_ports(self) -> Vec<(u16, u16)> {
+        let published = self.container().map(|own| own.options.published.clone()).unwrap_or_default();
+        match &self.role().ready {
+            Some(NodeCondition::Tcp(url) | NodeCondition::Http(url, _))
+                if published.is_empty() && self.program.tests.is_some() && self.role().clients =>
+            {
+                let url = self.expand(url);
+                let port = url.split('/').nth(2).and_then(|host| host.rsplit_once(':')?.1.parse().ok());
+                Vec::from_iter(port.zip(port))
+            }
+            _ => published,
+        }
     }
 
     /// The names that the system file or the Compose project has chosen for the node.

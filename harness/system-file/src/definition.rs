@@ -72,7 +72,7 @@ pub struct Program {
     pub recovery_timeout: Option<Duration>,
     /// How long the slowest node may take until it is ready.
     pub start_timeout: Duration,
-    /// How long an operation of a client may take.
+    /// How long an operation of a client may take. Zero without a `[client]`.
     pub timeout: Duration,
     /// The sizes of values, with their place in the file. `None` if values are sent as numbers.
     pub value_size: Option<(ValueSize, ProgramError)>,
@@ -82,7 +82,7 @@ pub struct Program {
     pub custom_workloads: Vec<CustomWorkload>,
     /// The accepted findings.
     pub known: Vec<super::KnownEntry>,
-    /// The keys of its Compose project that have no effect, as lines for the user.
+    /// The parts of its Compose project and of its images that have no effect, as lines for the user.
     pub notes: Vec<String>,
     /// Default values for plan fields.
     pub defaults: Vec<PlanDefault>,
@@ -111,6 +111,10 @@ pub struct Program {
     pub setup_timeout: Option<Duration>,
     /// How clients send requests.
     pub client: ClientProtocol,
+    /// Its own tests.
+    pub tests: Option<super::TestSuite>,
+    /// Whether it is the test of a Compose file alone, which has no system file.
+    pub is_generated: bool,
     pub(super) installation: Installation,
 }
 
@@ -132,6 +136,42 @@ impl Program {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let folder = Folder::on_disk(path.parent().unwrap_or(path), &name, built_in);
         Program::parse(&folder, &name, selection, known, export)
+    }
+
+    /// What the user of a Compose file alone can do about an error.
+    pub const HOW_TO_EDIT: &str =
+        "`rashomon new test.toml` writes this test as a system file that you can change";
+
+    /// The [recovery test](super::Project::recovery_test) of a Compose file, as a system of this name.
+    pub fn of_compose(
+        path: &Path,
+        name: &str,
+        selection: &Selection,
+        export: ExportImage,
+    ) -> Result<Program, ProgramError> {
+        let wrong = |reason| ProgramError { origin: path.display().to_string(), line: None, reason };
+        let compose = path.file_name().unwrap_or_default().to_string_lossy();
+        let folder = |files| Folder::Disk(path.with_file_name(""), files);
+        let public = format!("{name} {compose} recovery localhost");
+        let project = super::Project::read(&[folder(Vec::new()).path().join(&*compose)], &public);
+        let text = project.map_err(|error| wrong(error.to_string()))?.recovery_test(name, &compose);
+        let text = text.ok_or_else(|| {
+            wrong(format!(
+                "found no URL to test: no service of your own publishes or exposes an HTTP port. Write a file such \
+                 as this test.toml, and run `rashomon test test.toml`:\n\n  name = \"{name}\"\n  \
+                 compose = \"{compose}\"\n  workloads = [\"recovery\"]\n  roles.SERVICE.clients = true\n\n  \
+                 [client.http]\n  base = \"http://{{ip}}:PORT\"\n  home = {{ get = \"/\" }}\n\n\
+                 Without HTTP, [tests] runs your own commands, and `rashomon new test.toml` has clients for some databases"
+            ))
+        })?;
+        let file = format!("{compose}.generated.toml");
+        match Program::parse(&folder(vec![(file.clone(), text)]), &file, selection, &[], export) {
+            Ok(program) => Ok(Program { is_generated: true, ..program }),
+            Err(error) if error.origin == file => {
+                Err(wrong(format!("{}\n{}", error.reason, Program::HOW_TO_EDIT)))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Like [`Program::read_selected`], for a named file in a [`Folder`].

@@ -54,6 +54,17 @@ impl Program {
         adapter.describe(kind)
     }
 
+    /// Like [`Program::describe`], with the whole URL at this host. The default is the type itself.
+    pub fn describe_at(&self, kind: &str, host: &str) -> String {
+        let rashomon_adapters::ClientProtocol::Adapter(adapter) = &self.client else {
+            return kind.to_owned();
+        };
+        let base = adapter.base().map(|base| base.expand(|_| host)).unwrap_or_default();
+        adapter.describe(kind).map_or(kind.to_owned(), |text| {
+            text.replacen(' ', &format!(" {}", base.trim_end_matches('/')), 1)
+        })
+    }
+
     /// The faults that its file defines.
     pub fn custom_faults(&self) -> Vec<FaultKind> {
         self.faults.iter().map(|fault| fault.kind).collect()

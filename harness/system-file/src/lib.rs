@@ -33,6 +33,7 @@ pub use file::known::KnownEntry;
 pub use file::launch::{BackendCapabilities, Launch, MAX_NODES, ProcessSpec, Restart};
 pub use file::roles::Role;
 pub use file::schema::{schema, tables};
+pub use file::suite::TestSuite;
 pub use file::workload::{CustomOperation, CustomWorkload, Domain};
 pub use file::{Folder, Selection};
 pub use image::container::{Container, DEFAULT_CAPABILITIES, DIR, MountUser, Options};

@@ -36,9 +36,9 @@ pub struct ServiceCell {
     pub tries: u64,
     /// Whether it ever took effect.
     pub took_effect: bool,
-    /// The longest time in which clients' reads, or their writes, failed or were blocked.
+    /// The longest time in which clients' reads, or their writes, failed or were blocked. `None` without clients.
     #[serde(rename = "outage_ns")]
-    pub outage: Time,
+    pub outage: Option<Time>,
     /// The longest time from the end of the fault until nodes were ready, clients were served and earlier
     /// work was visible. `None` if that was never observed.
     #[serde(rename = "recovery_ns")]
@@ -108,12 +108,15 @@ impl ServiceTable {
         match cell.status {
             Status::Invalid | Status::Unknown => "FINDING".to_owned(),
             Status::Known => "known finding".to_owned(),
-            Status::Valid if !cell.took_effect && !fault.ends_process() && cell.outage == Time::ZERO => {
+            Status::Valid
+                if !cell.took_effect && !fault.ends_process() && cell.outage <= Some(Time::ZERO) =>
+            {
                 "no effect".to_owned()
             }
             Status::Valid => {
-                let outage =
-                    if cell.outage < Time(50_000_000) { "none".to_owned() } else { seconds(cell.outage) };
+                let outage = cell.outage.map_or("?".to_owned(), |time| {
+                    if time < Time(50_000_000) { "none".to_owned() } else { seconds(time) }
+                });
                 format!("{outage} / {}", cell.recovery.map_or("?".to_owned(), seconds))
             }
         }
@@ -141,7 +144,15 @@ mod tests {
             let mut table = ServiceTable { services: vec!["app".into(), "db".into()], ..Default::default() };
             let outage = Time(tenths * 100_000_000);
             let (service, recovery) = ("db".to_owned(), Some(Time(900_000_000 - outage.0)));
-            table.add(ServiceCell { service, fault, tries: 1, took_effect: true, outage, recovery, status });
+            table.add(ServiceCell {
+                service,
+                fault,
+                tries: 1,
+                took_effect: true,
+                outage: Some(outage),
+                recovery,
+                status,
+            });
             table
         };
         let (kill, pause) = (FaultKind::Kill, FaultKind::Pause);

@@ -28,11 +28,27 @@ const ERRORS: [&str; 15] = [
 ];
 const LAST_LINES: usize = 3;
 
+/// The anomaly of a `verify` command that does not pass again.
+pub const VERIFY_FAILED: &str = "verify-failed";
+
+/// The beginning of a line in which pytest, unittest or Go names a failed test, up to the end of that name.
+pub fn failed_test(line: &str) -> Option<&str> {
+    let line = line.trim();
+    let start = ["FAILED ", "ERROR ", "FAIL: ", "ERROR: test", "--- FAIL: "]
+        .into_iter()
+        .find(|start| line.starts_with(start))?;
+    let name = line[start.len()..].split(' ').next()?;
+    (start.contains(':') || name.contains("::")).then(|| &line[..start.len() + name.len()])
+}
+
 /// The reason of an anomaly, with the error from the log if a node has failed: `n1 exited with status 1:
 /// KeyError: 'term'`.
 pub fn headline(anomaly: &Anomaly) -> String {
     let cause = match anomaly.name.as_str() {
         "crash" => last_error(&anomaly.evidence),
+        VERIFY_FAILED => (anomaly.evidence.iter().find(|line| failed_test(line).is_some()))
+            .map(|line| format!(": {}", line.trim()))
+            .or_else(|| last_error(&anomaly.evidence)),
         "fatal-log" => anomaly.evidence.first().map(|line| format!(": {}", line.trim())),
         _ => None,
     };
@@ -43,7 +59,7 @@ pub fn headline(anomaly: &Anomaly) -> String {
 /// The line in which a node says why it has failed, if there is one.
 pub fn cause(anomaly: &Anomaly) -> Option<String> {
     match anomaly.name.as_str() {
-        "crash" => last_error(&anomaly.evidence)?.strip_prefix(": ").map(without_colours),
+        "crash" | VERIFY_FAILED => last_error(&anomaly.evidence)?.strip_prefix(": ").map(without_colours),
         "fatal-log" => anomaly.evidence.first().cloned(),
         _ => None,
     }

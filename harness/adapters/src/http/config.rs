@@ -30,6 +30,8 @@ pub(crate) struct HttpClient {
     pub(crate) tls: Option<Tls>,
     /// Status codes that mean a definite failure.
     pub(crate) fail: Vec<u16>,
+    /// Whether a redirect or a client error can be a success.
+    pub(crate) any_status: bool,
     /// The requests, by type.
     pub(crate) requests: BTreeMap<String, HttpRequest>,
     /// Whether clients send the request `login` by themselves.
@@ -92,6 +94,7 @@ impl HttpClient {
             .then_some(TOKEN);
         fields.extend(token);
         let headers = read_headers(&mut table, &fields, Vec::new())?;
+        let any_status = table.need("any-status")?.flag()?;
         let fail = match table.take("fail") {
             Some(field) => {
                 field.list()?.iter().map(|status| status.number(300..600)).collect::<Result<_, _>>()?
@@ -113,7 +116,7 @@ impl HttpClient {
             requests.insert(LOGIN.to_owned(), HttpRequest::read(login, &known, common.collect())?);
             crate::secrets::expect_tokens();
         }
-        Ok(HttpClient { base, tls, fail, requests, logs_in: login.is_some(), affixes })
+        Ok(HttpClient { base, tls, fail, any_status, requests, logs_in: login.is_some(), affixes })
     }
 
     /// Turns a string that a request has made of a number, such as `"item 7"`, back into that number.
@@ -274,6 +277,10 @@ impl Adapter for HttpClient {
         Some(format!("{} {}", request.method, if path.is_empty() { "/" } else { &path }))
     }
 
+    fn base(&self) -> Option<&Template> {
+        Some(&self.base)
+    }
+
     fn tls(&self) -> Option<&Tls> {
         self.tls.as_ref()
     }
@@ -298,6 +305,7 @@ impl Adapter for HttpClient {
             client: self,
             session: session.clone(),
             shared: shared.clone(),
+            usual: super::UsualStatus::default(),
         };
         let server = Server::new(address, http);
         Ok(match session {

@@ -5,6 +5,7 @@ mod login;
 mod reply;
 mod selector;
 mod stream;
+mod usual_status;
 
 use std::error::Error as _;
 use std::fmt;
@@ -33,6 +34,7 @@ use config::{HttpBody, HttpRequest};
 use login::{LOGIN, Session, TOKEN};
 use reply::HttpReply;
 use stream::Stream;
+use usual_status::UsualStatus;
 
 /// One node of a program, over HTTP.
 #[derive(Debug)]
@@ -46,6 +48,7 @@ pub(crate) struct Http {
     /// `None` without a `login`.
     session: Option<Session>,
     shared: SharedState,
+    usual: UsualStatus,
 }
 
 type Driver = http1::Connection<Stream, String>;
@@ -114,6 +117,10 @@ impl Protocol for Http {
         }
         let line = format!("{} {}", message.method(), message.uri());
         let (status, body) = connection.exchange(message).await?;
+        let is_lenient = self.client.any_status && self.session.is_none() && expressed.expect.is_empty();
+        if is_lenient && self.usual.accepts(kind, status) {
+            return Ok(success(&format!("{kind}_ok"), [("status".to_owned(), status.as_u16().into())]));
+        }
         let reply = HttpReply { request: &line, status, body: &body, is_framed: connection.is_framed };
         let result = match (&self.session, &sent) {
             (Some(session), None) => {

@@ -23,6 +23,7 @@ use crate::output::results::{conclude, conclude_suite, print, print_paragraph, s
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
+  rashomon test compose.yaml
   rashomon test raft
   rashomon test raft --bug local-read
   rashomon test raft --nemesis partition,kill --time-limit 30s --seed 7

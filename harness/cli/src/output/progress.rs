@@ -34,7 +34,11 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
         plan.system.name,
         counted(plan.nodes.into(), "node", "nodes"),
         plan.workload,
-        counted(plan.concurrency as u64, "client", "clients"),
+        if plan.has_clients() {
+            counted(plan.concurrency as u64, "client", "clients")
+        } else {
+            "no other clients".to_owned()
+        },
         plan.seed
     );
     list_roles(plan);

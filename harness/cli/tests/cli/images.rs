@@ -47,7 +47,12 @@ fn folder(lines: &str) -> TempDir {
         }
         archive.append_path_with_name(&program, Path::new("bin").join(program.file_name().unwrap())).unwrap();
     }
-    for (path, text) in [("volume/seed", "from the image"), ("layer/old", "old"), ("layer/gone/file", "")] {
+    for (path, text) in [
+        ("volume/seed", "from the image"),
+        ("layer/old", "old"),
+        ("layer/gone/file", ""),
+        ("opt/antithesis/test/v1/main/finally_check", ""),
+    ] {
         let mut header = tar::Header::new_gnu();
         header.set_size(text.len() as u64);
         header.set_mode(0o644);
@@ -81,9 +86,13 @@ fn with_engine(folder: &TempDir, arguments: &str) -> Command {
 
 /// Tests the system with these faults, each a time, a kind and perhaps a point.
 fn test(folder: &TempDir, script: &[Value]) -> Option<Outcome> {
+    test_file(folder, "store.toml", script)
+}
+
+fn test_file(folder: &TempDir, file: &str, script: &[Value]) -> Option<Outcome> {
     let plan = json!({"version": 1, "time-limit": "2s", "seed": 1, "disk": "default", "nemesis": {"script": script}});
     fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
-    let outcome = store::run(&mut with_engine(folder, "test store.toml --plan plan.json"));
+    let outcome = store::run(&mut with_engine(folder, &format!("test {file} --plan plan.json")));
     let doctor: Vec<Value> = run(folder, "doctor --json").json();
     let has = |check| doctor.iter().any(|row| row["check"] == check && row["status"] == "ok");
     if has("tun fabric") && (script.is_empty() || has("disks of programs")) {
@@ -182,7 +191,7 @@ fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
         &folder,
         &json!({
             "app": {
-                "image": "store", "volumes": shared, "ports": [{"target": 8000}],
+                "image": "store", "volumes": shared, "tty": true,
                 "entrypoint": ["sh", "-c", "cat /notes/token && exec test-store correct n1 0.0.0.0 /volume 0.0.0.0"],
                 "depends_on": {"job": {"condition": "service_completed_successfully"}},
             },
@@ -193,7 +202,7 @@ fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
         }),
     );
     let Some(outcome) = test(&folder, &power_failures()[..1]) else { return };
-    outcome.ended.exits(0).prints("`ports` of app");
+    outcome.ended.exits(0).prints("`tty` of app");
     assert!(log(&folder, "n1").contains("it is {env.TOKEN}"));
     let found =
         Command::new("grep").args(["-r", "top-secret", "runs"]).current_dir(&folder).output().unwrap();
@@ -284,4 +293,36 @@ fn a_secret_is_not_replaced_in_the_name_of_an_image() {
     let folder = folder("nodes = 1\n[node]\nenv.PASSWORD = '{env.PASSWORD}'\nimage = 'redis:7.2'");
     let child = with_engine(&folder, "test store.toml").env("PASSWORD", "redis").spawn().unwrap();
     wait(child).exits(254).logs("pulling redis:7.2");
+}
+
+#[test]
+fn a_compose_file_alone_has_the_test_that_new_writes() {
+    let folder = folder("");
+    project(&folder, &json!({"app": {"image": "store"}}));
+    wait(with_engine(&folder, "test compose.yaml").spawn().unwrap()).exits(254).logs("[client.http]");
+    let server = json!({"image": "store", "ports": [{"target": 8000}]});
+    project(&folder, &json!({"adminer": server, "app": server}));
+    wait(with_engine(&folder, "new new.toml").spawn().unwrap()).exits(0);
+    for file in ["compose.yaml", "new.toml"] {
+        let Some(outcome) = test_file(&folder, file, &[]) else { return };
+        let ended = outcome.ended.exits(0).prints("`GET http://app:8000/`").prints("never reached adminer.");
+        ended.prints("checked recovery, and no data").prints("Antithesis test templates");
+    }
+}
+
+#[test]
+fn tests_run_in_a_container_of_their_own_and_reach_published_ports() {
+    let folder = folder("");
+    let ports = json!([{"target": 8000, "published": "81"}]);
+    project(&folder, &json!({"app": {"image": "store", "ports": ports, "environment": {"KEY": "a"}}}));
+    let file = r#"name = "store"
+        compose = "compose.yaml"
+        recovery-timeout = "5s"
+        tests.in = "app"
+        tests.load = "sh -c 'test-store get app:8000 /$KEY/1 >{dir}/$KEY'"
+        tests.verify = "sh -c 'cat {dir}/a /volume/seed && [ ! -e /volume/log ] && test-store get 127.0.0.1:81 /a'"
+    "#;
+    fs::write(folder.path().join("store.toml"), file).unwrap();
+    let Some(outcome) = test(&folder, &[]) else { return };
+    outcome.ended.exits(0).prints("`verify` passed");
 }

@@ -28,6 +28,7 @@ mod records;
 mod results;
 mod scripted;
 mod shell;
+mod suite;
 mod system_files;
 mod values;
 mod word_count;

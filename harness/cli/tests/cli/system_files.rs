@@ -65,6 +65,7 @@ settle = '1s'
 known = [{ anomaly = 'lost', reason = 'a test' }]
 roles.db = { command = 'sh', ready.log = 'up', files.conf.text = '' }
 faults.own.start = 'sh'
+tests.verify = 'sh'
 workload.own = { operations.look = {}, check = 'sh' }
 [client]
 http = { base = 'http://{ip}', add.put = '/', read_set = { get = '/', value = '' } }
@@ -103,7 +104,7 @@ fn every_defined_key_is_parsed_and_no_other() {
         let name = keys.name.to_lowercase();
         let table = match name.as_str() {
             "file" => String::new(),
-            "explore" | "cluster" | "client" => name,
+            "explore" | "cluster" | "client" | "tests" => name,
             "role" => "roles.db".into(),
             "condition" => "roles.db.ready".into(),
             "template" => "roles.db.files.conf".into(),

@@ -72,6 +72,7 @@ impl AnyServer {
                     .map(|name| (name.clone(), context.value(name).into()))
                     .collect(),
             ),
+            ClientProtocol::None => AnyServer::Tcp(Vec::new(), Body::new()),
             ClientProtocol::Stdio => AnyServer::Stdio(json_lines::endpoint(stdio::address(context))),
             ClientProtocol::Command(command) => {
                 let client = CommandClient::supervised(context.client_command(command), environment);
@@ -90,7 +91,9 @@ impl AnyServer {
     ) -> Attempt {
         match self {
             AnyServer::Tcp(servers, values) => {
-                let server = &servers[if reserved { servers.len() - 1 } else { 0 }];
+                let Some(server) = (if reserved { servers.last() } else { servers.first() }) else {
+                    return Attempt::Refused;
+                };
                 let filled =
                     (!values.is_empty()).then(|| values.clone().into_iter().chain(request.clone()).collect());
                 server.request(&|| connector.socket(), filled.as_ref().unwrap_or(request), *until).await

@@ -29,11 +29,22 @@ pub(crate) struct CommandLine {
     /// The container in which it runs. Then `folder` is a path in there, and `env` is the whole environment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) container: Option<Entry>,
+    /// The file for the output of its SDK, if it is a test.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) sdk: Option<PathBuf>,
 }
 
 impl CommandLine {
     pub(crate) fn new(words: Vec<String>, folder: PathBuf) -> CommandLine {
-        CommandLine { words, folder, path: Vec::new(), env: Vec::new(), account: None, container: None }
+        CommandLine {
+            words,
+            folder,
+            path: Vec::new(),
+            env: Vec::new(),
+            account: None,
+            container: None,
+            sdk: None,
+        }
     }
 
     /// A command of a program, in the run with this folder.
@@ -56,17 +67,19 @@ impl CommandLine {
     }
 
     pub(crate) fn command(&self) -> Command {
+        let output = self.sdk.iter().map(|file| (sdk::VARIABLE, file));
         if self.container.is_some() {
             let (mut command, line) = (Command::new("/proc/self/exe"), serde_json::json!(self).to_string());
             command
                 .args(Subprocess::Container.arguments())
                 .env(PROGRAM_VARIABLE, line)
-                .env_remove(sdk::VARIABLE);
+                .env_remove(sdk::VARIABLE)
+                .envs(output);
             privileges::keep_capabilities(&mut command);
             return command;
         }
         let mut command = local_command(&self.words, &self.folder, &self.path);
-        command.env_remove(PROGRAM_VARIABLE);
+        command.env_remove(PROGRAM_VARIABLE).envs(output);
         if let Some(account) = &self.account {
             account.apply(&mut command);
         }

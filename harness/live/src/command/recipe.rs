@@ -5,6 +5,7 @@ use std::path::Path;
 
 use rashomon_adapters::{ClientProtocol, secrets};
 use rashomon_core::NodeId;
+use rashomon_core::TestCommand::{Load, Verify};
 use rashomon_system_file::{NodeContext, Program, example_addresses};
 
 use super::context::NodeCommands;
@@ -38,6 +39,12 @@ impl Recipe {
                     .iter()
                     .map(|setup| ("once all nodes are ready".to_owned(), first.client_command(&setup.words))),
             );
+            for (command, when) in
+                [(Load, "repeated during the faults"), (Verify, "must pass before and after them")]
+            {
+                let command = program.tests.as_ref().and_then(|tests| tests.command(command));
+                commands.extend(command.map(|own| (when.to_owned(), first.client_command(&own.words))));
+            }
             if let ClientProtocol::Command(words) = &program.client {
                 commands.push((format!("a client of {}", first.node), first.client_command(words)));
             }

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use rashomon_adapters::{beginning, secrets, split_command};
 use rashomon_linux::{namespace, tree};
 use rashomon_system_file::{CommandTemplate, Program, describe, excerpt};
-use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create};
 
 use super::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::logging::OrLog;
@@ -28,6 +28,10 @@ const MAX_OUTPUT: u64 = 64 << 20;
 const LAST_LINES: usize = 12;
 const POLL: Duration = Duration::from_millis(5);
 const RETRY: Duration = Duration::from_millis(300);
+/// How long a test may take to clean up after SIGINT.
+const CLEAN_UP: Duration = Duration::from_secs(5);
+/// How many of the last bytes of a test's output are kept.
+const TEST_OUTPUT: u64 = 65_000;
 
 /// Which processes a command sees.
 #[derive(Clone, Debug)]
@@ -144,8 +148,43 @@ impl Task {
         ))
     }
 
+    /// Runs a command of `[tests]`, in a thread that runs no other. Returns how it failed, and its last output.
+    /// Unlike other commands, it may print any amount, and gets SIGINT before it is killed.
+    pub(crate) fn run_test(
+        &self,
+        timeout: Duration,
+        cancelled: &AtomicBool,
+    ) -> io::Result<(Option<String>, String)> {
+        let (start, output) = (Instant::now(), Capture::new()?);
+        let mut process = self.spawn_with(Stdio::null(), output.0.try_clone()?.into(), output)?;
+        let mut interrupted: Option<(Instant, String)> = None;
+        let failure = loop {
+            let is_late = start.elapsed() >= timeout;
+            match (process.child.try_wait()?, &interrupted) {
+                (Some(status), None) => break (!status.success()).then(|| describe(status)),
+                (status, Some((at, end))) if status.is_some() || at.elapsed() >= CLEAN_UP => {
+                    break Some(end.clone());
+                }
+                (None, None) if is_late || cancelled.load(Ordering::Relaxed) => {
+                    tree::signal(process.child.id().cast_signed(), rustix::process::Signal::INT)?;
+                    let late = is_late.then(|| format!("did not end within {timeout:?} (`timeout`)"));
+                    interrupted = Some((Instant::now(), late.unwrap_or("was interrupted".to_owned())));
+                }
+                _ => std::thread::sleep(POLL),
+            }
+            if let old @ 1.. = process.stderr.length().saturating_sub(TEST_OUTPUT) {
+                fallocate(&process.stderr.0, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, old)?;
+            }
+        };
+        Ok((failure, process.stderr.end(TEST_OUTPUT)))
+    }
+
     pub(crate) fn spawn(&self, stdin: Stdio, stdout: Stdio) -> io::Result<TaskProcess> {
-        let (harness, stderr) = (std::process::id().cast_signed(), Capture::new()?);
+        self.spawn_with(stdin, stdout, Capture::new()?)
+    }
+
+    fn spawn_with(&self, stdin: Stdio, stdout: Stdio, stderr: Capture) -> io::Result<TaskProcess> {
+        let harness = std::process::id().cast_signed();
         let mut command = Command::new(&self.executable);
         let (parent, detaches) = match &self.processes {
             Processes::Harness => (harness, false),

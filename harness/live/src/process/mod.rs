@@ -35,7 +35,6 @@ use log_watch::LogWatch;
 use machine::{Machine, Spawned};
 use notice::{Notice, Notices};
 use output::PipeReader;
-use sdk::Tail;
 
 /// How long it may take until a stopped process is shown as stopped in `/proc`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -63,28 +62,6 @@ pub(crate) struct StartRequest<'a> {
     pub(crate) clock: Clock,
 }
 
-impl StartRequest<'_> {
-    /// Reads what the SDK of a program writes, until the sender is dropped.
-    fn follow_sdk(
-        &self,
-        machine: &Machine,
-        program: &SupervisedProgram,
-        notices: Notices,
-    ) -> io::Result<(JoinHandle<()>, Sender<()>)> {
-        let (node, clock, watch) = (self.node, self.clock, self.watch.clone());
-        let (command, findings) = (program.command.clone(), watch.clone());
-        let path = sdk::path(self.dir, self.incarnation, &command);
-        let (tail, running) = machine.run(move || Tail::create(path, &command, findings))?;
-        let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), None, move |line| {
-            for notice in watch.sdk(|findings| findings.observe(clock.now(), node, line)) {
-                // If the world has ended, the findings still record the violation.
-                let _ = notices.blocking_send(notice);
-            }
-        })?;
-        Ok((reader.into_thread(), running))
-    }
-}
-
 /// A node process that has not been reaped yet.
 #[derive(Debug)]
 pub(crate) struct NodeProcess {
@@ -110,7 +87,9 @@ impl NodeProcess {
         notices: Notices,
     ) -> io::Result<NodeProcess> {
         let StartRequest { executable, system, node, incarnation, dir, program, watch, clock, .. } = *launch;
-        let sdk = program.map(|program| launch.follow_sdk(machine, program, notices.clone())).transpose()?;
+        let sdk = sdk::Output { node, dir, incarnation, watch: launch.watch, clock: launch.clock };
+        let sdk =
+            program.map(|program| sdk.follow(machine, &program.command, notices.clone())).transpose()?;
         let (watch, events) = (watch.clone(), notices.clone());
         // The supervisor prints the command, which may contain the very pattern that is watched for.
         let watch = move |line: &str| {

@@ -1,12 +1,14 @@
 //! The host names of a program's nodes, and the files of the nodes that run in containers.
 
 use std::io;
+use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 
 use rashomon_core::{NodeId, WorldError};
 use rashomon_linux::mount::mount_private;
-use rashomon_system_file::{Container, Mount, MountUser, NodeContext, Restart};
+use rashomon_system_file::{Container, Mount, MountUser, NodeContext, Program, Restart};
 
+use super::suite::HOST_NAME;
 use super::{LiveWorld, doing};
 use crate::command::context::NodeCommands;
 use crate::container::command::{contents_of, owner_of};
@@ -49,12 +51,7 @@ impl LiveWorld {
         else {
             return Ok(());
         };
-        let hosts = self.names().hosts_of_container(self.ips[&node]) + &container.options.hosts;
-        let etc = [
-            ("hosts", hosts),
-            ("hostname", context.host_name() + "\n"),
-            ("resolv.conf", names::RESOLV_CONF.to_owned()),
-        ];
+        let etc = self.etc(&container, self.ips[&node], &context.host_name());
         let state = self.state_mut(node);
         let is_replaced = state
             .storage
@@ -74,6 +71,50 @@ impl LiveWorld {
             state.with_disk(|disk| disk.sync())?;
         }
         Ok(())
+    }
+
+    /// The name and the text of the files that a container with this address and name has in `/etc`.
+    fn etc(&self, container: &Container, address: Ipv4Addr, name: &str) -> [(&'static str, String); 3] {
+        let own = if address.is_loopback() { format!("{address} {name}\n") } else { String::new() };
+        [
+            ("hosts", self.names().hosts_of_container(address) + &container.options.hosts + &own),
+            ("hostname", format!("{name}\n")),
+            ("resolv.conf", names::RESOLV_CONF.to_owned()),
+        ]
+    }
+
+    /// The files of the tests' container, in the memory of the clients' machine.
+    pub(super) fn test_place(&self) -> Place {
+        let stage = self.config.dir.join(format!("nodes/{}/container", NodeId::CLIENTS));
+        Place { disk: stage.join("disk"), stage }
+    }
+
+    /// Mounts a container like that of this node for the tests. It gets its own copies of the volumes on the
+    /// node's disk, since a power failure must unmount those.
+    pub(super) fn mount_test_container(&mut self, node: NodeId) -> io::Result<()> {
+        let container =
+            self.context(node).and_then(NodeContext::container).expect("`in` has an image").clone();
+        let (place, etc) = (self.test_place(), self.etc(&container, Ipv4Addr::LOCALHOST, HOST_NAME));
+        let mut sources = Vec::new();
+        for mount in &container.options.mounts {
+            let is_shared = self.home(node, mount).is_none();
+            sources.push(if is_shared { self.source(node, &container, mount)? } else { None });
+        }
+        self.clients_machine.run(move || {
+            rashomon_linux::namespace::set_host_name(HOST_NAME)?;
+            place.mount_stage()?;
+            for (mount, source) in container.options.mounts.iter().zip(&mut sources) {
+                if source.is_none() {
+                    *source = place.source(
+                        mount,
+                        contents_of(&container, mount),
+                        owner_of(&container, mount),
+                        true,
+                    )?;
+                }
+            }
+            place.mount_root(&container, sources, &etc)
+        })
     }
 
     /// Keeps the files of containers without a disk in memory. In the run's folder, a setuid program or a
@@ -166,10 +207,13 @@ impl LiveWorld {
     /// Returns an error if the system file must say whether a service is a job.
     pub fn check_jobs(&self) -> Result<(), WorldError> {
         let Some((node, role)) = &self.possible_job else { return Ok(()) };
-        let reason = format!(
+        let mut reason = format!(
             "the service {role} exited with status 0. If it is a job, set `roles.{role}.once = true`. If it must keep \
              running, set `once = false`, and the exit counts as a crash"
         );
+        if self.config.program.as_ref().is_some_and(|program| program.is_generated) {
+            reason.extend(["\n", Program::HOW_TO_EDIT]);
+        }
         Err(WorldError::Node { node: *node, reason })
     }
 
@@ -189,8 +233,10 @@ impl LiveWorld {
 
     /// Removes the empty folders on which stages were mounted.
     pub(super) fn remove_stages(&self) {
-        for stage in
-            self.contexts().map(|context| context.place().stage).chain([self.config.dir.join("nodes/shared")])
+        for stage in self
+            .contexts()
+            .map(|context| context.place().stage)
+            .chain([self.config.dir.join("nodes/shared"), self.test_place().stage])
         {
             // Most nodes have none.
             let _ = std::fs::remove_dir(stage);

@@ -52,7 +52,7 @@ impl Job {
         thread.join().map_err(|_| "a thread has panicked")?
     }
 
-    fn cancel(&self) {
+    pub(super) fn cancel(&self) {
         self.cancelled.store(true, Ordering::Relaxed);
         if let Some(Ok(thread)) = &self.thread {
             thread.thread().unpark();

@@ -15,6 +15,8 @@ mod commands;
 mod deployment;
 mod job;
 mod operational;
+mod published;
+mod suite;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -28,7 +30,7 @@ use rashomon_adapters::SharedState;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
     Breakpoint, Call, CrashPoint, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Link,
-    MembershipChange, NodeId, Rng, Seed, Time, World, WorldError,
+    MembershipChange, NodeId, Rng, Seed, TestCommand, Time, World, WorldError,
 };
 use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext, excerpt};
 use tokio::runtime::{Builder, Runtime};
@@ -101,6 +103,8 @@ pub struct LiveWorld {
     next_order: u64,
     ips: NodeAddresses,
     clients_machine: Arc<Machine>,
+    port_forwarder: Option<job::Job>,
+    suite: suite::Suite,
     name_server: Option<crate::net::names::Server>,
     /// A node and its role, if it has exited like a job although its role is not known to be one.
     possible_job: Option<(NodeId, String)>,
@@ -159,6 +163,7 @@ impl LiveWorld {
         }
         let mut world = LiveWorld::prepare(config)?;
         world.install_names().map_err(doing("giving the nodes their names"))?;
+        world.publish_ports().map_err(doing("publishing ports"))?;
         if let Some(kind) = world.config.disk {
             world.create_disks(kind)?;
         } else {
@@ -264,6 +269,8 @@ impl LiveWorld {
             reports_events: config.program.is_some(),
             ips,
             clients_machine,
+            port_forwarder: None,
+            suite: suite::Suite::default(),
             name_server: None,
             possible_job: None,
             redactor: None,
@@ -330,7 +337,8 @@ impl LiveWorld {
     /// The findings in the output of each node. They are complete after [`shutdown`](Self::shutdown), even if
     /// that fails.
     pub fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
-        self.states.values().map(|state| (state.node, state.watch.findings())).collect()
+        let tests = (self.suite.starts > 0).then(|| (NodeId::CLIENTS, self.suite.watch.findings()));
+        self.states.values().map(|state| (state.node, state.watch.findings())).chain(tests).collect()
     }
 
     /// Waits for reports at most until `until`, and handles all pending reports.
@@ -477,6 +485,22 @@ impl World for LiveWorld {
         if self.config.program.is_some() {
             self.restart_timeout = timeout;
         }
+    }
+
+    fn start_test(&mut self, command: TestCommand) -> Result<(), WorldError> {
+        self.spawn_test(command).map_err(doing(format!("starting `{command}`")))
+    }
+
+    fn interrupt_test(&mut self) {
+        self.suite.interrupt();
+    }
+
+    fn test_result(&mut self) -> Option<Result<(), String>> {
+        self.take_test_result()
+    }
+
+    fn accepted_connections(&self) -> Option<u64> {
+        (self.config.fabric == FabricKind::Tun).then(|| self.fabric.accepted())
     }
 
     fn damaged(&self) -> Vec<NodeId> {

@@ -402,6 +402,8 @@ impl LiveWorld {
         // A client or a check may be waiting for a disk.
         self.states.values().for_each(|state| state.storage.notify(Control::disarm));
         self.clients.end_processes();
+        self.suite.stop();
+        self.port_forwarder = None;
         for state in self.states.values_mut() {
             if let Some(mut checks) = state.checks.take() {
                 checks.finish().or_log(format_args!("waiting for {}", state.node));

@@ -30,6 +30,11 @@ pub(crate) fn of(plan: &Plan) -> Option<(&Program, &CustomWorkload)> {
     Some((program, program.custom_workloads.iter().find(|workload| workload.name == plan.workload)?))
 }
 
+/// Whether the workload of a plan has rules of its own, which may let a healthy system refuse any request.
+pub(crate) fn has_rules(plan: &Plan) -> bool {
+    of(plan).is_some_and(|(_, workload)| workload.has_rules())
+}
+
 /// The rules of a custom workload, in one run.
 pub(crate) struct CustomTest {
     workload: Arc<CustomWorkload>,
@@ -60,6 +65,11 @@ impl CustomTest {
             redactions: Redactions::default(),
             history_file,
         })
+    }
+
+    /// The built-in checkers that apply. They are about requests, which `[tests]` alone does not record.
+    pub(crate) fn checkers(&self) -> &'static [&'static str] {
+        if self.workload.operations.is_empty() { &[] } else { &["stats", "availability"] }
     }
 
     pub(crate) fn clients(&self) -> Box<dyn Workload> {

@@ -233,7 +233,7 @@ impl Subject {
         Subject {
             invariants: Vec::new(),
             clients: rules.clients(),
-            checkers: &["stats", "availability"],
+            checkers: rules.checkers(),
             availability: None,
             rules: Some(rules),
             repeats: 0,
@@ -362,7 +362,10 @@ fn perform(
     }
     world.check().map_err(|source| RunError::World { source, folder: folder.path().to_owned() })?;
     if let Some(InterpreterError::NoService(reason)) = failure {
-        return Err(RunError::NoService { reason: names.apply(&reason), folder: folder.path().to_owned() });
+        return Err(RunError::NoService {
+            reason: notes::with_advice(&plan, &reason),
+            folder: folder.path().to_owned(),
+        });
     }
 
     let mut untested = plan.impossible_faults.clone();
@@ -481,7 +484,7 @@ fn execute(
         ..notes::with_seeded_bugs(info(source.plan()), &plan)
     };
     if plan.system.kind.is_program() {
-        let own = services::table(&record, plan.kinds(), &roles, &connections, &verdict.findings);
+        let own = services::table(&record, &plan, &roles, &connections, &verdict.findings);
         verdict.services = ServiceTable::merged(earlier.iter().map(|run| &run.services).chain([&own]));
     }
     let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);

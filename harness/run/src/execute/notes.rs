@@ -18,6 +18,7 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
     let has_all_trials = record.ended == Ended::FaultsDone && plan.system.roles.len() > 1;
     if !matches!(record.ended, Ended::TimeLimit | Ended::FaultsDone)
         || has_all_trials
+        || !plan.has_clients()
         || 2 * served >= tested
         || tested < Duration::from_secs(2)
     {
@@ -40,6 +41,13 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
         "little was tested: the system served clients for only {served:.1} of {tested:.1} s. {advice}"
     );
     record.notes.push(Note::new(NoteKind::LittleTested, text));
+}
+
+/// Why a system did not serve, with advice if the user has no file to change.
+pub(super) fn with_advice(plan: &Plan, reason: &str) -> String {
+    let reason = plan.system.names().apply(reason);
+    let is_generated = plan.system.kind.program().is_some_and(|program| program.is_generated);
+    if is_generated { format!("{reason}\n{}", rashomon_system_file::Program::HOW_TO_EDIT) } else { reason }
 }
 
 /// The keys of a Compose project that had no effect.

@@ -43,7 +43,7 @@ pub struct Timeouts {
     pub run: Duration,
     /// The longest time that the system may need to recover.
     pub recovery: Duration,
-    /// How long a client waits.
+    /// How long a client waits. Zero without clients.
     pub request: Duration,
 }
 
@@ -257,6 +257,8 @@ impl ClosedLoop {
             Step::HealAll => commands.extend((0..self.active.len()).map(|_| self.heal(0))),
             Step::Sleep(duration) => until = self.deadline(duration),
             Step::Linger(percent) => until = self.deadline(self.linger(percent, cluster)),
+            // Without clients, no reaction can be seen.
+            Step::React { .. } if self.timeouts.request.is_zero() => until = self.deadline(self.pace() * 2),
             Step::React { may_repeat } => until = self.await_reaction(now, may_repeat, cluster),
             Step::Event => until = self.await_event(now, rng),
             Step::Rest => until = self.deadline(self.rest(cluster)),

@@ -25,7 +25,7 @@ pub struct PlanFile {
     /// The version of the format: 1.
     #[arg(skip)]
     pub version: u32,
-    /// A system file, or a name from `rashomon list systems`.
+    /// A system file, a Compose file, or a name from `rashomon list systems`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<String>,
     /// The number of nodes.

@@ -164,8 +164,10 @@ fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
         let [timeout, settle] =
             [system.recovery.timeout, system.settle].map(|time| time.min(Duration::from_hours(1)));
         let services = system.roles.iter().filter(|role| role.faults).count().max(1);
-        let trial =
-            settle + if services > 1 { timeout / 2 } else { Duration::ZERO }.max(Duration::from_secs(10));
+        let tests = system.kind.program().and_then(|program| Some(program.tests.as_ref()?.timeout));
+        let trial = settle
+            + tests.unwrap_or_default()
+            + if services > 1 { timeout / 2 } else { Duration::ZERO }.max(Duration::from_secs(10));
         let trials = (random.kinds.len() * services) as u32;
         random
             .at_least

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use rashomon_core::{DataLoss, Disruption, FaultKind, NodeId, Roles, Target, Value};
+use rashomon_core::{DataLoss, Disruption, FaultKind, NodeId, Roles, Target, TestCommand, Value};
 use rashomon_live::FabricKind;
-use rashomon_system_file::{Durable, PlanDefault, Program};
+use rashomon_system_file::{CommandTemplate, Durable, PlanDefault, Program};
 use serde_json::json;
 
 use super::schema::WITHOUT_DEFAULT;
@@ -12,6 +12,16 @@ use super::{Environment, Faults, Nemesis, Plan, PlanError, PlanFile, overlay, pa
 use crate::{System, registry};
 
 impl Plan {
+    /// A command of the system file's `[tests]`.
+    pub(crate) fn test_command(&self, command: TestCommand) -> Option<&CommandTemplate> {
+        self.system.kind.program()?.tests.as_ref()?.command(command)
+    }
+
+    /// Whether the harness sends requests itself. Otherwise only `[tests]` does.
+    pub fn has_clients(&self) -> bool {
+        crate::custom::of(self).is_none_or(|(_, workload)| !workload.operations.is_empty())
+    }
+
     /// Whether the system file allows some faults to lose acknowledged writes.
     pub(crate) fn allows_lost_writes(&self) -> bool {
         self.system.kind.program().is_some_and(|program| matches!(program.durable, Durable::ProcessCrash(_)))
@@ -88,6 +98,11 @@ pub(super) fn complete(
             .is_none_or(|nemesis| matches!(nemesis, Nemesis::Random(random) if random.interval.is_none()))
     {
         faults.interval = faults.interval.or(interval);
+    }
+    let has_clients = program.custom_workloads.iter().all(|workload| !workload.operations.is_empty());
+    let has_scenarios = !asked.scenarios.is_empty() || [asked.liveness, asked.failover].contains(&Some(true));
+    if !has_clients && (has_scenarios || asked.measure.is_some()) {
+        return refuse("has only [tests]; scenarios and measurements need the requests of a [client]");
     }
     if let Some(nemesis) = &mut asked.nemesis {
         prefer_custom(nemesis, &custom);

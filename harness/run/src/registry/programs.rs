@@ -32,8 +32,28 @@ pub fn variants(name: &str) -> Vec<String> {
     folder_of(name).variants(&format!("{name}.toml")).unwrap_or_default()
 }
 
+fn has_extension(name: &str, wanted: &str) -> bool {
+    Path::new(name).extension().is_some_and(|extension| extension.eq_ignore_ascii_case(wanted))
+}
+
+fn is_compose(name: &str) -> bool {
+    has_extension(name, "yaml") || has_extension(name, "yml")
+}
+
 fn is_path(name: &str) -> bool {
-    Path::new(name).extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"))
+    has_extension(name, "toml") || is_compose(name)
+}
+
+/// The name of the system in a Compose file: that of its folder, if possible.
+fn name_of_project(file: &Path) -> String {
+    let folder = file.canonicalize().unwrap_or_default().with_file_name("");
+    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-").trim_matches('-').to_owned();
+    if name.is_empty() || systems().iter().any(|entry| entry.info.name == name) {
+        "compose".to_owned()
+    } else {
+        name
+    }
 }
 
 /// The file or program in `shop.toml:racy` or `etcd:lock`, and the variant.
@@ -42,7 +62,8 @@ pub fn split_variant(name: &str) -> (&str, Option<&str>) {
     split.map_or((name, None), |(file, variant)| (file, Some(variant)))
 }
 
-/// Whether `name` refers to an external program: the path of a system file, or the name of a bundled file.
+/// Whether `name` refers to an external program: the path of a system file or Compose file, or the name
+/// of a bundled file.
 pub fn is_program(name: &str) -> bool {
     let (file, _) = split_variant(name);
     is_path(file) || names().any(|known| known == file)
@@ -67,7 +88,9 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
             needs_settle: info.needs_settle,
         })
         .collect();
-    let program = if is_path(path) {
+    let program = if is_compose(path) {
+        Program::of_compose(path.as_ref(), &name_of_project(path.as_ref()), &selection, cache::files)
+    } else if is_path(path) {
         let built_in = |name: &str| names().any(|known| known == name).then(|| folder_of(name));
         Program::read_selected(Path::new(path), &selection, &requests, built_in, cache::files)
     } else {

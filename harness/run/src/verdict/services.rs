@@ -1,9 +1,8 @@
 //! Builds the table of services against faults.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, Link, Roles, Time};
+use rashomon_core::{Link, Roles, Time};
 use rashomon_results::services::{Connection, ServiceCell, ServiceTable};
 use rashomon_results::{RunFinding, Status};
 
@@ -13,10 +12,10 @@ use crate::interpreter::Record;
 /// An outage that begins later than this after a recovery has another cause.
 const AFTERMATH: Duration = Duration::from_secs(1);
 
-/// The results of the faults that hit one service while no other was active. `kinds` are those of the plan.
+/// The results of the faults that hit one service while no other was active.
 pub(crate) fn table(
     record: &Record,
-    kinds: BTreeSet<FaultKind>,
+    plan: &crate::Plan,
     roles: &Roles,
     connections: &[(Link, u16)],
     findings: &[RunFinding],
@@ -26,7 +25,7 @@ pub(crate) fn table(
         |(link, port): &(Link, u16)| Connection { from: name(link.from), to: name(link.to), port: *port };
     let mut table = ServiceTable {
         services: roles.iter().map(|(role, _)| role.name.clone()).collect(),
-        faults: kinds.into_iter().filter(|kind| kind.is_outage()).collect(),
+        faults: plan.kinds().into_iter().filter(|kind| kind.is_outage()).collect(),
         cells: Vec::new(),
         connections: connections.iter().map(connection).collect(),
     };
@@ -48,18 +47,14 @@ pub(crate) fn table(
         let end = fault
             .caught_up
             .map(|caught_up| outages.clone().map(|outage| outage.end).fold(caught_up, Time::max));
+        let longest = outages.map(|outage| outage.end.since(outage.start)).max();
         for service in &fault.services {
             table.add(ServiceCell {
                 service: service.clone(),
                 fault: fault.kind,
                 tries: 1,
                 took_effect: fault.took_effect,
-                outage: outages
-                    .clone()
-                    .map(|outage| outage.end.since(outage.start))
-                    .max()
-                    .unwrap_or_default()
-                    .into(),
+                outage: plan.has_clients().then(|| longest.unwrap_or_default().into()),
                 recovery: end.map(|end| end.since(fault.until).into()),
                 status,
             });

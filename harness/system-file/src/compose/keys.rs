@@ -1,14 +1,12 @@
 //! The keys of a service that are ignored or refused as a whole. `docs/reference/images.md` lists them.
 
-pub(super) const NO_PORTS: &str = "clients reach all ports of a node";
 pub(super) const NO_LIMITS: &str = "nodes have no limits of CPU and memory";
 pub(super) const NO_EFFECT: &str = "it has no effect on a test";
 pub(super) const ONE_NETWORK: &str = "all nodes are in one network, with no way out";
 pub(super) const NO_PRIVILEGES: &str = "a node has at most Docker's default capabilities";
 const OWN_NAMESPACES: &str = "each node has its own network and processes, so that faults can target it";
 
-const IGNORED: [(&str, &[&str]); 6] = [
-    (NO_PORTS, &["ports", "expose"]),
+const IGNORED: [(&str, &[&str]); 5] = [
     ("nodes have no terminal", &["stdin_open", "tty"]),
     (ONE_NETWORK, &["dns", "dns_opt", "dns_search", "mac_address"]),
     (

@@ -10,6 +10,8 @@ mod keys;
 mod service;
 mod variables;
 
+mod front;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -36,6 +38,8 @@ pub struct Project {
     compose: Compose,
     /// The services of the active profiles, by name.
     pub services: Vec<Service>,
+    /// The services that the system file leaves out.
+    left_out: Vec<String>,
 }
 
 impl Project {
@@ -54,6 +58,7 @@ impl Project {
             variables::hide(&compose, &config, &raw, public)?;
             let services = config["services"].as_object().into_iter().flatten();
             Ok(Project {
+                left_out: Vec::new(),
                 compose,
                 services: services.map(|(name, keys)| Service::read(name, keys, &config)).collect(),
             })
@@ -74,7 +79,9 @@ impl Project {
             format!("ignored in the Compose file: {} ({reason})", keys.join("; "))
         };
         let advice = self.services.iter().find_map(|service| Some(service.context.as_ref()?.note()));
-        ignored.into_iter().map(line).chain(advice).collect()
+        let left_out =
+            (!self.left_out.is_empty()).then(|| format!("services left out: {}", self.left_out.join(", ")));
+        ignored.into_iter().map(line).chain(left_out).chain(advice).collect()
     }
 
     /// Why the project cannot be tested as it is: one line for each service and key.
@@ -172,6 +179,7 @@ pub(super) fn merge(
     // The file's `false` removes these empty roles.
     let removed = project.services.iter().filter(|service| is_removed(service));
     let mut roles: Vec<(String, Value)> = removed.map(|service| (service.role.clone(), json!({}))).collect();
+    project.left_out = roles.iter().map(|(role, _)| role.clone()).collect();
     project.services.retain(|service| !is_removed(service) && (service.count > 0 || keys(service).is_some()));
     let refusals = project.refusals();
     if !refusals.is_empty() {
@@ -190,9 +198,14 @@ pub(super) fn merge(
             .is_ok_and(|mut keys| keys.has("serves") || keys.read("clients", Field::flag) == Ok(Some(true)))
     };
     let names_servers = own.iter().any(serves);
+    // Tests choose their servers themselves. A worker must not be expected to listen.
+    let goes_by_ports =
+        !names_servers && !file.has("client") && project.services.iter().any(|one| !one.ports.is_empty());
     for service in &project.services {
         let mut keys = service.keys.clone();
-        if names_servers && !own.iter().any(|role| role.name == service.role && serves(role)) {
+        if names_servers && !own.iter().any(|role| role.name == service.role && serves(role))
+            || goes_by_ports && service.ports.is_empty()
+        {
             keys["clients"] = false.into();
         }
         roles.push((service.role.clone(), keys));

@@ -41,7 +41,7 @@ pub struct Service {
     pub role: String,
     /// The name of its image.
     pub image: String,
-    /// The TCP ports in the container that it publishes, followed by those that it only exposes.
+    /// The TCP ports in the container that it publishes or exposes.
     pub ports: Vec<u16>,
     /// Whether it publishes a port.
     pub is_published: bool,
@@ -79,7 +79,7 @@ fn number(value: &Value) -> Option<u64> {
 }
 
 /// A text in which no brace begins a placeholder.
-fn literal(text: &str) -> String {
+pub(super) fn literal(text: &str) -> String {
     text.replace('{', "{{").replace('}', "}}")
 }
 
@@ -199,10 +199,11 @@ impl Service {
                 }
             }
             "cap_add" | "cap_drop" => self.read_capabilities(key, value, project)?,
-            _ => {
-                self.ignore(key, keys::ignored(key)?);
-                self.read_ports(key, value);
-            }
+            "ports" => elements(value).for_each(|port| self.read_port(port)),
+            "expose" => self.ports.extend(
+                elements(value).filter_map(|port| text(port).trim_end_matches("/tcp").parse::<u16>().ok()),
+            ),
+            _ => self.ignore(key, keys::ignored(key)?),
         }
         Ok(())
     }
@@ -221,18 +222,18 @@ impl Service {
         self.keys["aliases"].as_array_mut().expect("it is a list").push(literal(name).into());
     }
 
-    fn read_ports(&mut self, key: &str, value: &Value) {
-        if key == "ports" {
-            let ports = elements(value)
-                .filter(|port| port["protocol"] != "udp")
-                .filter_map(|port| number(&port["target"]));
-            self.ports.splice(..0, ports.filter_map(|port| u16::try_from(port).ok()));
-            self.is_published = true;
-        } else if key == "expose" {
-            self.ports.extend(
-                elements(value).filter_map(|port| text(port).trim_end_matches("/tcp").parse::<u16>().ok()),
-            );
-        }
+    fn read_port(&mut self, port: &Value) {
+        let read =
+            |value: &Value| number(value).and_then(|port| u16::try_from(port).ok()).filter(|port| *port > 0);
+        let Some(target) = read(&port["target"]).filter(|_| port["protocol"] != "udp") else {
+            return self.ignore("ports", "only TCP ports are published");
+        };
+        // Docker takes the first free port of a range.
+        let outside =
+            read(&port["published"]).or_else(|| text(&port["published"]).split_once('-')?.0.parse().ok());
+        self.options.published.extend(outside.map(|outside| (outside, target)));
+        self.ports.push(target);
+        self.is_published = true;
     }
 
     fn set_restart(&mut self, policy: &str) -> Result<(), String> {
@@ -420,7 +421,7 @@ mod tests {
     #[test]
     fn every_other_key_is_ignored_with_a_note_or_refused() {
         let service = read(&json!({
-            "ports": [{"target": 80}], "cap_add": ["IPC_LOCK", "NET_ADMIN"], "network_mode": "host", "from_the_future": 1,
+            "ports": [{"target": 80, "protocol": "udp"}], "cap_add": ["IPC_LOCK", "NET_ADMIN"], "network_mode": "host", "from_the_future": 1,
             "volumes": [{"type": "bind", "source": "/var/run/docker.sock", "target": "/s"}], "configs": [{"source": "far"}],
             "networks": {"default": {"ipv4_address": "172.20.0.2"}}, "deploy": {"resources": {"limits": {}}},
         }));

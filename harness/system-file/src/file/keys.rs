@@ -58,6 +58,7 @@ keys! {
         "faults": Entries(&Table(&FAULT)), "[faults](#faults) of your own";
         "workload": Entries(&Table(&WORKLOAD)), "[workloads](#workloads) of your own";
         "client": Table(&CLIENT), "[how clients send requests](#clients)";
+        "tests": Table(&TESTS), "[your own tests](#tests), instead of `client` or beside it";
     }
 
     pub(crate) EXPLORE {
@@ -146,6 +147,13 @@ keys! {
         "setup": ONE_OR_MORE, "a command, or a list of them, that runs when all nodes are ready. Each is \
             repeated until it exits with 0";
         "timeout": Text, "how long that may take [the longest `timeout` of a role]";
+    }
+
+    pub(crate) TESTS {
+        "load": Text, "a command that is repeated during faults. Its exit status is no verdict";
+        "verify": Text, "a command that must exit with 0 before the first fault, and at each checkpoint";
+        "in": Text, "a role with an image. The commands run in another container of it [on this machine]";
+        "timeout": Text => "2m", "how long a command may take before it is ended with its children";
     }
 
     pub(crate) FAULT {

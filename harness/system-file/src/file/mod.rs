@@ -7,6 +7,7 @@ pub(crate) mod launch;
 mod layers;
 pub(crate) mod roles;
 pub(super) mod schema;
+pub(super) mod suite;
 pub(super) mod workload;
 
 use std::sync::Arc;
@@ -65,8 +66,10 @@ fn parse_variant(
     let scope = file.scope.clone();
     let name = file.need("name")?;
     let name = plain_name(&name, &public(&name)?)? + &suffix;
-    let custom: Vec<_> =
+    let implied = CustomWorkload::implied(file.clone())?;
+    let mut custom: Vec<_> =
         file.entries("workload")?.iter().map(CustomWorkload::read).collect::<Result<_, _>>()?;
+    custom.extend(implied);
     let listed = if custom.is_empty() { Some(file.need("workloads")?) } else { file.take("workloads") };
     let examples: Vec<_> = custom.iter().map(CustomWorkload::requests).collect();
     let own = custom.iter().zip(&examples).map(|(own, requests)| WorkloadRequests {
@@ -81,15 +84,8 @@ fn parse_variant(
     {
         return Err(listed.error(format!("{name} needs `settle`: {meaning}")));
     }
-    let client_field = file.need("client")?;
-    let mut client_table = client_field.table("[client]")?.with(&CLIENT);
-    let size = client_table.need("value-size")?;
-    let value_size = ValueSize::read(&size)?.map(|value| (value, size.error("")));
-    let (timeout, client, missing) = read_client(client_table, &workloads, &custom, known)?;
-    for WorkloadRequests { name, requests, .. } in &workloads {
-        let wrong = |reason| listed.as_ref().unwrap_or(&client_field).error(format!("`{name}`: {reason}"));
-        requests.iter().try_for_each(|example| client.expresses(example)).map_err(wrong)?;
-    }
+    let Client { timeout, protocol: client, missing, value_size } =
+        Client::read(&mut file, listed.as_ref(), &workloads, &custom, known)?;
     let roles = roles::read(
         &mut file,
         folder,
@@ -104,11 +100,15 @@ fn parse_variant(
     let default = |field: &Field| {
         Ok(PlanDefault { name: field.name.clone(), value: plan_value(field)?, place: field.error("") })
     };
+    let tests = file.read("tests", |field| suite::TestSuite::read(field, &roles))?;
+    let notes = project.iter().flat_map(super::Project::notes);
     let former_isolation = file.read("promised", public)?;
     let mut program = Program {
         name,
         known: Vec::new(),
-        notes: project.as_ref().map(super::Project::notes).unwrap_or_default(),
+        notes: notes.chain(suite::unused_templates(&roles, tests.as_ref())).collect(),
+        tests,
+        is_generated: false,
         summary: file
             .read("summary", public)?
             .unwrap_or_else(|| "a program that a system file describes".to_owned()),
@@ -220,6 +220,44 @@ fn read_cluster(field: &Field) -> Result<(Vec<CommandTemplate>, Option<Duration>
         table.read("timeout", Field::duration)?,
     );
     table.end().map(|()| cluster)
+}
+
+/// The contents of `[client]`.
+struct Client {
+    timeout: Duration,
+    protocol: ClientProtocol,
+    /// Why its program cannot be executed.
+    missing: Option<ProgramError>,
+    value_size: Option<(ValueSize, ProgramError)>,
+}
+
+impl Client {
+    fn read(
+        file: &mut Table,
+        listed: Option<&Field>,
+        workloads: &[WorkloadRequests<'_>],
+        custom: &[CustomWorkload],
+        known: &[WorkloadRequests<'_>],
+    ) -> Result<Client, ProgramError> {
+        if file.has("tests") && !file.has("client") {
+            return Ok(Client {
+                timeout: Duration::ZERO,
+                protocol: ClientProtocol::None,
+                missing: None,
+                value_size: None,
+            });
+        }
+        let field = file.need("client")?;
+        let mut table = field.table("[client]")?.with(&CLIENT);
+        let size = table.need("value-size")?;
+        let value_size = ValueSize::read(&size)?.map(|value| (value, size.error("")));
+        let (timeout, protocol, missing) = read_client(table, workloads, custom, known)?;
+        for WorkloadRequests { name, requests, .. } in workloads {
+            let wrong = |reason| listed.unwrap_or(&field).error(format!("`{name}`: {reason}"));
+            requests.iter().try_for_each(|example| protocol.expresses(example)).map_err(wrong)?;
+        }
+        Ok(Client { timeout, protocol, missing, value_size })
+    }
 }
 
 /// Reads the one table in `[client]`.

@@ -3,16 +3,19 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use rashomon_adapters::fields::{Field, ProgramError};
-use rashomon_adapters::{ANY_FIELD, secrets};
+use rashomon_adapters::fields::{Field, Key, ProgramError, Shape, Table};
+use rashomon_adapters::{ANY_FIELD, CLIENT, secrets};
 use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Value, unknown};
 use serde_json::json;
 
 use super::commands::CommandTemplate;
 
+/// The workload that sends each request of `[client]`, and checks only that it succeeds again.
+const RECOVERY: &str = "recovery";
+
 /// A workload that a system file defines.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct CustomWorkload {
     /// Its name.
     pub name: String,
@@ -92,12 +95,60 @@ impl CustomWorkload {
         missing.map_or(Ok(workload), Err)
     }
 
+    /// The workload that a file has without defining it: `recovery` if it lists that, or `tests`, which has no
+    /// requests, if it has no client.
+    pub(super) fn implied(mut file: Table) -> Result<Option<CustomWorkload>, ProgramError> {
+        if !file.has("client") {
+            if !file.has("tests") {
+                return Ok(None);
+            }
+            let other = file.take("workloads").or(file.take("workload"));
+            let tests = CustomWorkload { name: "tests".to_owned(), ..CustomWorkload::default() };
+            return other.map_or(Ok(Some(tests)), |field| Err(field.error("it needs a [client]")));
+        }
+        let listed = file.read("workloads", Field::list)?.unwrap_or_default();
+        let is_defined = file.entries("workload")?.iter().any(|own| own.name == RECOVERY);
+        let named = listed.iter().find(|name| name.text().is_ok_and(|name| name == RECOVERY) && !is_defined);
+        let mut operations = Vec::new();
+        for protocol in file.entries("client")?.iter().filter(|protocol| protocol.is_table()) {
+            let Some(Key { shape: Shape::Table(keys), .. }) = CLIENT.find(&protocol.name) else { continue };
+            for field in protocol.table("")?.rest() {
+                if keys.find(&field.name).is_none() {
+                    operations.push(CustomOperation { name: field.name, fields: Vec::new() });
+                } else if field.name == "any-status" && named.is_none() && field.flag()? {
+                    return Err(field.error("only the workload `recovery` can have it"));
+                }
+            }
+        }
+        match named {
+            None => Ok(None),
+            Some(name) if listed.len() > 1 => {
+                Err(name.error("`recovery` must be the only one; the others include it"))
+            }
+            Some(name) if operations.is_empty() => {
+                Err(name.error("`recovery` needs a request in [client.http], such as home = { get = \"/\" }"))
+            }
+            Some(_) => Ok(Some(CustomWorkload {
+                name: RECOVERY.to_owned(),
+                reads: operations.iter().map(|operation| operation.name.clone()).collect(),
+                examples: operations.iter().map(CustomOperation::example).collect(),
+                operations,
+                ..CustomWorkload::default()
+            })),
+        }
+    }
+
+    /// Whether it checks replies. Only `recovery` and `tests` do not.
+    pub fn has_rules(&self) -> bool {
+        self.check.is_some() || self.model.is_some()
+    }
+
     fn validate(&self) -> Result<(), &'static str> {
         let keyed =
             self.operations.iter().filter(|operation| operation.fields.iter().any(|(name, _)| name == "key"));
         if self.operations.is_empty() {
             Err("it needs `operations`")
-        } else if self.check.is_none() && self.model.is_none() {
+        } else if !self.has_rules() {
             Err("it needs a `check` or a `model`; otherwise every history would pass")
         } else if self.model.is_some() && (1..self.operations.len()).contains(&keyed.count()) {
             Err("a model checks each `key` alone, so all operations need that field, or none")

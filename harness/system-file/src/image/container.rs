@@ -1,5 +1,6 @@
 //! The container of a role: its image, with the settings of the Compose service and of the system file.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,6 +55,8 @@ pub struct Options {
     pub dropped_capabilities: Option<CapabilitySet>,
     /// More lines for `/etc/hosts`.
     pub hosts: String,
+    /// The published TCP ports, each with the port in the container.
+    pub(crate) published: Vec<(u16, u16)>,
 }
 
 /// Everything that is needed to run a command of a role in its image.
@@ -126,6 +129,24 @@ impl Container {
 
     pub(crate) fn entrypoint(&self) -> Vec<Template> {
         self.entrypoint.clone().unwrap_or_else(|| literal(self.image.config.entrypoint.as_deref()))
+    }
+
+    /// The entrypoint, if it only prepares another program, as `docker-entrypoint.sh` does. Then the next word
+    /// of the `start` command is a program of the image. Otherwise the entrypoint is the server itself.
+    pub(crate) fn wrapper(&self, start: &CommandTemplate) -> Vec<Template> {
+        let entrypoint = self.entrypoint();
+        let Some(next) = start.words.get(entrypoint.len()).map(|word| word.expand(|_| "")) else {
+            return Vec::new();
+        };
+        let path = self.image.config.env.iter().flatten().find_map(|entry| entry.strip_prefix("PATH="));
+        let mut folders: Vec<PathBuf> =
+            std::env::split_paths(path.unwrap_or("/usr/local/bin:/usr/bin:/bin")).collect();
+        folders.extend(next.contains('/').then(|| self.working_dir()));
+        let has_program = |folder: &PathBuf| {
+            let file = self.image.root.join(format!("./{}", folder.join(&next).display())).symlink_metadata();
+            file.is_ok_and(|file| !file.is_dir() && file.mode() & 0o111 != 0)
+        };
+        if folders.iter().any(has_program) { entrypoint } else { Vec::new() }
     }
 
     /// The command that starts a node: the entrypoint, followed by `command` or else the image's command.

@@ -170,8 +170,12 @@ pub enum NoteKind {
     IgnoredOutput,
     /// Lines of the script of a shell had errors.
     SkippedLines,
-    /// Keys of a Compose file had no effect.
+    /// Keys of a Compose file, or test templates of an image, had no effect.
     IgnoredKeys,
+    /// What the workload `recovery` or the commands of `[tests]` have covered.
+    Scope,
+    /// The command `verify` passed only when it was repeated.
+    Repeated,
 }
 
 /// A container image that nodes of a run were started from.

@@ -40,9 +40,20 @@ pub(crate) fn run(arguments: &NewArguments) -> Exit {
                     .refusals()
                     .iter()
                     .for_each(|reason| errln!("warning: {file} cannot be tested as it is: {reason}"));
-                let advice =
-                    format!("Each service of {file} is a role. Check which ones get requests, and how");
-                (compose::text(name(path), file, &project.services), advice)
+                match project.recovery_test(name(path), file) {
+                    Some(text) => (
+                        text,
+                        format!(
+                            "It checks that the services of {file} recover. Add requests or tests if you like"
+                        ),
+                    ),
+                    None => (
+                        compose::text(name(path), file, &project),
+                        format!(
+                            "No service of {file} seems to answer HTTP. Check which ones get requests, and how"
+                        ),
+                    ),
+                }
             }
             Err(error) => {
                 return fail(

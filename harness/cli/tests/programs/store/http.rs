@@ -48,6 +48,12 @@ pub(crate) fn accept_tls(stream: TcpStream) -> impl Read + Write {
     StreamOwned::new(ServerConnection::new(Arc::new(config)).unwrap(), stream)
 }
 
+pub(crate) fn get(address: &str, path: &str) -> io::Result<()> {
+    let (status, body) = Upstream::default().exchange(TcpStream::connect(address)?, path)?;
+    println!("{body}");
+    if status == 200 { Ok(()) } else { Err(io::Error::other(format!("status {status}"))) }
+}
+
 /// A connection to the primary, which is opened on demand and closed after any error.
 #[derive(Default)]
 pub(crate) struct Upstream(Option<TcpStream>);

@@ -4,6 +4,7 @@
 //! - `test-store BEHAVIOUR lines` is a client program, or a node for Maelstrom.
 //! - `test-store BEHAVIOUR records IP DIR` is an API with jobs and a login.
 //! - `test-store model` is the model of a custom workload.
+//! - `test-store get HOST:PORT PATH` prints the reply of a node, and fails unless its status is 200.
 //!
 //! The node with the address `PRIMARY` executes all requests under one lock, so the store is linearizable.
 //! Other nodes forward requests to it, and keep a copy of the writes that they forward. There is no failover.
@@ -23,6 +24,7 @@ fn main() -> io::Result<()> {
     let words: Vec<&str> = std::env::args().skip(1).map(|word| &*word.leak()).collect();
     match words[..] {
         ["model"] => lines::model(),
+        ["get", address, path] => http::get(address, path),
         [behaviour, "lines"] => lines::serve(behaviour),
         [behaviour, "records", ip, dir] => records::serve(behaviour, ip, dir.as_ref()),
         [behaviour, name, ip, dir, primary] => node::run(behaviour, name, ip, dir.as_ref(), primary),

@@ -93,11 +93,14 @@ struct Shared {
     strays: AtomicU64,
     /// The ports to which the sender of each link has opened connections.
     connections: Mutex<BTreeMap<Link, BTreeSet<u16>>>,
+    /// How many connections the nodes have accepted from the machine of the clients.
+    accepted: AtomicU64,
     stop: AtomicBool,
 }
 
 impl Shared {
     fn add_connection(&self, link: Link, port: u16) {
+        self.accepted.fetch_add((link.from == NodeId::CLIENTS).into(), Ordering::Relaxed);
         let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
         let ports = connections.entry(link).or_default();
         if ports.len() < MAX_PORTS {
@@ -177,6 +180,7 @@ impl FabricKind {
             presence,
             strays: AtomicU64::new(0),
             connections: Mutex::default(),
+            accepted: AtomicU64::new(0),
             stop: AtomicBool::new(false),
         });
         let nodes: Vec<NodeId> = machines.keys().copied().collect();
@@ -242,6 +246,11 @@ impl Fabric {
     /// The addresses of the run.
     pub(crate) fn addresses(&self) -> &Addresses {
         &self.addresses
+    }
+
+    /// How many connections the nodes have accepted from the machine of the clients.
+    pub(crate) fn accepted(&self) -> u64 {
+        self.shared.accepted.load(Ordering::Relaxed)
     }
 
     /// Opens the connections of clients.

@@ -9,17 +9,24 @@ mod message;
 mod tail;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::Sender;
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rashomon_core::{Assertion, AssertionStatus, NodeId, Time, Value};
 
 use super::control::MAX_LINE;
-use super::notice::Notice;
+use super::log_watch::LogWatch;
+use super::machine::Machine;
+use super::notice::{Notice, Notices};
+use super::output::PipeReader;
+use crate::clock::Clock;
 use crate::command::line::CommandLine;
 use crate::container::enter::Entry;
 use message::Message;
-pub(crate) use tail::Tail;
+use tail::Tail;
 
 /// The variable that names the file.
 pub(crate) const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
@@ -38,6 +45,42 @@ const WINDOW: Duration = Duration::from_millis(100);
 pub(crate) fn path(node: &Path, incarnation: u32, command: &CommandLine) -> PathBuf {
     // A file that a container can change must not outlive the run.
     command.container.as_ref().map_or(node, Entry::stage).join(format!("sdk-{incarnation}.tmp"))
+}
+
+/// The output of the SDK in one process of a node, or in one command of the tests.
+#[derive(Clone, Copy)]
+pub(crate) struct Output<'a> {
+    pub(crate) node: NodeId,
+    /// The folder of the node.
+    pub(crate) dir: &'a Path,
+    pub(crate) incarnation: u32,
+    pub(crate) watch: &'a LogWatch,
+    pub(crate) clock: Clock,
+}
+
+impl Output<'_> {
+    /// Reads the output until the sender is dropped.
+    pub(crate) fn follow(
+        self,
+        machine: &Machine,
+        command: &CommandLine,
+        notices: Notices,
+    ) -> io::Result<(JoinHandle<()>, Sender<()>)> {
+        let (node, clock, watch) = (self.node, self.clock, self.watch.clone());
+        let (command, findings) = (command.clone(), watch.clone());
+        let path = path(self.dir, self.incarnation, &command);
+        let (tail, running) = machine.run(move || Tail::create(path, &command, findings))?;
+        let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), None, move |line| {
+            for notice in watch.sdk(|findings| findings.observe(clock.now(), node, line)) {
+                // An event makes its source the target of a fault, which tests cannot be.
+                if node != NodeId::CLIENTS || matches!(notice, Notice::Assertion(..)) {
+                    // If the world has ended, the findings still record the violation.
+                    let _ = notices.blocking_send(notice);
+                }
+            }
+        })?;
+        Ok((reader.into_thread(), running))
+    }
 }
 
 /// The first violation of an assertion at a node.

@@ -24,6 +24,10 @@ impl Interpreter<'_> {
 
     /// Passes the calls between roles, and the health at a checkpoint, to a closed loop.
     pub(super) fn inform_closed_loop(&mut self, now: Time) {
+        if !self.plan.has_clients() {
+            // Only `verify` shows whether the system serves, and that runs at the checkpoint.
+            self.faults.scheduler.observe_progress(now);
+        }
         if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
             let calls = self.calls();
             self.faults.scheduler.observe_calls(calls);
@@ -44,6 +48,10 @@ impl Interpreter<'_> {
         let health = if is_failing {
             Health::Failing
         } else if self.backlog_watch.is_awaited {
+            Health::Behind
+        } else if self.needs_verify() {
+            self.observe_return(now);
+            self.suite.is_due = true;
             Health::Behind
         } else {
             self.reporter.record.checkpoints.push(now);

@@ -199,6 +199,10 @@ impl<'a> Interpreter<'a> {
             if self.reporter.record.crashed.len() == self.nodes.len() {
                 return Err(Halt::Ended(Ended::Crashed));
             }
+            if std::mem::take(&mut self.suite.is_due) && !self.faults.is_stopped() {
+                self.verify_checkpoint()?;
+            }
+            self.repeat_load()?;
             self.watch_backlog(self.world.now())?;
             if self.reporter.observer.has_violation() {
                 return Err(Halt::Ended(Ended::Violation));
@@ -334,6 +338,11 @@ impl<'a> Interpreter<'a> {
 
     pub(crate) fn world(&self) -> &dyn World {
         self.world
+    }
+
+    /// How many messages each link has delivered so far.
+    pub(crate) fn delivered(&mut self) -> Vec<(rashomon_core::Link, u64)> {
+        self.world.delivered()
     }
 
     pub(crate) fn workload(&self) -> &dyn Workload {

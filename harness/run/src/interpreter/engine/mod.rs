@@ -5,6 +5,7 @@ mod phases;
 mod calls;
 mod events;
 mod checkpoints;
+mod suite;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -50,6 +51,7 @@ pub struct Interpreter<'a> {
     baseline: Baseline,
     recovery: RecoveryWatch,
     backlog_watch: BacklogWatch,
+    suite: suite::Suite,
     observation: ExternalView,
     events: SeenEvents,
     /// Observes requests and faults, while the run is measured.
@@ -108,6 +110,7 @@ impl<'a> Interpreter<'a> {
             invariants: Invariants::new(invariants, plan.system.controls),
             recovery: RecoveryWatch::default(),
             backlog_watch: BacklogWatch::default(),
+            suite: suite::Suite::default(),
             observation: ExternalView::new(plan),
             events: SeenEvents::default(),
             meter: None,

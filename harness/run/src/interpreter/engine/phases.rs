@@ -38,6 +38,7 @@ impl Interpreter<'_> {
     pub(crate) fn run_with(mut self, shell: Option<&mut Shell>) -> (Record, Option<InterpreterError>) {
         self.is_by_hand = shell.is_some();
         let failure = self.phases(shell).err();
+        self.report_repetitions();
         let record = &mut self.reporter.record;
         if let Some(error) = &failure {
             let text = format!("the harness could not go on: {error}");
@@ -65,7 +66,9 @@ impl Interpreter<'_> {
         if self.plan.system.kind.is_reference_as_black_box() {
             self.world.report_events();
         }
-        if let Err(halt) = self.warm_up().and_then(|()| self.run_workload(shell)) {
+        if let Err(halt) =
+            self.warm_up().and_then(|()| self.warm_up_tests()).and_then(|()| self.run_workload(shell))
+        {
             self.reporter.halted(self.world, RECOVERY_CHECK, halt)?;
         }
         self.faults.breakpoints.replace(Vec::new(), self.world)?;
@@ -192,7 +195,7 @@ impl Interpreter<'_> {
         }
     }
 
-    fn check_nodes(&self) -> Step {
+    pub(crate) fn check_nodes(&self) -> Step {
         if self.reporter.record.crashed.is_empty() { Ok(()) } else { Err(Halt::Ended(Ended::Crashed)) }
     }
 
@@ -352,6 +355,12 @@ impl Interpreter<'_> {
         self.reporter.observer.event(&Event::Phase(Phase::Healing));
         self.heal_all()?;
         self.check_interruption()?;
+        if self.suite.has_failed {
+            return Err(Halt::Reported);
+        }
+        if self.check_nodes().is_ok() && !self.reporter.observer.has_violation() {
+            self.end_load().map(drop)?;
+        }
         self.run_scenarios(Stage::BeforeFinalReads)?;
         self.await_backlog()?;
         self.wait(self.plan.system.settle)?;
@@ -367,6 +376,7 @@ impl Interpreter<'_> {
         let writes = has_writes.then(|| Load { is_unrecorded: true, ..Load::default() });
         let summary =
             health::check(self, reads, writes.as_ref(), |run| run.run_scenarios(Stage::AfterFinalReads))?;
+        self.end_tests()?;
         self.run_scenarios(Stage::Last)?;
         Ok(summary)
     }

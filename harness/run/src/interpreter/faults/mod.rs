@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rashomon_core::{
     AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, FaultKind, Impact, Kind, Link, NodeId,
-    Op, Outcome, Process, Roles, Skew, Time, Value, World,
+    Op, Outcome, Process, Roles, Skew, TestCommand, Time, Value, World,
 };
 use rashomon_results::services::ALL;
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption};
@@ -225,6 +225,11 @@ impl Faults {
         self.stopped = true;
     }
 
+    /// Lets a stopped nemesis go on.
+    pub(super) fn proceed(&mut self) {
+        self.stopped = false;
+    }
+
     /// Lets random faults begin again, after all were healed. Returns false if the plan has none.
     pub(super) fn resume(&mut self, now: Time) -> bool {
         self.stopped = !self.scheduler.resume(now, self.unused_id());
@@ -345,7 +350,7 @@ impl Faults {
         order: FaultCommand,
         world: &mut dyn World,
         sink: &mut dyn Sink,
-        Reporter { observer, record, .. }: &mut Reporter<'_>,
+        Reporter { observer, record, plan, .. }: &mut Reporter<'_>,
     ) -> Fallible<Vec<Op>> {
         let (FaultCommand::Skip { id, .. } | FaultCommand::Inject { id, .. } | FaultCommand::Heal { id }) =
             order;
@@ -401,6 +406,9 @@ impl Faults {
                 let description = disruption::resolved(&disruption, &self.all);
                 let begun = op(world.now(), "stop", &disruption, &description);
                 let mut impact = world.heal(id)?;
+                // `verify` tests the restart, even if no request arrived while the node was down.
+                impact.took_effect |=
+                    disruption.kind().is_crash() && plan.test_command(TestCommand::Verify).is_some();
                 if self.at_points.remove(&id) {
                     impact.counts.add(Counter::CrashPoints, 1);
                     impact.took_effect = true;

@@ -7,6 +7,7 @@
 pub(super) mod backlog;
 pub(super) mod selectors;
 mod warm_up;
+mod reach;
 mod final_reads;
 mod writes;
 
@@ -84,6 +85,9 @@ pub(super) fn check<'a>(
         run.with_load(load.clone(), Interpreter::await_backlog)?;
     }
     await_answers(run, run.plan().system.deadline(RECOVERY))?;
+    if !run.plan().has_clients() {
+        return Ok("every node runs".to_owned());
+    }
     Ok(format!("every node runs; {reads} final reads succeeded{write}"))
 }
 

@@ -28,6 +28,9 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// Runs one operation at a time until a write succeeds. If only reads do, the verdict will say that.
 pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
+    if let Some((program, _)) = crate::custom::of(run.plan()).filter(|(_, workload)| !workload.has_rules()) {
+        return if run.plan().has_clients() { super::reach::learn_reach(run, program) } else { Ok(()) };
+    }
     let timeout = run.baseline().recovery_timeout;
     let (end, mut pause, mut last) = (run.now() + timeout, MAX_PAUSE / 64, String::new());
     while run.baseline().writes.nodes.is_empty()
@@ -140,7 +143,7 @@ fn unserved(
 
 /// Waits for the end of all open operations. A client program that starts can take longer than their
 /// deadline.
-fn await_open(run: &mut Interpreter<'_>) -> Step<Vec<Completed>> {
+pub(super) fn await_open(run: &mut Interpreter<'_>) -> Step<Vec<Completed>> {
     let mut completed = Vec::new();
     while !run.is_idle() {
         completed.extend(run.next_completion(Time::MAX)?);

@@ -87,7 +87,8 @@ impl ExternalView {
             }
             return None;
         };
-        if is_write || op.time.since(self.last_write) > STALL.max(call_limit * 2) {
+        let only_reads = crate::custom::of(plan).is_some_and(|(_, workload)| !workload.has_rules());
+        if is_write || only_reads || op.time.since(self.last_write) > STALL.max(call_limit * 2) {
             faults.scheduler.observe_progress(open.invoked);
             faults.scheduler.observe_ack(op.time, open.as_write(), node);
         }
@@ -181,7 +182,7 @@ impl ExternalView {
             .filter(|(role, _)| role.serves != Serves::Nothing)
             .map(|(_, own)| own.len())
             .sum();
-        if *failovers == 0 && (servers > 1 || leader.is_some()) {
+        if *failovers == 0 && plan.has_clients() && (servers > 1 || leader.is_some()) {
             missed
                 .push(format!("a failover{}", if leader.is_none() { " (no leader was found)" } else { "" }));
         }

@@ -82,7 +82,7 @@ impl Progress {
 /// custom workload may refuse anything.
 fn has_steady_requests(plan: &Plan) -> bool {
     plan.system.roles.len() > 1
-        && crate::custom::of(plan).is_none()
+        && !crate::custom::has_rules(plan)
         && !crate::registry::has_transactions(&plan.workload)
 }
 
@@ -103,7 +103,7 @@ impl RecoveryWatch {
         if self.error_rate.is_failing(now, since, window) {
             return true;
         }
-        let operations = self.by_operation.values().filter(|_| crate::custom::of(plan).is_none());
+        let operations = self.by_operation.values().filter(|_| !crate::custom::has_rules(plan));
         let must_serve = |(node, is_write): &(NodeId, bool)| {
             if *is_write { baseline.writes.is_symmetric } else { baseline.fallback(*node) == Fallback::Never }
         };
@@ -154,7 +154,7 @@ impl RecoveryWatch {
         let own = self.by_operation.entry(op.f.clone()).or_default();
         let is_late = own.is_late(since, timeout, open.invoked..op.time, succeeded)
             && own.failures >= MIN_FAILURES
-            && crate::custom::of(reporter.plan).is_none();
+            && !crate::custom::has_rules(reporter.plan);
         // After a known slow recovery, another one counts if the system has served clients in between.
         let is_another = self.reported_at < since && own.succeeded > Some(self.reported_at);
         let is_new = self.reported.is_none() || is_another && !reporter.known.is_empty();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{Anomaly, FaultKind, History, Kind, NodeId, NodePhase, Op, Time, Value};
+use rashomon_results::{VERIFY_FAILED, failed_test};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
@@ -119,6 +120,11 @@ impl Triage<'_> {
         let node = node(anomaly);
         match anomaly.name.as_str() {
             "fatal-log" => is_in_evidence,
+            // One known test must not hide the failure of another.
+            VERIFY_FAILED => {
+                let mut tests = anomaly.evidence.iter().filter(|line| failed_test(line).is_some());
+                is_in_evidence && tests.all(|line| pattern.is_match(line.trim()))
+            }
             // The message of an earlier crash must not match, so only the output of this process counts.
             "crash" => {
                 let has_line = |(node, started)| self.evidence.has_line(node, pattern, Time(started)..=at);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{Anomaly, FaultKind, NodePhase, Value};
-use rashomon_results::{assertions, cause};
+use rashomon_results::{VERIFY_FAILED, assertions, cause, failed_test};
 use rashomon_system_file::KnownEntry;
 
 use super::NO_RECOVERY;
@@ -188,7 +188,9 @@ fn exit(crash: &Anomaly) -> &str {
 
 /// A pattern for the line in which a node says why it has failed.
 fn message(anomaly: &Anomaly) -> Option<String> {
-    pattern(&cause(anomaly)?)
+    let lines = anomaly.evidence.iter().filter(|_| anomaly.name == VERIFY_FAILED);
+    let tests: Vec<String> = lines.filter_map(|line| failed_test(line)).map(regex_lite::escape).collect();
+    if tests.is_empty() { pattern(&cause(anomaly)?) } else { Some(tests.join("|")) }
 }
 
 /// A pattern for a line of a log. Words with digits differ between runs.

@@ -1,0 +1,106 @@
+//! `[tests]` with `programs/store`. Without the tun fabric, only errors in the file are checked.
+
+use std::fs;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::support::store::{self, Outcome};
+use crate::support::{command, run};
+
+const TRIALS: &str =
+    r#"{"version": 1, "seed": 1, "nemesis": {"kinds": ["kill"], "closed-loop": true, "at-least": "1s"}}"#;
+const KILL: &str = r#"{"version": 1, "seed": 1, "time-limit": "1s",
+    "nemesis": {"script": [{"at": "100ms", "do": {"fault": "kill"}, "for": "100ms"}]}}"#;
+const NO_CLIENT: &str = "client = false\nworkloads = false\nworkload = false\n";
+/// The beginning of both scripts. `restarted` succeeds after the first kill.
+const PRELUDE: &str = r#"cd "$1"
+get() { test-store get localhost:8000 "$1"; }
+restarted() { grep -q 'incarnation 2' ../nodes/n1/stderr.log; }
+"#;
+const WRITE_ONCE: &str = "get /own; [ -e written ] || { get /own/7 && touch written; }; false";
+const READ: &str = "get /own | grep 7";
+
+fn folder(lines: &str, load: &str, verify: &str) -> TempDir {
+    let tests = "tests.load = 'sh load {dir}'\ntests.verify = 'sh verify {dir}'";
+    let folder = store::folder(&format!("recovery-timeout = '2s'\n{tests}\n{lines}\n"), KILL);
+    for (name, script) in [("load", load), ("verify", verify)] {
+        fs::write(folder.path().join(name), format!("{PRELUDE}{script}")).unwrap();
+    }
+    folder
+}
+
+fn test(folder: &TempDir) -> Option<Outcome> {
+    let doctor: Vec<Value> = run(folder, "doctor --json").json();
+    let has_tun = doctor.iter().any(|row| row["check"] == "tun fabric" && row["status"] == "ok");
+    assert!(has_tun || std::env::var_os("RASHOMON_NO_SKIPS").is_none(), "it needs the tun fabric");
+    has_tun.then(|| store::run(&mut command(folder, "test store.toml --plan plan.json")))
+}
+
+#[test]
+fn a_verify_that_passes_when_it_is_repeated_gets_a_note_beside_a_client() {
+    let verify = format!("if restarted && mkdir failed; then exit 3; fi; {READ}");
+    let Some(outcome) = test(&folder("", WRITE_ONCE, &verify)) else { return };
+    outcome.ended.exits(0).prints("only when it was repeated: after `kill n1`").prints("linearizable");
+}
+
+#[test]
+fn a_failed_test_is_a_finding_whose_entry_accepts_no_other() {
+    let verify = format!("{READ} || {{ cat ../../../failures; false; }}");
+    let folder = folder(&format!("{NO_CLIENT}settings.behaviour = 'in-memory'"), WRITE_ONCE, &verify);
+    let [failures, file, plan] = ["failures", "store.toml", "plan.json"].map(|name| folder.path().join(name));
+    fs::write(&plan, TRIALS).unwrap();
+    fs::write(&failures, "FAILED e2e.py::read - lost\n").unwrap();
+    let Some(Outcome { ended, verdicts }) = test(&folder) else { return };
+    ended.exits(1).prints("after `kill n1`").prints("FAILED e2e.py::read - lost");
+    assert_eq!(verdicts[0]["ended"], "violation", "a checkpoint shows it");
+    fs::write(&plan, KILL).unwrap();
+    let entry = verdicts[0]["findings"][0]["entry"].as_str().unwrap();
+    fs::write(&file, fs::read_to_string(&file).unwrap() + entry).unwrap();
+    test(&folder).unwrap().ended.exits(0).prints("KNOWN");
+    fs::write(&failures, "FAILED e2e.py::read - lost\nFAILED e2e.py::list\n").unwrap();
+    test(&folder).unwrap().ended.exits(1);
+}
+
+#[test]
+fn a_suite_that_proves_nothing_is_neither_valid_nor_invalid() {
+    for (load, verify, code, text) in [
+        (WRITE_ONCE, "get /own && mkdir user", 254, "when it runs again"),
+        (WRITE_ONCE, "true", 254, "`verify` connected to no node"),
+        ("true", "get /own/1", 2, "`load` connected to no node"),
+        (WRITE_ONCE, "restarted || get /own", 2, "connected to no node any more"),
+    ] {
+        let Some(outcome) = test(&folder(NO_CLIENT, load, verify)) else { return };
+        outcome.ended.exits(code).logs(text);
+    }
+}
+
+#[test]
+fn a_command_that_hangs_is_ended_with_its_children() {
+    let verify = "setsid sleep 1000 & echo $! >../../../child; wait";
+    let folder = folder(&format!("{NO_CLIENT}tests.timeout = '1s'"), WRITE_ONCE, verify);
+    let Some(outcome) = test(&folder) else { return };
+    outcome.ended.exits(254).logs("did not end within 1s");
+    let child = fs::read_to_string(folder.path().join("child")).unwrap();
+    assert!(!fs::exists(format!("/proc/{}/cwd", child.trim())).unwrap());
+}
+
+#[test]
+fn an_assertion_of_the_load_is_checked() {
+    let line = r#"{"antithesis_assert": {"id": "sum", "message": "the sum is right", "assert_type": "always", "display_type": "Always", "hit": true, "must_hit": true, "condition": false}}"#;
+    let load = format!("{WRITE_ONCE}; mkdir first || echo '{line}' >$ANTITHESIS_SDK_LOCAL_OUTPUT");
+    let Some(outcome) = test(&folder(NO_CLIENT, &load, READ)) else { return };
+    outcome.ended.exits(1).prints("the sum is right");
+}
+
+#[test]
+fn a_wrong_table_has_an_error_with_its_line() {
+    for (line, text) in [
+        ("tests = {}", "needs `load`, `verify`, or both"),
+        ("tests.verify = 'no-such-suite'", "no program `no-such-suite`"),
+        ("tests = { verify = 'true', in = 'node' }", "has no image"),
+        ("client.http.any-status = true", "only the workload `recovery`"),
+    ] {
+        run(store::folder(line, ""), "test store.toml").exits(254).logs("store.toml:3").logs(text);
+    }
+}

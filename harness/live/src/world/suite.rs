@@ -1,0 +1,122 @@
+//! Runs the commands of `[tests]` on the machine of the clients, one at a time.
+
+use std::io;
+use std::sync::mpsc::Sender;
+
+use rashomon_core::{NodeId, TestCommand};
+use rashomon_system_file::{CommandTemplate, NodeContext};
+
+use super::LiveWorld;
+use super::deployment::log;
+use super::job::{Job, JobResult};
+use crate::command::Task;
+use crate::command::line::CommandLine;
+use crate::command::task::Processes;
+use crate::container;
+use crate::process::log_watch::LogWatch;
+use crate::process::sdk;
+
+/// The host name in the container of the tests.
+pub(super) const HOST_NAME: &str = "tests";
+
+#[derive(Debug, Default)]
+pub(super) struct Suite {
+    /// The command that runs. Its assertions are read until the sender is dropped.
+    running: Option<(TestCommand, Job, Sender<()>)>,
+    pub(super) starts: u32,
+    /// The assertions of all commands.
+    pub(super) watch: LogWatch,
+}
+
+impl Suite {
+    pub(super) fn interrupt(&self) {
+        self.running.iter().for_each(|(_, job, _)| job.cancel());
+    }
+
+    /// Interrupts the command, and waits for its end.
+    pub(super) fn stop(&mut self) -> Option<JobResult> {
+        self.running.take().map(|(_, mut job, _sdk)| job.finish())
+    }
+}
+
+impl LiveWorld {
+    pub(super) fn spawn_test(&mut self, command: TestCommand) -> io::Result<()> {
+        let program = self.config.program.clone().expect("only programs have tests");
+        let suite = program.tests.as_ref().expect("the caller has found the command");
+        let template = suite.command(command).expect("the caller has found the command");
+        // An upgrade of the nodes does not change the tests.
+        let context =
+            |node| NodeContext { program: &program, addresses: &self.ips, run: &self.config.dir, node };
+        let context = (self.nodes.iter().copied().map(context))
+            .find(|context| suite.role.map_or(context.role().clients, |role| role == context.position().0))
+            .expect("some role gets requests");
+        let (node, folder) = (context.node, self.config.dir.join(format!("nodes/{}", NodeId::CLIENTS)));
+        std::fs::create_dir_all(&folder)?;
+        let mut line = self.test_line(context, template, suite.role.is_some())?;
+        if suite.role.is_some() && self.suite.starts == 0 {
+            self.mount_test_container(node)?;
+        }
+        self.suite.starts += 1;
+        let output = sdk::Output {
+            node: NodeId::CLIENTS,
+            dir: &folder,
+            incarnation: self.suite.starts,
+            watch: &self.suite.watch,
+            clock: self.clock,
+        };
+        let (reader, running) = output.follow(&self.clients_machine, &line, self.notices_sender.clone())?;
+        self.threads.retain(|thread| !thread.is_finished());
+        self.threads.push(reader);
+        line.sdk = Some(sdk::path(&folder, self.suite.starts, &line));
+
+        let mut task = Task::new(line, &template.place, &self.config.executable);
+        if suite.role.is_some() {
+            task.processes = Processes::Isolated;
+        }
+        let (timeout, clock, file) =
+            (suite.timeout, self.clock, self.config.dir.join(format!("{command}.log")));
+        let job = Job::start(&self.clients_machine, move |cancelled| {
+            let (failure, output) = task.run_test(timeout, cancelled).map_err(|error| error.to_string())?;
+            let end = failure.as_deref().unwrap_or("passed");
+            log(&file, clock, &format!("{command} {end}"), &Ok(output.clone()));
+            failure.map_or(Ok(String::new()), |end| Err(format!("{end}\n{output}")))
+        });
+        self.suite.running = Some((command, job, running));
+        Ok(())
+    }
+
+    fn test_line(
+        &self,
+        context: NodeContext<'_>,
+        command: &CommandTemplate,
+        in_image: bool,
+    ) -> io::Result<CommandLine> {
+        if let Some(own) = context.container().filter(|_| in_image) {
+            let words = command.words.iter().map(|word| context.expand(word)).collect();
+            let env = context.role().env.iter().map(|(name, value)| (name.clone(), context.expand(value)));
+            return Ok(container::command::command(
+                own,
+                words,
+                env.collect(),
+                HOST_NAME,
+                self.test_place().root(),
+            ));
+        }
+        let dir = self.config.dir.join("tests");
+        std::fs::create_dir_all(&dir)?;
+        let value = |name: &str| if name == "dir" { dir.display().to_string() } else { context.value(name) };
+        let words = command.words.iter().map(|word| word.expand(value)).collect();
+        Ok(CommandLine::in_run(context.program, context.run, words))
+    }
+
+    pub(super) fn take_test_result(&mut self) -> Option<Result<(), String>> {
+        let result = self.suite.running.as_mut()?.1.result()?;
+        if let (Some((TestCommand::Verify, ..)), Ok(_)) = (self.suite.running.take(), &result) {
+            let servers = self.contexts().filter(|context| context.role().clients);
+            for node in servers.map(|context| context.node).collect::<Vec<_>>() {
+                self.state_mut(node).startup.record_reply();
+            }
+        }
+        Some(result.map(drop))
+    }
+}

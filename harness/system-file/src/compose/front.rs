@@ -1,0 +1,213 @@
+//! Finds the service that users of a project reach over HTTP, and writes the test of a Compose file alone.
+//!
+//! A team wants to test its own code. So services with `build` and the proxies in front of them come first,
+//! and dashboards are never chosen.
+
+use std::collections::BTreeSet;
+
+use regex_lite::Regex;
+
+use super::service::text;
+use super::{Project, Service};
+
+/// Words in the names and images of reverse proxies.
+const PROXIES: &str = "nginx caddy traefik haproxy envoy httpd apache openresty varnish kong proxy gateway";
+/// The same for tools that only observe or administer a system.
+const TOOLS: &str = "flower adminer pgadmin pgweb phpmyadmin mongo-express commander redisinsight kibana grafana \
+    prometheus alertmanager exporter cadvisor jaeger zipkin loki otel mailhog mailpit maildev mailcatcher portainer \
+    dozzle logstash fluentd \
+    swagger kafdrop kafka-ui rq-dashboard locust healthcheck healthchecker health-check health-checker";
+/// Words in the names of services that rarely call another one to answer a request.
+const SECONDARY: &str = "frontend client ui static docs dashboard admin monitor health worker";
+/// Words in the images of databases and brokers, whose HTTP ports are for administration.
+const STORES: &str = "postgres postgresql postgis mysql mariadb mongo mongodb redis valkey memcached rabbitmq \
+    kafka zookeeper etcd nats cassandra redpanda";
+/// Words in the names of services that usually run once.
+const JOBS: &str = "init initdb migrate migrator migration migrations setup seed seeder bootstrap prestart";
+
+const USUAL_PORTS: [u16; 5] = [80, 8080, 8000, 3000, 5000];
+/// The ports of TLS, mail, debuggers, databases, brokers and gRPC.
+const OTHER_PROTOCOLS: [u16; 25] = [
+    22, 25, 53, 443, 1025, 1433, 1883, 2181, 2345, 2379, 2380, 3306, 4222, 5005, 5432, 5672, 6379, 8443,
+    9042, 9092, 9229, 11211, 27017, 33060, 50051,
+];
+
+/// Whether a name contains one of these words, between characters that are no letters.
+fn has_word(name: &str, words: &str) -> bool {
+    let name = format!("-{}-", name.to_lowercase().replace(|c: char| !c.is_ascii_alphabetic(), "-"));
+    words.split(' ').any(|word| name.contains(&format!("-{word}-")))
+}
+
+impl Service {
+    /// Whether it runs once, or its name suggests that.
+    pub fn is_job(&self) -> bool {
+        self.runs_once
+            || self.ports.is_empty() && self.keys["restart"] != "always" && has_word(&self.role, JOBS)
+    }
+
+    /// The name of a built image has the name of the project, which says nothing about the service.
+    fn has_image(&self, words: &str) -> bool {
+        !self.is_built && self.image.split(':').next().is_some_and(|name| has_word(name, words))
+    }
+
+    fn is_one_of(&self, words: &str) -> bool {
+        has_word(&self.role, words) || self.has_image(words)
+    }
+
+    fn is_tool(&self) -> bool {
+        self.is_one_of(TOOLS) || has_word(text(&self.keys["command"]), "flower locust rq-dashboard")
+    }
+
+    /// The port and the path of the URL in its health check.
+    fn health_url(&self) -> Option<(u16, String)> {
+        let url = r"http://(?:localhost|127\.0\.0\.1|0\.0\.0\.0)(?::(\d+))?(/[\w./-]*)?(?:$|[^\w./:?$-])";
+        let check = self.options.health.test.join(" ");
+        let found = Regex::new(url).expect("the pattern is valid").captures(&check)?;
+        let port = found.get(1).map_or(Some(80), |port| port.as_str().parse().ok())?;
+        Some((port, found.get(2).map_or("/", |path| path.as_str()).to_owned()))
+    }
+
+    fn http_port(&self) -> Option<u16> {
+        let flag = Regex::new(r"(?:0\.0\.0\.0:|--port[ =])(\d+)").expect("the pattern is valid");
+        let of_command = flag.captures(text(&self.keys["command"])).and_then(|found| found[1].parse().ok());
+        let all = self.ports.iter().copied().chain(self.health_url().map(|(port, _)| port)).chain(of_command);
+        all.filter(|port| !OTHER_PROTOCOLS.contains(port))
+            .min_by_key(|port| (self.published_as(*port).is_none(), !USUAL_PORTS.contains(port), *port != 80))
+    }
+
+    fn published_as(&self, port: u16) -> Option<u16> {
+        self.options.published.iter().find(|(_, own)| *own == port).map(|(outside, _)| *outside)
+    }
+}
+
+/// The number of services that this one needs, directly or through others.
+fn needed(service: &Service, all: &[Service]) -> usize {
+    let (mut found, mut next) = (BTreeSet::new(), vec![service]);
+    while let Some(service) = next.pop() {
+        let new = service.dependencies.iter().filter(|(role, _)| found.insert(role));
+        next.extend(new.filter_map(|(role, _)| all.iter().find(|other| other.role == *role)));
+    }
+    found.len()
+}
+
+/// The service that gets the requests, and its port.
+fn front(all: &[Service]) -> Option<(&Service, u16)> {
+    let is_own = |service: &Service| all.iter().any(|other| other.is_built && other.image == service.image);
+    let is_store = |service: &Service| service.has_image(STORES) && !service.has_image("app api web server");
+    let servers = all.iter().filter(|one| one.count > 0 && !one.is_job() && !one.is_tool() && !is_store(one));
+    // Of equals, the first one wins.
+    servers.rev().filter_map(|service| Some((service, service.http_port()?))).max_by_key(|(service, port)| {
+        let is_proxy = service.is_one_of(PROXIES);
+        (
+            service.refused.is_empty(),
+            is_proxy || is_own(service),
+            !has_word(&service.role, SECONDARY),
+            service.is_published,
+            is_proxy,
+            needed(service, all),
+            USUAL_PORTS.contains(port),
+        )
+    })
+}
+
+impl Project {
+    /// The beginning of a system file, in which these roles get the requests of a workload.
+    pub fn file_head(&self, name: &str, compose: &str, workload: &str, servers: &[&str]) -> String {
+        let compose = serde_json::Value::from(super::service::literal(compose));
+        let mut lines = vec![
+            format!("name = \"{name}\"\ncompose = {compose}\nworkloads = [\"{workload}\"]\n"),
+            "# The services that get requests.".to_owned(),
+        ];
+        lines.extend(servers.iter().map(|role| format!("roles.{role}.clients = true")));
+        for service @ Service { role, refused, .. } in &self.services {
+            if let Some((key, _)) = refused.first() {
+                let comment = if service.is_tool() && !servers.contains(&role.as_str()) { "" } else { "# " };
+                lines.push(format!(
+                    "# Leaves out a service whose `{key}` is refused.\n{comment}roles.{role} = false"
+                ));
+            } else if service.is_job() && !service.runs_once {
+                lines.push(format!(
+                    "# Remove this line if the service keeps running.\nroles.{role}.once = true"
+                ));
+            }
+        }
+        lines.join("\n") + "\n\n"
+    }
+
+    /// The system file that checks whether the project recovers. `None` if no service seems to answer HTTP.
+    pub fn recovery_test(&self, name: &str, compose: &str) -> Option<String> {
+        let (service, port) = front(&self.services)?;
+        let host = service.published_as(port).unwrap_or(port);
+        let health = service.health_url().filter(|(own, path)| *own == port && path != "/");
+        let health = health.map(|(_, path)| format!("health = {{ get = \"{path}\" }}\n")).unwrap_or_default();
+        Some(format!(
+            r#"{}defaults.rate = 20
+
+# Each request must succeed again after every fault. Add requests that need your other services.
+[client.http]
+base = "http://{{ip}}:{port}"
+headers.Host = "localhost:{host}"
+timeout = "3s"
+any-status = true
+home = {{ get = "/" }}
+{health}
+# This checks no data. Your own tests can, and so can the workloads of `rashomon list workloads`.
+# [tests]
+# load = "locust --headless --run-time 5s"
+# verify = "pytest tests/e2e"
+"#,
+            self.file_head(name, compose, "recovery", &[&service.role])
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// A service without an image is built.
+    fn service(image: &str, ports: &[u16], needs: &[&str]) -> Value {
+        let ports: Vec<Value> = ports.iter().map(|port| json!({"target": port, "published": port})).collect();
+        let needs: Value = needs.iter().map(|name| (*name, json!({}))).collect();
+        let key = if image.is_empty() { "build" } else { "image" };
+        json!({key: image, "ports": ports, "depends_on": needs})
+    }
+
+    fn chosen(services: &Value) -> String {
+        let project = json!({"name": "nginx-flower-redis", "services": services});
+        let entries = services.as_object().unwrap().iter();
+        let all: Vec<Service> = entries.map(|(name, keys)| Service::read(name, keys, &project)).collect();
+        front(&all).map(|(service, port)| format!("{}:{port}", service.role)).unwrap_or_default()
+    }
+
+    #[test]
+    fn own_services_and_their_proxies_come_first() {
+        let mut all = json!({
+            "db": service("postgres:17", &[5432], &[]),
+            "broker": service("rabbitmq:4-management", &[5672, 15672], &[]),
+            "sql": service("dpage/pgadmin4", &[80], &["db"]),
+            "tasks": service("", &[5555], &["web", "broker"]),
+        });
+        all["tasks"]["command"] = json!(["celery", "flower"]);
+        assert_eq!(chosen(&all), "");
+        for (name, keys, expected) in [
+            ("blog", service("wordpress", &[80], &["db", "broker"]), "blog:80"),
+            ("web", service("", &[9229, 4000], &["db"]), "web:4000"),
+            ("frontend", service("", &[3000], &["web"]), "web:4000"),
+            ("health_checker", service("", &[80], &["web"]), "web:4000"),
+            ("edge", service("nginx:1", &[443, 8080], &[]), "edge:8080"),
+        ] {
+            all[name] = keys;
+            assert_eq!(chosen(&all), expected, "with {name}");
+        }
+    }
+
+    #[test]
+    fn a_health_check_or_a_command_shows_a_port() {
+        let check = json!({"test": ["CMD", "curl", "-f", "http://localhost:81/up"]});
+        assert_eq!(chosen(&json!({"api": {"build": ".", "healthcheck": check}})), "api:81");
+        assert_eq!(chosen(&json!({"api": {"build": ".", "command": ["serve", "0.0.0.0:82"]}})), "api:82");
+    }
+}
