@@ -26,6 +26,8 @@ pub(super) const TOKEN: &str = "login.token";
 const MAX_COOKIES: usize = 50;
 /// A shorter cookie is a preference or a name, and hiding it would garble logs.
 const MIN_SECRET_COOKIE: usize = 8;
+/// A shorter string in a field such as `token_type` is no token.
+const MIN_OTHER_TOKEN: usize = 16;
 /// The cookies that frameworks also expect in a header, against cross-site request forgery.
 const CSRF: [(&str, &str); 2] = [("csrftoken", "x-csrftoken"), ("XSRF-TOKEN", "x-xsrf-token")];
 
@@ -94,6 +96,7 @@ impl Session {
         }
         let text = || String::from_utf8_lossy(reply.body).trim().into();
         let document: Value = serde_json::from_slice(reply.body).unwrap_or_else(|_| text());
+        hide_other_tokens(&document);
         let masked = without_strings(&document).to_string();
         let reply = HttpReply { body: masked.as_bytes(), ..*reply };
         reply.mismatch(&login.expect, &document).map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
@@ -122,6 +125,18 @@ impl Session {
             current.store_cookies(headers);
             // For an expired session, some frameworks send 403, or redirect to their login page.
             current.is_valid &= ![401, 403, 302, 303].contains(&status.as_u16());
+        }
+    }
+}
+
+/// Hides a refresh token, or a token that a wrong selector misses.
+fn hide_other_tokens(document: &Value) {
+    for (name, value) in document.as_object().into_iter().flatten() {
+        let is_token =
+            ["token", "jwt", "access", "refresh"].iter().any(|word| name.to_lowercase().contains(word));
+        match value {
+            Value::String(text) if is_token && text.len() >= MIN_OTHER_TOKEN => hide_token("token", text),
+            nested => hide_other_tokens(nested),
         }
     }
 }

@@ -291,11 +291,11 @@ fn scripted(lines: &str, replies: &[String]) -> (TestClients, JoinHandle<Vec<Str
 #[test]
 fn a_value_is_sent_in_a_form_and_selected_by_a_path() {
     let list = reply(200, r#"[{"title":"a&b 1","done":true},{"title":"2"}]"#);
-    let lines = "read_set = { get = '/', value = '$[:1].title' }";
+    let lines = "txn = { get = '/', txn = '$[:1].title' }";
     let (mut clients, thread) = scripted(lines, &[reply(200, ""), list.clone(), list]);
     clients.call(1);
     ok(&clients.read(), &json!({"type": "read_ok", "value": 1}));
-    ok(&clients.request(1, &json!({"type": "read_set"})), &json!({"type": "read_set_ok", "value": [1]}));
+    ok(&clients.request(1, &json!({"type": "txn"})), &json!({"type": "txn_ok", "txn": [1]}));
     let request = &thread.join().unwrap()[0];
     assert!(request.contains("x-www-form-urlencoded") && request.ends_with("title=a%26b%201&done=true"));
 }
@@ -325,7 +325,9 @@ fn a_refused_token_is_renewed_but_its_request_is_not_repeated() {
 
 #[test]
 fn a_token_that_the_selector_misses_is_not_shown() {
-    fail(&scripted(TOKEN, &[reply(200, r#"{"token":"abcdef"}"#)]).0.call(1), r#"{"token":"***"}"#);
+    let replies = [reply(200, r#"{"token":"of-sixteen-bytes"}"#)];
+    fail(&scripted(TOKEN, &replies).0.call(1), r#"{"token":"***"}"#);
+    assert_eq!(rashomon_adapters::secrets::redact("of-sixteen-bytes"), "{login.token}");
 }
 
 #[test]
