@@ -20,8 +20,8 @@ const RECENT: usize = 8;
 #[derive(Debug, Default)]
 pub struct Records {
     created: i64,
-    /// The acknowledged records, by value.
-    records: BTreeMap<i64, Record>,
+    /// The acknowledged records.
+    by_value: BTreeMap<i64, Record>,
     /// The records of the backlog that clients fetch next.
     due: VecDeque<i64>,
     backlog: Backlog,
@@ -85,7 +85,7 @@ impl Generator<Invocation> for Records {
         // Fetches of the backlog outnumber new records, so that it grows only if the system is behind.
         let draw = context.rng.random_range(0..6_u8);
         let due = (draw < 3).then(|| self.next_due()).flatten();
-        let any = self.records.range(FIRST + context.rng.random_range(0..=self.created)..).next();
+        let any = self.by_value.range(FIRST + context.rng.random_range(0..=self.created)..).next();
         let invocation = due.or(any.map(|(number, _)| *number).filter(|_| draw == 3)).map_or_else(
             || {
                 self.created += 1;
@@ -99,11 +99,11 @@ impl Generator<Invocation> for Records {
     fn update(&mut self, _thread: usize, op: &Op) {
         let Some(number) = number(op.key.as_ref()).filter(|_| op.kind == Kind::Ok) else { return };
         if op.f == "create" {
-            self.records
+            self.by_value
                 .insert(number, Record { id: op.value.clone(), acknowledged: op.time, is_seen: false });
             self.backlog.add(op, number);
             self.due.push_back(number);
-        } else if let Some(record) = self.records.get_mut(&number) {
+        } else if let Some(record) = self.by_value.get_mut(&number) {
             record.is_seen |= is_complete(&op.value);
             self.backlog.read(op, |_| is_complete(&op.value));
         }
@@ -115,7 +115,7 @@ impl Workload for Records {
         if invocation.f == "create" {
             return Request::new("create", [("value", invocation.value.clone())]);
         }
-        let record = number(invocation.key.as_ref()).and_then(|number| self.records.get(&number));
+        let record = number(invocation.key.as_ref()).and_then(|number| self.by_value.get(&number));
         Request::new("fetch", [("id", record.map(|record| record.id.clone()).unwrap_or_default())])
             .read_only()
     }
@@ -152,7 +152,7 @@ impl Workload for Records {
 
     /// A crash most likely loses the latest records, so the next checkpoint must see them again.
     fn observe_crash(&mut self) {
-        for (number, record) in self.records.iter_mut().rev().take(RECENT) {
+        for (number, record) in self.by_value.iter_mut().rev().take(RECENT) {
             if std::mem::take(&mut record.is_seen) {
                 self.backlog.insert(Some(number.to_string()), *number, record.acknowledged);
                 self.due.push_back(*number);
@@ -161,7 +161,7 @@ impl Workload for Records {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        self.records.keys().copied().map(fetch).collect()
+        self.by_value.keys().copied().map(fetch).collect()
     }
 
     fn is_behind(&self, completion: &Op) -> bool {
@@ -176,7 +176,7 @@ impl Workload for Records {
         }
         let text = |id: &Value| id.as_str().map_or_else(|| id.to_string(), str::to_owned);
         let id = text(&invocation.value["id"]);
-        let found = self.records.iter().find(|(_, record)| text(&record.id) == id);
+        let found = self.by_value.iter().find(|(_, record)| text(&record.id) == id);
         let (number, _) = found.ok_or_else(|| format!("no `create` has returned the id {id}"))?;
         *invocation = Invocation { node: invocation.node, ..fetch(*number) };
         Ok(())

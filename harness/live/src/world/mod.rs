@@ -181,10 +181,9 @@ impl LiveWorld {
         Ok(world)
     }
 
-    fn prepare(config: Config) -> Result<LiveWorld, WorldError> {
+    fn prepare(mut config: Config) -> Result<LiveWorld, WorldError> {
         let clock = Clock::starting_now();
-        let dir = std::path::absolute(&config.dir).map_err(doing("finding the run's folder"))?;
-        let config = Config { dir, ..config };
+        config.dir = std::path::absolute(&config.dir).map_err(doing("finding the run's folder"))?;
         let nodes = NodeId::first(config.nodes);
         let machine = |endpoint: NodeId| {
             let machine = config.fabric.machine(endpoint.to_string());
@@ -208,10 +207,8 @@ impl LiveWorld {
             },
             packets: config.keep_packets.then(|| config.dir.join("packets.pcapng")),
         };
-        let fabric = config
-            .fabric
-            .connect(&machines, &clients, settings)
-            .map_err(doing(format!("starting the {} network", config.fabric)))?;
+        let fabric = config.fabric.connect(&machines, &clients, settings);
+        let fabric = fabric.map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
         let (mut states, mut servers) = (BTreeMap::new(), BTreeMap::new());
         let shared = &SharedState::default();

@@ -39,7 +39,7 @@ impl BuildContext {
             match line.trim().strip_prefix('!') {
                 Some(kept) if kept.contains(['*', '?', '[']) => ignored.clear(),
                 Some(kept) => {
-                    ignored.retain(|one| !path(kept).starts_with(one) && !one.starts_with(path(kept)))
+                    ignored.retain(|one| !path(kept).starts_with(one) && !one.starts_with(path(kept)));
                 }
                 None => ignored.push(path(line)),
             }
