@@ -14,8 +14,8 @@ mod html;
 mod text;
 
 pub use html::{index, report};
-pub use model::crash_points::{CrashCoverage, Tries};
 pub use model::findings::{EntryInfo, FindingGroup, RunFinding, Status};
+pub use model::points::{PointCoverage, Tries};
 pub use model::suite::{Case, SearchSpace, Shard, Suite};
 pub use model::untested::{CaseFaults, UntestedFault};
 pub use model::verdict::{

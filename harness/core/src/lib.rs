@@ -39,7 +39,7 @@ mod timers;
 
 pub mod switch;
 
-mod crash_point;
+mod point;
 mod fault;
 
 pub mod generator;
@@ -61,7 +61,6 @@ pub use serde_json::{Map, Value};
 pub use assertion::{Assertion, AssertionKind, AssertionStatus};
 pub use client::{Fallback, Outcome};
 pub use clock::{MonotonicClock, Skew, SkewError, TRUE_RATE, WallClock};
-pub use crash_point::{Breakpoint, CrashPoint, NodePhase};
 pub use erased::AnySystem;
 pub use errors::{ErrorCount, ErrorTally};
 pub use exit::ProcessExit;
@@ -80,6 +79,10 @@ pub use names::NodeNames;
 pub use op::{Kind, Op};
 pub use parse_error::ParseError;
 pub use plain::plain;
+pub use point::{
+    Breakpoint, CallEvent, CrashPoint, FaultCalls, MessagePoint, MessageRole, NodePhase, ObservedCall, Point,
+    SilentConnection,
+};
 pub use probe::{AnyProbe, Probe, ProbeKind, ProbeRecord};
 pub use protocol::{Context, Effect, Node, Protocol, Ticket};
 pub use role::{Role, RoleInfo, Roles, Serves, Wipes};

@@ -132,7 +132,7 @@ pub struct LinkCounts {
     pub sent: u64,
     /// Delivered. A duplicated message counts once.
     pub delivered: u64,
-    /// Dropped by a partition.
+    /// Dropped by a partition, or by a fault of their connection.
     pub cut: u64,
     /// Dropped at random.
     pub lost: u64,
@@ -206,6 +206,16 @@ impl Switch {
         let counts = self.counts.entry(link).or_default();
         counts.kernel_dropped += 1;
         counts.delivered = counts.delivered.saturating_sub(1);
+    }
+
+    /// Counts a message that a fault of its connection has dropped.
+    pub fn discard(&mut self, link: Link, bytes: usize) -> Fate {
+        let counts = self.counts.entry(link).or_default();
+        counts.sent += 1;
+        counts.cut += 1;
+        counts.bytes += bytes as u64;
+        let applied = AppliedFaults { cut: true, ..AppliedFaults::default() };
+        Fate { sequence: counts.sent - 1, deliveries: ArrayVec::new(), applied }
     }
 
     /// Decides the fate of a message of `bytes` bytes that enters `link` at `now`.

@@ -8,7 +8,10 @@ use thiserror::Error;
 
 use crate::client::{Fallback, Outcome, Policy};
 use crate::rpc::Body;
-use crate::{AnyProbe, Breakpoint, CrashPoint, Disruption, FaultId, Impact, Link, NodeId, ProcessExit, Time};
+use crate::{
+    AnyProbe, Breakpoint, Disruption, FaultId, Impact, Link, NodeId, Point, ProcessExit, SilentConnection,
+    Time,
+};
 
 /// A request that a client process makes.
 #[derive(Clone, Debug)]
@@ -115,13 +118,13 @@ pub enum Event {
         /// The details of the sync.
         sync: SyncBegins,
     },
-    /// A node has reached a [`Breakpoint`]. Its disk holds the operation until the node is killed, or the
-    /// breakpoints are replaced.
-    CrashPoint {
+    /// A node has reached a [`Breakpoint`]. The world holds the file operation or message until a fault hits
+    /// it, or the breakpoints are replaced.
+    Point {
         /// The node.
         node: NodeId,
-        /// The class of the operation.
-        point: Box<CrashPoint>,
+        /// The class of the operation or message.
+        point: Box<Point>,
     },
     /// A program has violated one of its assertions. The world has the evidence when its nodes have ended.
     Assertion {
@@ -249,10 +252,16 @@ pub trait World {
         Ok(())
     }
 
-    /// The crash points that any node has passed so far.
-    ///
-    /// A point is listed once per node, with the number of its operations.
-    fn crash_points(&mut self) -> Result<Vec<(CrashPoint, u64)>, WorldError> {
+    /// Makes the held message the target of a fault that is injected next.
+    fn claim_message(&mut self, _id: FaultId) {}
+
+    /// The connections that faults have broken without notice, and that are still open at one end.
+    fn silent_connections(&self) -> Vec<SilentConnection> {
+        Vec::new()
+    }
+
+    /// The points that nodes have passed so far, and how often. A crash point is listed once per node.
+    fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError> {
         Ok(Vec::new())
     }
 

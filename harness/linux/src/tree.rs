@@ -103,6 +103,23 @@ pub fn kill(root: i32) -> io::Result<()> {
     until_all(root, Signal::KILL, Entry::has_ended)
 }
 
+/// Kills one process below `root`, and returns its name. The first child of `root` is spared unless it is alone.
+///
+/// The chance of each process is its share of the resident memory. `draw` returns a number below its argument.
+pub fn kill_one(root: i32, draw: impl FnOnce(u64) -> u64) -> io::Result<Option<String>> {
+    let read =
+        |pid: i32, file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
+    let (all, mut total, mut shares) = (below(&[root])?, 0, Vec::new());
+    for (pid, entry) in &all[usize::from(all.len() > 1)..] {
+        total += read(*pid, "statm").split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0) + 1;
+        shares.push((total, *pid, entry.parent));
+    }
+    let drawn = draw(total.max(1));
+    let Some((_, pid, parent)) = shares.into_iter().find(|(end, ..)| drawn < *end) else { return Ok(None) };
+    let name = read(pid, "comm").trim().to_owned();
+    send(pid, parent, Signal::KILL).map(|()| Some(name))
+}
+
 /// Ends a supervisor and everything that it has started.
 pub fn kill_with_supervisor(supervisor: &mut Child) -> io::Result<ExitStatus> {
     if supervisor.try_wait()?.is_none() {

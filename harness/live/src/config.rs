@@ -29,6 +29,8 @@ pub struct Config {
     pub traps: Traps,
     /// Whether crashes may wait for crash points.
     pub crash_points: bool,
+    /// The role of each node, if faults need the `tun` fabric to track TCP connections.
+    pub tracked_roles: Option<Vec<(rashomon_core::NodeId, String)>>,
     /// Whether the caller runs `setup` itself, with [`World::set_up`](rashomon_core::World::set_up).
     pub defers_setup: bool,
     /// Whether the files on such a disk are copied after each crash. That delays the restart.
@@ -88,6 +90,7 @@ impl Config {
             run,
             dir,
             crash_points: false,
+            tracked_roles: None,
             defers_setup: false,
             bugs: Vec::new(),
             options: Map::new(),

@@ -40,6 +40,7 @@ mod lines;
 pub use config::Config;
 pub use disk::{DiskKind, check_fuse};
 pub use error::Unsupported;
+pub use net::connections::fuzz_packets;
 pub use net::fabric::{FabricKind, JournalSummary};
 pub use net::tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
 pub use process::control::NodeCounters;

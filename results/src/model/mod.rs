@@ -3,7 +3,7 @@
 pub(crate) mod anomalies;
 pub mod assertions;
 pub mod comparison;
-pub(crate) mod crash_points;
+pub(crate) mod points;
 pub(crate) mod faults;
 pub(crate) mod findings;
 pub mod logs;

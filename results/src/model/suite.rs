@@ -19,7 +19,7 @@ use crate::model::{assertions, findings, untested};
 use crate::store::document::{self, VERSION};
 use crate::text::describe;
 use crate::{
-    CaseFaults, CrashCoverage, EntryInfo, FindingGroup, RunFinding, RunFolder, RunInfo, RunVerdict, Status,
+    CaseFaults, EntryInfo, FindingGroup, PointCoverage, RunFinding, RunFolder, RunInfo, RunVerdict, Status,
     StoreError, UntestedFault,
 };
 
@@ -132,8 +132,8 @@ pub struct Case {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
     /// The crash points that were seen and tried.
-    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
-    pub crash_points: CrashCoverage,
+    #[serde(default, skip_serializing_if = "PointCoverage::is_empty")]
+    pub points: PointCoverage,
     /// What the faults did to each service of a program.
     #[serde(default, skip_serializing_if = "ServiceTable::is_empty")]
     pub services: ServiceTable,
@@ -152,7 +152,7 @@ impl Case {
             status: verdict.status,
             findings: RunFinding::of(verdict),
             unused_known: verdict.unused_known.clone(),
-            crash_points: verdict.crash_points.clone(),
+            points: verdict.points.clone(),
             assertions: verdict.assertions.clone(),
             services: verdict.services.clone(),
             faults: CaseFaults::new(verdict),
@@ -198,8 +198,8 @@ pub struct Suite {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub never_held: Vec<Assertion>,
     /// The crash points that were seen and tried.
-    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
-    pub crash_points: CrashCoverage,
+    #[serde(default, skip_serializing_if = "PointCoverage::is_empty")]
+    pub points: PointCoverage,
     /// The `[[known]]` entries that matched nothing in any case.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused_known: Vec<EntryInfo>,
@@ -284,7 +284,7 @@ impl Suite {
             info,
             status,
             unused_known: findings::unused(&cases),
-            crash_points: cases.iter().map(|case| &case.crash_points).collect(),
+            points: cases.iter().map(|case| &case.points).collect(),
             spaces: Vec::new(),
             shard: None,
             never_held: assertions::never_held(&cases),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::switch::LinkCounts;
-use rashomon_core::{Link, NodeId, Roles};
+use rashomon_core::{FaultCalls, Link, NodeId, Roles};
 use serde::{Deserialize, Serialize};
 
 use super::document::VERSION;
@@ -24,6 +24,9 @@ pub struct Network {
     /// count for no link.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unsent: BTreeMap<NodeId, u64>,
+    /// The calls around each fault that has hit a message.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<FaultCalls>,
 }
 
 /// The traffic of one link.
@@ -66,7 +69,7 @@ impl Network {
     /// The counters of a run, in the current version of the format.
     pub fn new(links: impl IntoIterator<Item = (Link, LinkCounts)>, nodes: Vec<NodeReport>) -> Network {
         let links = links.into_iter().map(|(link, counts)| LinkReport { link, counts }).collect();
-        Network { version: VERSION, links, nodes, unjournaled: 0, unsent: BTreeMap::new() }
+        Network { version: VERSION, links, nodes, unjournaled: 0, unsent: BTreeMap::new(), calls: Vec::new() }
     }
 
     /// Adds the role of each node, unless all nodes are alike.

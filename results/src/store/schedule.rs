@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::BufRead;
 use std::path::Path;
 
-use rashomon_core::{CrashPoint, Disruption, Fault, FaultId, Impact, NodeId, Time};
+use rashomon_core::{Disruption, Fault, FaultId, Impact, NodeId, Point, Time};
 use serde::{Deserialize, Serialize};
 
 use super::StoreError;
@@ -51,9 +51,9 @@ pub struct ScheduleEntry {
     /// The leader at the time of an intent, if it is known and runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<NodeId>,
-    /// The crash point at which an intent has stopped a node.
+    /// The point at which an intent has stopped a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub point: Option<CrashPoint>,
+    pub point: Option<Point>,
     /// How long the fault waited for that point after the previous entry, in nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waited: Option<Time>,

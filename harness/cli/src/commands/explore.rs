@@ -203,8 +203,8 @@ impl Exploration<'_> {
                 failovers.map(|count| counted(count, "failover", "failovers") + ", ").unwrap_or_default(),
                 counted(restarts, "restart", "restarts")
             );
-            if let Some(summary) = suite.crash_points.summary() {
-                outln!("  crashes {summary}");
+            for summary in suite.points.summaries() {
+                outln!("  points  {summary}");
             }
             outln!("  report  {}", output.out.join("index.html").display());
             let violations =

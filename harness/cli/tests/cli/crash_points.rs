@@ -59,7 +59,7 @@ fn a_search_counts_its_points_and_reports_no_correct_store() {
     let folder = folder("", &json!({"kinds": ["kill"], "closed-loop": true, "crash-points": true}));
     let Some(Outcome { ended, verdicts }) = test(&folder, "--time-limit 6s") else { return };
     ended.exits(0).prints("crash points seen");
-    let coverage = &verdicts[0]["crash_points"];
+    let coverage = &verdicts[0]["points"];
     assert!(list(&coverage["points"]).any(|row| row["kills"] != 0), "{coverage}");
     assert_eq!(coverage["crashes"], points(&folder).len());
 }

@@ -14,6 +14,8 @@ pub enum Excuse {
     AskedToStop,
     /// A program ends because it is no longer a member.
     LeftCluster,
+    /// A program ends because one of its processes was killed.
+    ChildKilled,
     /// A program ends because its disk is full.
     FullDisk,
     /// A program ends because a sync has failed.
@@ -58,6 +60,12 @@ impl Excuse {
                 covers: "an exit status or SIGTERM",
                 span: "from `leave` until 5 s after `join`",
                 reason: "it was asked to leave the cluster",
+            },
+            Excuse::ChildKilled => ExcuseSpec {
+                allows: true,
+                covers: "the end of the program that lost a process",
+                span: "for 5 s, or for up to 60 s if no other fault begins",
+                reason: "one of its processes was killed, so this counts as a kill",
             },
             Excuse::FullDisk => ExcuseSpec {
                 allows: true,

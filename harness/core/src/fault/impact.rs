@@ -16,6 +16,12 @@ pub enum Counter {
     Processes,
     /// Crashes that interrupted a file operation at a crash point.
     CrashPoints,
+    /// Crashes that interrupted a call at a message point.
+    MessagePoints,
+    /// TCP connections that were reset, stalled or silenced.
+    Connections,
+    /// Single processes of a node that were killed.
+    Children,
     /// Unsynced bytes that were lost.
     LostBytes,
     /// Fsyncs that were delayed.
@@ -45,6 +51,9 @@ impl Counter {
                 ("unavailable process had pending requests", "unavailable processes had pending requests")
             }
             Counter::CrashPoints => ("at a crash point", "at crash points"),
+            Counter::MessagePoints => ("at a message", "at messages"),
+            Counter::Connections => ("connection hit", "connections hit"),
+            Counter::Children => ("process killed", "processes killed"),
             Counter::LostBytes => ("byte lost from a log", "bytes lost from logs"),
             Counter::SlowSyncs => ("slow fsync", "slow fsyncs"),
             Counter::Clocks => ("wrong clock", "wrong clocks"),

@@ -73,6 +73,14 @@ fault_kinds! {
     Truncate,
     /// The syncs of a program fail.
     FsyncError,
+    /// One process of a program is killed, as by the OOM killer.
+    KillChild,
+    /// Both ends of one TCP connection get a reset instead of a message.
+    Reset,
+    /// One TCP connection is queued until healed, while all others go on.
+    Stall,
+    /// One TCP connection is silent for good. New ones work.
+    Blackhole,
 }
 
 impl FaultKind {

@@ -320,6 +320,30 @@ pub enum Fault {
         #[serde(default)]
         target: Target,
     },
+    /// See [`FaultKind::KillChild`].
+    KillChild {
+        /// The nodes.
+        #[serde(default)]
+        target: Target,
+    },
+    /// See [`FaultKind::Reset`].
+    Reset {
+        /// The fault hits one connection of these nodes.
+        #[serde(default = "all")]
+        target: Target,
+    },
+    /// See [`FaultKind::Stall`].
+    Stall {
+        /// The fault hits one connection of these nodes.
+        #[serde(default = "all")]
+        target: Target,
+    },
+    /// See [`FaultKind::Blackhole`].
+    Blackhole {
+        /// The fault hits one connection of these nodes.
+        #[serde(default = "all")]
+        target: Target,
+    },
     /// See [`FaultKind::Custom`].
     Custom {
         /// The name in the system file.
@@ -380,6 +404,10 @@ impl Fault {
             FaultKind::BitFlip => Fault::BitFlip { target },
             FaultKind::Truncate => Fault::Truncate { target },
             FaultKind::FsyncError => Fault::FsyncError { target },
+            FaultKind::KillChild => Fault::KillChild { target },
+            FaultKind::Reset => Fault::Reset { target },
+            FaultKind::Stall => Fault::Stall { target },
+            FaultKind::Blackhole => Fault::Blackhole { target },
             other => Fault::Custom { name: other.name().parse().expect("the name of a kind fits"), target },
         }
     }
@@ -412,6 +440,10 @@ impl Fault {
             Fault::BitFlip { .. } => FaultKind::BitFlip,
             Fault::Truncate { .. } => FaultKind::Truncate,
             Fault::FsyncError { .. } => FaultKind::FsyncError,
+            Fault::KillChild { .. } => FaultKind::KillChild,
+            Fault::Reset { .. } => FaultKind::Reset,
+            Fault::Stall { .. } => FaultKind::Stall,
+            Fault::Blackhole { .. } => FaultKind::Blackhole,
             Fault::Custom { name, .. } => FaultKind::Custom(*name),
         }
     }

@@ -35,6 +35,10 @@ impl Fault {
             | Fault::BitFlip { target }
             | Fault::Truncate { target }
             | Fault::FsyncError { target }
+            | Fault::KillChild { target }
+            | Fault::Reset { target }
+            | Fault::Stall { target }
+            | Fault::Blackhole { target }
             | Fault::Custom { target, .. }
             | Fault::Clock { target, .. } => Some(target),
         }
@@ -148,6 +152,10 @@ impl Fault {
             | Fault::BitFlip { target }
             | Fault::Truncate { target }
             | Fault::FsyncError { target }
+            | Fault::KillChild { target }
+            | Fault::Reset { target }
+            | Fault::Stall { target }
+            | Fault::Blackhole { target }
             | Fault::Custom { target, .. } => target.operational(self.kind(), cluster, rng),
             // A machine has a clock whether its process runs or not.
             Fault::Clock { target, skew } => {

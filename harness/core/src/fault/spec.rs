@@ -114,6 +114,10 @@ pub enum SearchGroup {
     Degradation,
     /// Routine work of an operator.
     Maintenance,
+    /// Faults of single connections.
+    Connection,
+    /// `kill-child`.
+    Child,
 }
 
 const MESSAGES: FaultSpec = FaultSpec {
@@ -167,6 +171,15 @@ const DAMAGE: FaultSpec = FaultSpec {
     evidence: &[Counter::DamagedFiles],
     excuses: &[Excuse::RefusedDamagedFile, Excuse::DamagedFile],
     ..STOP
+};
+const CONNECTION: FaultSpec = FaultSpec {
+    is_operational: true,
+    group: Some(SearchGroup::Connection),
+    evidence: &[Counter::Connections],
+    idle_reason: Some(
+        "no TCP connection between nodes carried a message, and the fault does not apply to UDP",
+    ),
+    ..MESSAGES
 };
 
 impl FaultKind {
@@ -329,6 +342,31 @@ impl FaultKind {
                 excuses: &[Excuse::FailedSync],
                 ..SYNCS
             },
+            FaultKind::KillChild => FaultSpec {
+                name: "kill-child",
+                summary: "SIGKILL one process of a program, as the OOM killer does",
+                downtime: Downtime::Restart,
+                group: Some(SearchGroup::Child),
+                evidence: &[Counter::Children],
+                idle_reason: Some("its nodes had no process left"),
+                excuses: &[Excuse::ChildKilled],
+                ..STOP
+            },
+            FaultKind::Reset => FaultSpec {
+                name: "reset",
+                summary: "reset one TCP connection instead of delivering a reply",
+                ..CONNECTION
+            },
+            FaultKind::Stall => FaultSpec {
+                name: "stall",
+                summary: "hold one TCP connection back, while all others go on",
+                ..CONNECTION
+            },
+            FaultKind::Blackhole => FaultSpec {
+                name: "blackhole",
+                summary: "silence one TCP connection for good; new ones work",
+                ..CONNECTION
+            },
             FaultKind::Custom(_) => FaultSpec {
                 name: "custom",
                 summary: "run commands of the system file",
@@ -356,9 +394,14 @@ impl FaultKind {
         self.spec().family == Family::Link
     }
 
+    /// Whether the fault hits one TCP connection.
+    pub fn is_connection(self) -> bool {
+        self.spec().group == Some(SearchGroup::Connection)
+    }
+
     /// Whether the fault changes single messages instead of cutting links.
     pub fn changes_messages(self) -> bool {
-        self.is_link() && self.spec().downtime == Downtime::None
+        self.spec().group == Some(SearchGroup::Messages)
     }
 
     /// Whether the fault restarts one node after the other.

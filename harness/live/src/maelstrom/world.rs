@@ -505,6 +505,7 @@ impl MaelstromWorld {
         self.end_processes();
         let counters = |node: &NodeId| (*node, NodeCounters::default());
         let network = Network {
+            calls: Vec::new(),
             links: self.network.switch.counts(),
             nodes: self.config.nodes.iter().map(counters).collect(),
             starts: self.members.iter().map(|(node, member)| (*node, member.starts)).collect(),

@@ -6,8 +6,10 @@ pub(crate) mod names;
 pub(crate) mod fabric;
 mod relay;
 pub(crate) mod tun;
+pub(crate) mod connections;
 
 pub(crate) mod frame;
+mod packet;
 mod pcap;
 pub(crate) mod poller;
 pub(crate) mod presence;

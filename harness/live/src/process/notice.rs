@@ -2,7 +2,7 @@
 
 pub(crate) use rashomon_adapters::beginning;
 use rashomon_core::client::Outcome;
-use rashomon_core::{NodeId, ProbeRecord, Value};
+use rashomon_core::{MessagePoint, NodeId, ProbeRecord, Value};
 use tokio::sync::mpsc::Sender;
 
 use super::control::{ProbeLine, Report};
@@ -35,6 +35,8 @@ pub(crate) enum Notice {
     Event(NodeId, ProbeRecord),
     /// The FUSE disk of this node reports an operation.
     Disk(NodeId, rashomon_disk::Event),
+    /// The switch holds a message of this node at a breakpoint.
+    Message(NodeId, Box<MessagePoint>),
     /// A program has violated this assertion.
     Assertion(NodeId, String),
 }

@@ -44,6 +44,7 @@ impl FaultActions for LiveWorld {
             let links: Vec<Link> = ends().map(|to| Link { from: node, to }).chain(to).collect();
             self.fabric.install(without_power(node), &links, LinkRule { cut: true, ..LinkRule::default() });
             self.shut_down_ext4(node)?;
+            self.fabric.track(|tracker| tracker.power_off(self.clock.now(), node));
         }
         if self.states[&node].is_alive() {
             self.presence[&node].set_absent(true);

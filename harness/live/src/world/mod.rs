@@ -2,11 +2,11 @@
 
 mod backend;
 mod containers;
-mod crash_points;
 mod disks;
 mod evidence;
 mod faults;
 mod node;
+mod points;
 mod processes;
 pub(crate) mod redactor;
 mod usage;
@@ -29,8 +29,8 @@ use std::time::Duration;
 use rashomon_adapters::SharedState;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
-    Breakpoint, Call, CrashPoint, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Link,
-    MembershipChange, NodeId, Rng, Seed, TestCommand, Time, World, WorldError,
+    Breakpoint, Call, Disruption, Event, FaultCalls, FaultId, FaultKind, FaultRecord, Impact, Link,
+    MembershipChange, NodeId, Point, Rng, Seed, SilentConnection, TestCommand, Time, World, WorldError,
 };
 use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext, excerpt};
 use tokio::runtime::{Builder, Runtime};
@@ -42,6 +42,7 @@ use crate::clients::{AnyServer, ClientEnvironment, ClientPool};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::logging::OrLog;
+use crate::net::connections::Tracker;
 use crate::net::fabric::{self, Fabric, FabricKind, JournalPlan, JournalSummary, Traffic};
 use crate::net::presence::Presence;
 use crate::net::tun::MachineCounters;
@@ -139,6 +140,8 @@ pub struct Network {
     pub strays: u64,
     /// Requests to Maelstrom's services, and their replies, in a world that has them.
     pub service_messages: Option<u64>,
+    /// The calls around each fault that has hit a message.
+    pub calls: Vec<FaultCalls>,
 }
 
 /// Adds context to an I/O error.
@@ -194,7 +197,10 @@ impl LiveWorld {
         let clients = Arc::new(machine(NodeId::CLIENTS)?);
         let presence: Arc<BTreeMap<NodeId, Presence>> =
             Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
+        let (notices_sender, notices) = channel(MAX_NOTICES);
         let settings = fabric::Settings {
+            tracker: config.tracked_roles.clone().map(Tracker::new),
+            notices: notices_sender.clone(),
             presence: Arc::clone(&presence),
             // The addresses do not depend on the run's seed, because two runs with the same seed may overlap.
             addresses: Seed(config.run.0).split("network").split_number(std::process::id().into()),
@@ -234,7 +240,6 @@ impl LiveWorld {
             servers.insert(node, server.map_err(|reason| WorldError::Node { node, reason })?);
             states.insert(node, NodeState::new(node, dir, machine, config.program.clone()));
         }
-        let (notices_sender, notices) = channel(MAX_NOTICES);
         let runtime = Builder::new_current_thread().enable_io().enable_time().build();
         let runtime = runtime.map_err(doing("preparing the clients"))?;
         let clients_machine = clients;
@@ -316,6 +321,7 @@ impl LiveWorld {
                 .map(|state| (state.node, state.startup.incarnation().into()))
                 .collect(),
             strays,
+            calls: self.fabric.track(|tracker| tracker.calls()),
             ..Network::default()
         })
     }
@@ -422,7 +428,10 @@ impl World for LiveWorld {
             return Err(WorldError::Node { node: link.from.max(link.to), reason });
         }
         self.latest_fault = id;
-        FaultRecord::inject(self, id, disruption)
+        FaultRecord::inject(self, id, disruption)?;
+        self.fabric
+            .track(|tracker| tracker.inject(self.clock.now(), id, disruption.kind(), disruption.nodes()));
+        Ok(())
     }
 
     fn prepare_heal(&mut self, id: FaultId) -> bool {
@@ -455,10 +464,18 @@ impl World for LiveWorld {
     }
 
     fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
-        self.arm_disks(breakpoints)
+        self.arm(breakpoints)
     }
 
-    fn crash_points(&mut self) -> Result<Vec<(CrashPoint, u64)>, WorldError> {
+    fn claim_message(&mut self, id: FaultId) {
+        self.fabric.track(|tracker| tracker.claim(id));
+    }
+
+    fn silent_connections(&self) -> Vec<SilentConnection> {
+        self.fabric.silent_connections()
+    }
+
+    fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError> {
         self.seen_points()
     }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rand::RngExt;
 use rashomon_core::{
     Counter, Event, FaultActions, FaultId, FaultKind, Impact, NodeId, Time, World, WorldError,
 };
@@ -72,6 +73,9 @@ impl LiveWorld {
                 self.states[&node].storage.notify(|disk| disk.fail_syncs(true));
                 self.order(node, |id| Order::FailSyncs { id, fail: true });
             }
+            FaultKind::KillChild => self.kill_child(id, node)?,
+            // The switch carries these out.
+            FaultKind::Reset | FaultKind::Stall | FaultKind::Blackhole => {}
             FaultKind::Custom(_) => self.start_command(id, kind, node)?,
             _ => {
                 return Err(WorldError::Node { node, reason: format!("{kind} is not an operational fault") });
@@ -95,6 +99,10 @@ impl LiveWorld {
     ) -> Result<Impact, WorldError> {
         self.finish_start_commands(id);
         let mut impact = self.operational.impacts.remove(&id).unwrap_or_default();
+        if kind.is_connection() {
+            let hit = self.fabric.track(|tracker| tracker.heal(self.clock.now(), id));
+            return Ok(Impact::new(kind, [(Counter::Connections, hit.into())]));
+        }
         let left = self.operational.waiting.iter().filter(|(fault, _)| *fault == id);
         impact.details.extend(left.map(|(_, node)| format!("the run ended before the turn of {node}")));
         self.operational.waiting.retain(|(fault, _)| *fault != id);
@@ -221,6 +229,23 @@ impl LiveWorld {
             }
             sent.or_log(format_args!("throttling {node}"));
         }
+    }
+
+    /// Kills one process of a node, more likely one with much memory. It is the main process only if that is alone.
+    fn kill_child(&mut self, id: FaultId, node: NodeId) -> Result<(), WorldError> {
+        let Some(supervisor) = self.state_mut(node).process().map(|process| process.pid()) else {
+            return Ok(());
+        };
+        let rng =
+            &mut self.config.seed.split("child").split_number(id.0.into()).split_number(node.0.into()).rng();
+        let killed = tree::kill_one(supervisor, |total| rng.random_range(0..total));
+        if let Some(name) = killed.map_err(doing(format!("killing a process of {node}")))? {
+            self.count(id, |impact| {
+                impact.counts.add(Counter::Children, 1);
+                impact.details.push(format!("{node} lost a process `{name}`"));
+            });
+        }
+        Ok(())
     }
 
     fn damage(&mut self, id: FaultId, kind: FaultKind, node: NodeId) -> Result<(), WorldError> {

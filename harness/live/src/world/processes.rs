@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Event, NodeId, Outcome, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
+    AnyProbe, Event, NodeId, Outcome, Point, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
 };
 use rashomon_disk::Control;
 use rashomon_system_file::{NodeContext, Restart, describe, fatal_signal};
@@ -286,11 +286,14 @@ impl LiveWorld {
                     self.set_leads(node, leads);
                 }
             }
-            Notice::Disk(node, rashomon_disk::Event::Held(class)) => self.disk_held(node, class),
+            Notice::Disk(node, rashomon_disk::Event::Held(class)) => {
+                self.held(node, super::points::point(class))
+            }
             Notice::Disk(node, rashomon_disk::Event::Sync { is_slow, fails }) => {
                 self.state_mut(node).syncs.count(is_slow, fails);
                 self.emit(node, ProbeKind::SYNC.record());
             }
+            Notice::Message(node, point) => self.held(node, Point::Message(*point)),
             Notice::Event(node, record) => self.emit(node, record),
             Notice::Assertion(node, report) => self.events.push_back(Event::Assertion { node, report }),
             Notice::Output { node, incarnation, line } => match line {

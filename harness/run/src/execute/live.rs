@@ -146,6 +146,7 @@ pub(super) fn run(
             policy,
             ready_timeout,
             crash_points: plan.nemesis.has_crash_points(),
+            tracked_roles: tracked_roles(plan, &kinds),
             defers_setup: plan.crashes_in_first_start(),
             fabric: plan.fabric,
             keep_packets: settings.keep_packets,
@@ -185,6 +186,16 @@ fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
             matches!(spec.needs, Need::Power | Need::Space)
                 || spec.destroys == DataLoss::Unsynced && plan.disk.check().is_ok()
         })
+}
+
+/// The role of each node, if a fault can act on the connections of a program.
+fn tracked_roles(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> Option<Vec<(NodeId, String)>> {
+    let is_needed = plan.nemesis.has_message_points()
+        || kinds.iter().any(|kind| kind.is_connection() || kind.spec().destroys == DataLoss::Unsynced);
+    let nodes = NodeId::first(plan.nodes);
+    let roles = rashomon_core::Roles::assign(&plan.system.roles, &nodes).ok();
+    let roles = roles.filter(|_| is_needed && plan.nodes > 1 && plan.system.kind.is_program())?;
+    nodes.into_iter().map(|node| Some((node, roles.of(node)?.name.clone()))).collect()
 }
 
 /// Whether a fault delays or fails syncs, or waits for one.

@@ -450,6 +450,7 @@ fn execute(
     let triage = Triage {
         entries,
         faults: &record.faults,
+        silent: &record.silent,
         checkpoints: &record.checkpoints,
         history: &history,
         names,

@@ -133,6 +133,7 @@ fn report((counts, journal): (rashomon_live::Network, JournalSummary)) -> Finish
     let network = Network {
         unjournaled: journal.left_out,
         unsent: unsent.collect(),
+        calls: counts.calls,
         ..Network::new(counts.links, nodes)
     };
     Finished { network, service_messages: counts.service_messages }

@@ -32,7 +32,7 @@ pub use engine::Interpreter;
 use engine::interface::{Clients, Watcher, until};
 pub use measure::STEADY_MARGIN;
 pub(crate) use observation::events::event_view;
-pub(crate) use record::failure::Failure;
+pub(crate) use record::failure::{Failure, RECOVERY_CHECK};
 use record::failure::{Halt, Step};
 use record::reporter::Report;
 pub(crate) use record::starvation::Monitor;

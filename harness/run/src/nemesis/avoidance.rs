@@ -3,7 +3,7 @@
 //! At first, only the crash point of the failure is left out. If failures keep coming, so are the whole first
 //! start or the whole kind of fault. After a run has reached its end, those two get another chance.
 
-use rashomon_core::{CrashPoint, FaultKind};
+use rashomon_core::{FaultKind, Point};
 use rashomon_results::{UntestedFault, counted};
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ pub struct Avoidance(Vec<Failure>);
 struct Failure {
     fault: FaultKind,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    point: Option<CrashPoint>,
+    point: Option<Point>,
     /// Whether no run has reached its end since.
     is_recent: bool,
 }
@@ -61,7 +61,7 @@ impl Avoidance {
         self.0.iter_mut().for_each(|failure| failure.is_recent = false);
     }
 
-    pub(super) fn has_point(&self, kind: FaultKind, point: &CrashPoint) -> bool {
+    pub(super) fn has_point(&self, kind: FaultKind, point: &Point) -> bool {
         self.0.iter().any(|failure| failure.fault == kind && failure.point.as_ref() == Some(point))
     }
 
@@ -88,8 +88,8 @@ impl Avoidance {
                 _ if self.has_kind(kind) => "all faults of this kind".to_owned(),
                 _ if self.has_first_start() => "crashes in the first start".to_owned(),
                 0 => return None,
-                1..=NAMED => format!("crashes at {}", points.join("; ")),
-                count => counted(count as u64, "crash point", "crash points"),
+                1..=NAMED => format!("faults at {}", points.join("; ")),
+                count => counted(count as u64, "point", "points"),
             };
             let reason = format!("left out after known failures: {what}");
             Some(UntestedFault { kind, possible: true, partial: true, reason })

@@ -150,8 +150,12 @@ impl Choices {
             FaultKind::SlowNode => Fault::SlowNode { target: Target::One, factor: rng.random_range(3..=20) },
             FaultKind::Wipe => Fault::Wipe { target: Target::One },
             FaultKind::Stop | FaultKind::FsyncError => Fault::operational(kind, target()),
-            FaultKind::RollingRestart | FaultKind::RollingUpgrade => Fault::operational(kind, Target::All),
-            FaultKind::BitFlip | FaultKind::Truncate | FaultKind::Custom(_) => {
+            FaultKind::RollingRestart
+            | FaultKind::RollingUpgrade
+            | FaultKind::Reset
+            | FaultKind::Stall
+            | FaultKind::Blackhole => Fault::operational(kind, Target::All),
+            FaultKind::KillChild | FaultKind::BitFlip | FaultKind::Truncate | FaultKind::Custom(_) => {
                 Fault::operational(kind, Target::One)
             }
             FaultKind::Membership => Fault::Membership { change: self.changes.draw(rng).unwrap_or_default() },

@@ -8,13 +8,16 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rand::seq::IndexedRandom;
-use rashomon_core::{AnyProbe, Cluster, Fault, FaultId, FaultKind, NodeId, Rng, Roles, Shape, Target, Time};
+use rashomon_core::{
+    AnyProbe, Cluster, Downtime, Fault, FaultId, FaultKind, NodeId, Point, Rng, Roles, Shape, Target, Time,
+};
 
 use super::FaultCommand;
 use super::crashes::{CrashSearch, Moment};
 use super::learned::{Learned, Reaction};
 use super::outage::{can_fail_over, hit};
 use super::patterns::{Patterns, Step};
+use super::rounds::{self, LONG_ROUND, Round, SHORT_ROUND};
 use super::stalls::{Keys, Stalls, Write};
 use super::trials::{Trial, Trials};
 use crate::plan::Random;
@@ -76,6 +79,8 @@ struct Active {
     id: FaultId,
     kind: FaultKind,
     is_background: bool,
+    /// When the fault is healed, if no step does that.
+    until: Option<Time>,
     /// The nodes that the fault stops or isolates.
     hit: Vec<NodeId>,
 }
@@ -96,6 +101,7 @@ pub struct ClosedLoop {
     pub(super) crashes: CrashSearch,
     pub(super) trials: Trials,
     trial: Option<Trial>,
+    round: Option<Round>,
     /// The extra trials that are left for kinds that take no effect.
     retries: Vec<FaultKind>,
     /// The trials that must still follow the agenda.
@@ -144,6 +150,7 @@ impl ClosedLoop {
             crashes: CrashSearch::new(plan),
             trials: Trials::new(plan, roles, rng),
             trial: None,
+            round: None,
             retries: plan.kinds.repeat(RETRIES),
             further: if plan.search { FURTHER_TRIALS } else { 0 },
             health: Health::Good,
@@ -181,6 +188,7 @@ impl ClosedLoop {
     /// Gives another trial to a kind that has not taken effect.
     pub(super) fn retry(&mut self, kind: FaultKind) {
         if !self.trials.plans(kind)
+            && !(kind.is_connection() && self.crashes.messages.is_empty())
             && let Some(turn) = self.retries.iter().position(|other| *other == kind)
         {
             self.trials.retry(self.retries.swap_remove(turn));
@@ -203,12 +211,17 @@ impl ClosedLoop {
         }
     }
 
-    /// Handles a node that waits at a crash point.
-    pub(super) fn observe_crash_point(&mut self, now: Time, node: NodeId) {
-        if let (Some(attempt), Some(step)) = (self.crashes.attempt.take(), self.steps.front_mut()) {
-            *step = Step::Inject(attempt.fault);
-            (self.source, self.wake) = (Some(node), Some(now));
+    /// Handles a node that waits at a point.
+    pub(super) fn observe_point(&mut self, now: Time, node: NodeId, point: &Point, rng: &mut Rng) {
+        let Some(attempt) = self.crashes.attempt.take() else { return };
+        match &mut self.round {
+            Some(round) => {
+                round.hit(point, rng).into_iter().rev().for_each(|step| self.steps.push_front(step))
+            }
+            None => drop(self.steps.pop_front()),
         }
+        self.steps.push_front(Step::Inject(attempt.fault));
+        (self.source, self.wake) = (Some(node), Some(now));
     }
 
     /// Whether the next step begins a trial.
@@ -245,6 +258,11 @@ impl ClosedLoop {
             self.begin_trial(now, cluster, rng);
             return Vec::new();
         };
+        // A node that waits at a point gets its fault first, since any other command releases it.
+        let expired = self.active.iter().position(|active| active.until.is_some_and(|until| until <= now));
+        if let Some(position) = expired.filter(|_| !matches!(step, Step::Inject(_))) {
+            return vec![self.heal(position)];
+        }
         let (mut commands, mut until) = (Vec::new(), now);
         match step {
             Step::Inject(fault) if fault.kind().is_disk_error() && now >= self.last_repair() => {}
@@ -255,6 +273,11 @@ impl ClosedLoop {
                 commands.extend(oldest.map(|position| self.heal(position)));
             }
             Step::HealAll => commands.extend((0..self.active.len()).map(|_| self.heal(0))),
+            Step::HealAfter(length) => {
+                let end = self.deadline(length);
+                self.active.last_mut().into_iter().for_each(|active| active.until = Some(end));
+            }
+            Step::Round => until = self.advance_round(now, cluster, rng),
             Step::Sleep(duration) => until = self.deadline(duration),
             Step::Linger(percent) => until = self.deadline(self.linger(percent, cluster)),
             // Without clients, no reaction can be seen.
@@ -291,9 +314,21 @@ impl ClosedLoop {
         self.crashes.end_trial(now);
         (self.hit_leader, self.source, self.down_since) = (None, None, None);
         self.stalls.begin_trial();
+        self.round = None;
         let is_enough = self.further == 0 && self.at_least.is_some_and(|time| now >= Time::ZERO + time);
         let is_short = left < self.reserve * (self.trials.pending.len() as u32 + 2);
+        let length = if self.trials.is_search { LONG_ROUND } else { SHORT_ROUND }.min(self.timeouts.run / 4);
+        let last = Trial::Round(FaultKind::Blackhole);
+        let (is_last_open, is_late) =
+            (self.trials.pending == [FaultKind::Blackhole], left < self.reserve * 3 + length);
+        if self.trial.as_ref() == Some(&last)
+            && (is_enough || is_late)
+            && !self.trials.plans(FaultKind::Blackhole)
+        {
+            return self.wake = None;
+        }
         let trial = match self.trials.required(is_short) {
+            required if is_last_open && (is_late || is_enough && required.is_none()) => last,
             Some(trial) => trial,
             None if is_enough => return self.wake = None,
             None if let Some(steps) = self.crashes.trial(now, nodes, rng) => {
@@ -302,9 +337,21 @@ impl ClosedLoop {
             }
             None => {
                 self.further = self.further.saturating_sub(1);
-                self.trials.further(left, rng)
+                let round = self.trials.further_round(!self.crashes.messages.is_empty(), rng);
+                round.unwrap_or_else(|| self.trials.further(left, rng))
             }
         };
+        if let Trial::Round(kind) = trial {
+            self.since = now;
+            let mut round = Round::new(kind, self.deadline(length), &self.crashes, cluster.roles);
+            if round.is_empty() && !kind.is_connection() {
+                return;
+            }
+            if self.trials.is_search && self.trials.count(&trial) > 0 {
+                round.draw_length(left / 4, rng);
+            }
+            self.round = Some(round);
+        }
         self.trials.begin(&trial);
         *self.reached.learned.trials.entry(trial.to_string()).or_default() += 1;
         let leader = cluster.leader.or(self.stalls.owners().first().copied());
@@ -400,7 +447,7 @@ impl ClosedLoop {
         self.broken.extend(
             resolved.iter().filter(|_| kind.is_disk_error()).flat_map(|(disruption, _)| disruption.nodes()),
         );
-        self.active.push(Active { id, kind, is_background, hit });
+        self.active.push(Active { id, kind, is_background, until: None, hit });
         match resolved {
             Some((disruption, fault)) => FaultCommand::Inject { id, fault, disruption },
             None => FaultCommand::Skip { id, fault },
@@ -416,7 +463,9 @@ impl ClosedLoop {
         let hit: BTreeSet<NodeId> =
             self.active.iter().flat_map(|active| active.hit.iter().copied()).collect();
         let Some(kind) = self.active.last().map(|active| active.kind) else { return now };
-        if kind == FaultKind::Restart || !can_fail_over(&hit, self.hit_leader.is_some(), cluster) {
+        if kind.spec().downtime == Downtime::Restart
+            || !can_fail_over(&hit, self.hit_leader.is_some(), cluster)
+        {
             return now;
         }
         let recovery = self.timeouts.recovery;
@@ -462,6 +511,31 @@ impl ClosedLoop {
             self.awaited = Some(*position);
         }
         self.deadline(EVENT_LIMIT)
+    }
+
+    fn advance_round(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Time {
+        let timeout = self.deadline(rounds::WAIT);
+        let Some(round) = &mut self.round else { return now };
+        if let Some(attempt) = self.crashes.attempt.take_if(|_| timeout <= now) {
+            self.since = now;
+            round.miss(&attempt);
+            // A stalled caller sends nothing, so later rounds still wait for its points.
+            if self.active.is_empty() {
+                self.crashes.miss(&attempt, Duration::ZERO);
+            }
+        }
+        if self.crashes.attempt.is_none() {
+            self.crashes.attempt = round.choose(now, &self.crashes, cluster.roles, rng);
+        }
+        if self.crashes.attempt.is_some() || !self.active.is_empty() {
+            return now + POLL;
+        }
+        // Without a point, the fault takes any message, or shows that there is none.
+        if round.hits == 0 && round.kind.is_connection() {
+            self.steps.insert(1, Step::Inject(round.fault(Target::All)));
+            self.steps.insert(2, Step::Sleep(CALM));
+        }
+        now
     }
 
     fn await_point(&mut self, now: Time, moment: Moment, cluster: &Cluster<'_>) -> Time {

@@ -9,14 +9,12 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::{
-    Breakpoint, Cluster, CrashPoint, Fault, FaultKind, NodeId, NodePhase, Rng, Target, Time,
-};
-use rashomon_results::{CrashCoverage, Tries};
+use rashomon_core::{Breakpoint, Cluster, Fault, FaultKind, NodeId, NodePhase, Point, Rng, Target, Time};
+use rashomon_results::{PointCoverage, Tries};
 
 use super::Avoidance;
 use super::patterns::{Step, pause};
-use crate::plan::{Random, is_removal};
+use crate::plan::{Random, is_first_start, is_removal};
 
 /// The usual wait for a point. A run also begins its search with this time without a crash, to see rare
 /// points.
@@ -37,13 +35,13 @@ pub(crate) enum Moment {
     Serving,
 }
 
-/// A crash that waits for a point.
+/// A fault that waits for a point.
 #[derive(Clone, Debug)]
 pub(crate) struct Attempt {
     pub(crate) fault: Fault,
     pub(crate) breakpoint: Breakpoint,
     /// The points that count as missed if none comes.
-    expected: Vec<CrashPoint>,
+    pub(super) expected: Vec<Point>,
 }
 
 #[derive(Debug)]
@@ -52,12 +50,14 @@ pub(crate) struct CrashSearch {
     kinds: Vec<FaultKind>,
     has_other_kinds: bool,
     /// The points of this run and of the earlier runs of its search.
-    pub(crate) known: CrashCoverage,
-    avoided: Avoidance,
+    pub(crate) known: PointCoverage,
+    /// How often each message point occurs in this run, per second.
+    pub(super) messages: BTreeMap<Point, u64>,
+    pub(super) avoided: Avoidance,
     /// The misses of this run.
-    pub(crate) misses: CrashCoverage,
+    pub(crate) misses: PointCoverage,
     /// The largest skip for each class of this run.
-    max_skips: BTreeMap<CrashPoint, u32>,
+    max_skips: BTreeMap<Point, u32>,
     pub(super) attempt: Option<Attempt>,
     /// Whether this trial had the first kill at a point. A power failure before the next read could undo the
     /// unsynced damage that this kill has left.
@@ -76,9 +76,10 @@ impl CrashSearch {
         CrashSearch {
             has_other_kinds: plan.kinds.iter().any(|kind| !kinds.contains(kind)),
             kinds,
-            known: plan.learned.crash_points.clone(),
+            known: plan.learned.points.clone(),
+            messages: BTreeMap::new(),
             avoided: plan.learned.avoided.clone(),
-            misses: CrashCoverage::default(),
+            misses: PointCoverage::default(),
             max_skips: BTreeMap::new(),
             attempt: None,
             only_kills: false,
@@ -92,24 +93,32 @@ impl CrashSearch {
     ///
     /// A wait usually begins between two requests, so only a skip reaches the later operations of a request.
     /// A crash skips at most what a short wait has on average, and nothing that comes once per start.
-    pub(crate) fn observe(&mut self, counts: Vec<(CrashPoint, u64)>, elapsed: Duration, faults: usize) {
+    pub(crate) fn observe(&mut self, counts: Vec<(Point, u64)>, elapsed: Duration, faults: usize) {
         let (waits, starts) =
             (elapsed.as_millis().div_ceil(SHORT_WAIT.as_millis()) as u64, faults as u64 + 1);
         self.max_skips.clear();
         for (point, count) in counts {
             self.known.record(&point, Tries::default());
+            if point.message().is_some() {
+                self.messages.insert(point, count / elapsed.as_secs().max(1));
+                continue;
+            }
             let skip = (count / waits.max(2 * starts)).min(MAX_SKIP) as u32;
             self.max_skips.entry(point).and_modify(|other| *other = skip.min(*other)).or_insert(skip);
         }
     }
 
-    fn with_skip(&self, point: &CrashPoint, rng: &mut Rng) -> CrashPoint {
+    fn with_skip(&self, point: &Point, rng: &mut Rng) -> Point {
         point.skipping(self.max_skips.get(point).map_or(0, |max| rng.random_range(0..=*max)))
     }
 
     /// Whether the trials of the search cover all that mixed trials could do.
     pub(super) fn replaces_mixed_trials(&self, nodes: usize) -> bool {
-        nodes == 1 && !self.has_other_kinds && !self.known.is_empty()
+        nodes == 1 && !self.has_other_kinds && self.has_points()
+    }
+
+    fn has_points(&self) -> bool {
+        self.known.iter().any(|(point, _)| point.file().is_some())
     }
 
     pub(super) fn end_trial(&mut self, now: Time) {
@@ -124,7 +133,7 @@ impl CrashSearch {
             (1, true) | (_, false) => 40,
             (_, true) => 20,
         };
-        if self.known.is_empty() || self.spent * 100 > now.since(Time::ZERO) * percent {
+        if !self.has_points() || self.spent * 100 > now.since(Time::ZERO) * percent {
             return None;
         }
         let random = Step::Inject(self.fault(Target::One, rng)?);
@@ -154,11 +163,8 @@ impl CrashSearch {
     /// Chooses the next crash. `None` if this moment has no point that is worth a crash now.
     pub(crate) fn choose(&self, moment: Moment, cluster: &Cluster<'_>, rng: &mut Rng) -> Option<Attempt> {
         let fault = self.fault(Target::Source, rng)?;
-        let crashes = |tries: Tries| {
-            u64::from(if fault.kind() == FaultKind::Kill { tries.kills } else { tries.power_offs })
-        };
-        let score = |tries: Tries| crashes(tries) + u64::from(tries.misses).pow(2);
         let kind = fault.kind();
+        let (crashes, score) = (|tries: Tries| u64::from(tries.of(kind)), |tries: Tries| tries.score(kind));
         let candidates = |moment| {
             let all = self.known.iter().filter(move |(point, _)| !self.avoided.has_point(kind, point));
             all.filter(move |(point, tries)| is_candidate(moment, point, *tries))
@@ -192,15 +198,15 @@ impl CrashSearch {
 
     /// Whether most points of the first start have had no crash.
     pub(crate) fn is_new_to_first_start(&self) -> bool {
-        let points = || self.known.iter().filter(|(point, _)| point.during == NodePhase::FirstStart);
-        points().filter(|(_, tries)| tries.crashes() > 0).count() * 2 < points().count()
+        let points = || self.known.iter().filter(|(point, _)| is_first_start(Some(point)));
+        points().filter(|(_, tries)| tries.faults() > 0).count() * 2 < points().count()
     }
 
     /// Records a crash at a point. A point with a skip always counts as new.
-    pub(crate) fn hit(&mut self, point: &CrashPoint, kind: FaultKind) {
+    pub(crate) fn hit(&mut self, point: &Point, kind: FaultKind) {
         let is_new = !self.known.iter().any(|(known, tries)| known == point && tries.kills > 0);
         self.only_kills |= kind == FaultKind::Kill && is_new && self.trial.is_some();
-        self.known.record(point, Tries::crash(kind));
+        self.known.record(point, Tries::one(kind));
     }
 
     /// Records that no point of an attempt came, which has cost this much time.
@@ -215,9 +221,11 @@ impl CrashSearch {
 
 /// Selects some of the points that were tried equally often. Otherwise a short search would try only the
 /// earliest.
-fn break_tie(mut points: Vec<CrashPoint>, moment: Moment, rng: &mut Rng) -> Vec<CrashPoint> {
+fn break_tie(mut points: Vec<Point>, moment: Moment, rng: &mut Rng) -> Vec<Point> {
     // Data is most at risk right after an older copy was destroyed.
-    let follows_removal = |point: &CrashPoint| point.after.last().is_some_and(|last| is_removal(last));
+    let follows_removal = |point: &Point| {
+        point.file().and_then(|point| point.after.last()).is_some_and(|last| is_removal(last))
+    };
     if moment == Moment::FirstStart {
         return points.sample(rng, 2).cloned().collect();
     }
@@ -234,7 +242,8 @@ fn skip_one(mut nodes: Vec<NodeId>, skipped: Option<NodeId>) -> Vec<NodeId> {
     nodes
 }
 
-fn is_candidate(moment: Moment, point: &CrashPoint, tries: Tries) -> bool {
+fn is_candidate(moment: Moment, point: &Point, tries: Tries) -> bool {
+    let Some(point) = point.file() else { return false };
     match point.during {
         NodePhase::FirstStart => moment == Moment::FirstStart,
         NodePhase::Recovery => moment == Moment::Restart,
@@ -243,10 +252,13 @@ fn is_candidate(moment: Moment, point: &CrashPoint, tries: Tries) -> bool {
     }
 }
 
-/// Prepares a crash that a plan names. Returns the fault for the moment at which a node reaches the point.
-pub(crate) fn planned(fault: Fault, point: &CrashPoint, cluster: &Cluster<'_>, rng: &mut Rng) -> Attempt {
+/// Prepares a fault that a plan names. Returns the fault for the moment at which a node reaches the point.
+pub(crate) fn planned(fault: Fault, point: &Point, cluster: &Cluster<'_>, rng: &mut Rng) -> Attempt {
     let (fault, nodes) = match fault.target() {
         Some(Target::One) => (fault.at(Target::Source), cluster.roles.fault_targets()),
+        Some(Target::All) if fault.kind().is_connection() => {
+            (fault.at(Target::Source), cluster.roles.fault_targets())
+        }
         Some(Target::All) => (fault, cluster.roles.fault_targets()),
         _ => {
             // A node that is down now may reach the point when it recovers.
@@ -267,19 +279,19 @@ mod tests {
     #[test]
     fn only_frequent_classes_are_skipped() {
         let mut search = CrashSearch::new(&Random::default());
-        let point: CrashPoint = serde_json::from_str(r#"{"operation": "write db"}"#).unwrap();
+        let point: Point = serde_json::from_str(r#"{"operation": "write db"}"#).unwrap();
         let rng = &mut Seed(1).rng();
         for (count, faults, max) in [(300, 5, 3), (90, 5, 0), (300, 299, 0), (90_000, 5, 31)] {
             search.observe(vec![(point.clone(), count)], Duration::from_secs(30), faults);
             let skips: std::collections::BTreeSet<u32> =
-                (0..999).map(|_| search.with_skip(&point, rng).skip).collect();
+                (0..999).map(|_| search.with_skip(&point, rng).skip()).collect();
             assert_eq!(skips, (0..=max).collect());
         }
     }
 
     #[test]
     fn the_least_tried_points_come_first_and_a_missed_point_blocks_no_other() {
-        let learned = r#"{"crash-points": {"points": [
+        let learned = r#"{"points": {"points": [
             {"point": {"operation": "common"}, "kills": 5},
             {"point": {"operation": "rare"}, "kills": 1},
             {"point": {"operation": "gone"}, "power-offs": 9},
@@ -296,7 +308,12 @@ mod tests {
         let mut miss = |moment| {
             let attempt = search.choose(moment, &cluster, &mut Seed(1).rng()).unwrap();
             search.miss(&attempt, Duration::ZERO);
-            attempt.breakpoint.points.into_iter().map(|point| point.operation).collect::<Vec<_>>()
+            attempt
+                .breakpoint
+                .points
+                .into_iter()
+                .map(|point| point.file().unwrap().operation.clone())
+                .collect::<Vec<_>>()
         };
         assert_eq!(miss(Moment::Serving), ["gone"]);
         assert_eq!(miss(Moment::Serving), ["gone", "rare"]);

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::FaultKind;
-use rashomon_results::CrashCoverage;
+use rashomon_results::PointCoverage;
 use serde::{Deserialize, Serialize};
 
 use super::Avoidance;
@@ -22,18 +22,18 @@ pub struct Learned {
     /// How often each trial took place, by its name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub trials: BTreeMap<String, u32>,
-    /// The crash points, and how often each was tried.
-    #[serde(with = "points", skip_serializing_if = "CrashCoverage::is_empty")]
-    pub crash_points: CrashCoverage,
+    /// The crash points and message points, and how often each was tried.
+    #[serde(with = "points", skip_serializing_if = "PointCoverage::is_empty")]
+    pub points: PointCoverage,
     /// The faults after which known failures have ended runs.
     #[serde(skip_serializing_if = "Avoidance::is_empty")]
     pub avoided: Avoidance,
 }
 
-/// Crash points in a plan. Its keys are kebab-case, unlike those of the same list in a verdict.
+/// Points in a plan. Its keys are kebab-case, unlike those of the same list in a verdict.
 mod points {
-    use rashomon_core::CrashPoint;
-    use rashomon_results::{CrashCoverage, Tries};
+    use rashomon_core::Point;
+    use rashomon_results::{PointCoverage, Tries};
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     #[derive(Serialize, Deserialize)]
@@ -44,29 +44,41 @@ mod points {
     #[derive(Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case", deny_unknown_fields)]
     struct Row {
-        point: CrashPoint,
+        point: Point,
         #[serde(default)]
         kills: u32,
         #[serde(default)]
         power_offs: u32,
         #[serde(default)]
+        resets: u32,
+        #[serde(default)]
+        stalls: u32,
+        #[serde(default)]
+        blackholes: u32,
+        #[serde(default)]
         misses: u32,
     }
 
-    pub(super) fn serialize<S: Serializer>(all: &CrashCoverage, serializer: S) -> Result<S::Ok, S::Error> {
-        let rows = all.iter().map(|(point, Tries { kills, power_offs, misses })| Row {
-            point: point.clone(),
-            kills,
-            power_offs,
-            misses,
-        });
+    pub(super) fn serialize<S: Serializer>(all: &PointCoverage, serializer: S) -> Result<S::Ok, S::Error> {
+        let rows =
+            all.iter().map(|(point, Tries { kills, power_offs, resets, stalls, blackholes, misses })| Row {
+                point: point.clone(),
+                kills,
+                power_offs,
+                resets,
+                stalls,
+                blackholes,
+                misses,
+            });
         Listing { points: rows.collect() }.serialize(serializer)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CrashCoverage, D::Error> {
-        let mut all = CrashCoverage::default();
-        for Row { point, kills, power_offs, misses } in Listing::deserialize(deserializer)?.points {
-            all.record(&point, Tries { kills, power_offs, misses });
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PointCoverage, D::Error> {
+        let mut all = PointCoverage::default();
+        for Row { point, kills, power_offs, resets, stalls, blackholes, misses } in
+            Listing::deserialize(deserializer)?.points
+        {
+            all.record(&point, Tries { kills, power_offs, resets, stalls, blackholes, misses });
         }
         Ok(all)
     }
@@ -87,7 +99,7 @@ pub enum Reaction {
 impl Learned {
     /// Adds the observations of another run.
     pub fn add(&mut self, other: &Learned) {
-        self.crash_points.add(&other.crash_points);
+        self.points.add(&other.points);
         self.avoided.add(&other.avoided);
         for (trial, count) in &other.trials {
             let sum = self.trials.entry(trial.clone()).or_default();

@@ -14,6 +14,7 @@ mod outage;
 mod patterns;
 mod random;
 mod recorded;
+mod rounds;
 mod script;
 mod stalls;
 mod trials;
@@ -21,8 +22,7 @@ mod trials;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Breakpoint, Cluster, CrashPoint, Disruption, Fault, FaultId, NodeId, Rng, Roles, SyncBegins,
-    Time,
+    AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, NodeId, Point, Rng, Roles, SyncBegins, Time,
 };
 
 use crate::plan::{Nemesis, ProbeMatch};
@@ -34,6 +34,7 @@ pub(crate) use outage::hit;
 use random::RandomFaults;
 pub(crate) use random::{REACTION, up_to};
 use recorded::RecordedFaults;
+pub(crate) use rounds::LONG_ROUND;
 use script::ScriptedFaults;
 pub use stalls::Write;
 
@@ -171,7 +172,7 @@ impl FaultScheduler {
         &self,
         time_limit: Duration,
         seen: impl Fn(&ProbeMatch) -> String,
-        passed: impl Fn(&CrashPoint) -> String,
+        passed: impl Fn(&Point) -> String,
     ) -> Vec<String> {
         match &self.kind {
             Kind::Script(script) => script.unfired(seen, passed),
@@ -236,7 +237,7 @@ impl FaultScheduler {
         if let Kind::ClosedLoop(closed) = &mut self.kind { Some(&mut closed.crashes) } else { None }
     }
 
-    /// The crash points that faults wait for now.
+    /// The points that faults wait for now.
     pub(crate) fn breakpoints(&self) -> Vec<Breakpoint> {
         match &self.kind {
             Kind::ClosedLoop(closed) => {
@@ -249,11 +250,11 @@ impl FaultScheduler {
     }
 
     /// Handles a node that has reached one of the breakpoints.
-    pub(crate) fn observe_crash_point(&mut self, now: Time, node: NodeId, point: &CrashPoint) {
+    pub(crate) fn observe_point(&mut self, now: Time, node: NodeId, point: &Point) {
         let now = self.elapsed(now);
         match &mut self.kind {
-            Kind::ClosedLoop(closed) => closed.observe_crash_point(now, node),
-            Kind::Script(script) => script.observe_crash_point(now, node, point),
+            Kind::ClosedLoop(closed) => closed.observe_point(now, node, point, &mut self.rng),
+            Kind::Script(script) => script.observe_point(now, node, point),
             Kind::Recorded(recorded) => recorded.end_wait(now),
             Kind::Random(_) => {}
         }

@@ -28,6 +28,8 @@ pub(super) enum Step {
     /// Heals the oldest fault that is not in the background.
     Heal,
     HealAll,
+    /// Heals the latest fault after this time, while the trial goes on.
+    HealAfter(Duration),
     Sleep(Duration),
     /// Sleeps for this percentage of the system's usual time to react.
     Linger(u32),
@@ -50,6 +52,8 @@ pub(super) enum Step {
     Arm(Moment),
     /// Waits for one of those points, and injects the crash.
     Point(Moment),
+    /// Injects the faults of a round at their message points, and waits until the last has ended.
+    Round,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -98,7 +102,7 @@ impl Patterns {
             crashes: bag(FaultKind::is_crash),
             cuts: bag(|kind| kind.is_outage() && !kind.is_crash()),
             no_slow_disk: plan.no_slow_disk,
-            others: bag(|kind| !kind.is_outage()),
+            others: bag(|kind| !kind.is_outage() && !kind.is_connection()),
         }
     }
 
@@ -132,6 +136,7 @@ impl Patterns {
                     pause(5000, rng),
                 ]
             }
+            Trial::Round(_) => vec![Step::Round],
             Trial::Mixed(pattern) => self.mixed(*pattern, rng),
         };
         if self.no_slow_disk { steps } else { with_slow_disks(steps) }

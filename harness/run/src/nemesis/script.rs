@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::{
-    AnyProbe, Breakpoint, Cluster, CrashPoint, FaultId, NodeId, ProbeRecord, Rng, Target, Time,
-};
+use rashomon_core::{AnyProbe, Breakpoint, Cluster, FaultId, NodeId, Point, ProbeRecord, Rng, Target, Time};
 
 use super::names::Names;
 use super::{Attempt, FaultCommand, POINT_WAIT, planned};
@@ -77,7 +75,7 @@ impl ScriptedFaults {
     pub(super) fn unfired(
         &self,
         seen: impl Fn(&ProbeMatch) -> String,
-        passed: impl Fn(&CrashPoint) -> String,
+        passed: impl Fn(&Point) -> String,
     ) -> Vec<String> {
         let describe = |(position, (step, state)): (usize, &(ScriptStep, State))| {
             let earlier = step.once_after.iter().find(|name| !self.injected.contains(*name));
@@ -136,10 +134,10 @@ impl ScriptedFaults {
         self.attempts.values().map(|attempt| attempt.breakpoint.clone()).collect()
     }
 
-    pub(super) fn observe_crash_point(&mut self, now: Time, node: NodeId, point: &CrashPoint) {
+    pub(super) fn observe_point(&mut self, now: Time, node: NodeId, point: &Point) {
         let mut attempts = self.attempts.iter();
         if let Some((position, _)) = attempts.find(|(_, attempt)| {
-            attempt.breakpoint.matching(node, point).is_some_and(|own| own.skip == point.skip)
+            attempt.breakpoint.matching(node, point).is_some_and(|own| own.skip() == point.skip())
         }) {
             // The crash comes before other steps that are due, which would let the node continue.
             self.steps[*position].1 = State::Armed { at: Time::ZERO, source: Some(node) };

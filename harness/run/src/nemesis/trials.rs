@@ -1,7 +1,8 @@
-//! Decides which trial comes next. A trial is one fault at one target, or one mixed pattern.
+//! Decides which trial comes next. A trial is one fault at one target, a round, or one mixed pattern.
 //!
-//! Ordinary trouble comes first: each service alone is killed, cut off, paused and stopped, and then loses
-//! power. After that, the least tried trial comes first. One table counts the trials of all runs of a search.
+//! Ordinary trouble comes first: each service alone is killed, cut off, paused and stopped. Rounds at
+//! message points and power failures follow. After that, the least tried trial comes first. One table counts
+//! the trials of all runs of a search.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,13 +16,14 @@ use super::patterns::{LONG_OUTAGE, Pattern};
 use crate::plan::Random;
 
 /// The kinds that hit each service in turn, in this order.
-const OF_EACH_SERVICE: [FaultKind; 6] = [
+const OF_EACH_SERVICE: [FaultKind; 7] = [
     FaultKind::Kill,
     FaultKind::Partition,
     FaultKind::Pause,
     FaultKind::Stop,
     FaultKind::Restart,
     FaultKind::Isolate,
+    FaultKind::KillChild,
 ];
 /// Minimum number of power failures. Each has about an even chance to show a lost last write. A single
 /// node has few other trials, and gets twice as many.
@@ -38,13 +40,17 @@ pub(super) enum Trial {
     Link(String, String),
     /// An outage of a service that outlasts the retries of most callers.
     Long(FaultKind, String),
+    /// One kind of fault at many message points.
+    Round(FaultKind),
     Mixed(Pattern),
 }
 
 impl Trial {
     fn kind(&self) -> Option<FaultKind> {
         match self {
-            Trial::Alone(kind, _) | Trial::Together(kind, _) | Trial::Long(kind, _) => Some(*kind),
+            Trial::Alone(kind, _) | Trial::Together(kind, _) | Trial::Long(kind, _) | Trial::Round(kind) => {
+                Some(*kind)
+            }
             Trial::Link(..) => Some(FaultKind::Partition),
             Trial::Mixed(_) => None,
         }
@@ -61,6 +67,7 @@ impl fmt::Display for Trial {
             Trial::Together(kind, Some(role)) => write!(f, "{kind} all of {role}"),
             Trial::Link(from, to) => write!(f, "partition {from} | {to}"),
             Trial::Long(kind, role) => write!(f, "long {kind} {role}"),
+            Trial::Round(kind) => write!(f, "{kind} at messages"),
             Trial::Mixed(pattern) => write!(f, "{pattern:?}"),
         }
     }
@@ -69,7 +76,9 @@ impl fmt::Display for Trial {
 #[derive(Debug)]
 pub(super) struct Trials {
     kinds: Vec<FaultKind>,
-    is_search: bool,
+    pub(super) is_search: bool,
+    /// The kinds that have rounds.
+    rounds: Vec<FaultKind>,
     /// Whether the run has time for more than the trials that it must have.
     is_long: bool,
     /// The trials of single targets.
@@ -90,6 +99,7 @@ impl Trials {
         let mut trials = Trials {
             kinds: plan.kinds.clone(),
             is_search: plan.search,
+            rounds: plan.round_kinds(),
             is_long: plan.search || plan.at_least.is_none(),
             ordinary: ordinary(&plan.kinds, roles, rng),
             has_cluster: roles.iter().any(|(role, nodes)| role.faults && nodes.len() > 1),
@@ -114,10 +124,16 @@ impl Trials {
                 trials.retry(*kind);
             }
         }
+        let is_first =
+            |trial: &&Trial| matches!(trial, Trial::Alone(kind, _) if OF_EACH_SERVICE[..4].contains(kind));
+        let position = trials.agenda.iter().take_while(is_first).count();
+        // A later restart would repair a hang that only the final check can see, so `blackhole` ends the run.
+        let rounds = trials.rounds.iter().filter(|kind| **kind != FaultKind::Blackhole);
+        trials.agenda.splice(position..position, rounds.copied().map(Trial::Round));
         trials
     }
 
-    fn count(&self, trial: &Trial) -> u32 {
+    pub(super) fn count(&self, trial: &Trial) -> u32 {
         self.tries.get(&trial.to_string()).copied().unwrap_or(0)
     }
 
@@ -125,7 +141,9 @@ impl Trials {
     pub(super) fn retry(&mut self, kind: FaultKind) {
         let own = self.ordinary.iter().filter(|trial| trial.kind() == Some(kind));
         let trial = own.min_by_key(|trial| self.count(trial)).cloned();
-        self.agenda.extend(trial);
+        self.agenda.extend(
+            trial.or((kind.is_connection() && !self.pending.contains(&kind)).then_some(Trial::Round(kind))),
+        );
     }
 
     /// Adds a trial to the agenda, unless it is there.
@@ -145,6 +163,18 @@ impl Trials {
         let is_pending = |trial: &Trial| trial.kind().is_some_and(|kind| self.pending.contains(&kind));
         let position = self.agenda.iter().position(is_pending).filter(|_| is_short).unwrap_or(0);
         (!self.agenda.is_empty()).then(|| self.agenda.remove(position))
+    }
+
+    /// The least tried round, if it is the turn of rounds. Most bugs between services need one.
+    pub(super) fn further_round(&self, has_messages: bool, rng: &mut Rng) -> Option<Trial> {
+        let is_due = self.kinds.iter().all(|kind| kind.is_connection())
+            || has_messages && self.is_long && rng.random_ratio(1, if self.calls.is_empty() { 6 } else { 3 });
+        let kinds = self.rounds.iter().filter(|kind| **kind != FaultKind::Blackhole || self.kinds.len() == 1);
+        // Stalls have many lengths and outcomes, so they get twice as many rounds.
+        let rank = |trial: &Trial| {
+            self.count(trial).saturating_mul(if trial.kind() == Some(FaultKind::Stall) { 1 } else { 2 })
+        };
+        kinds.copied().map(Trial::Round).min_by_key(rank).filter(|_| is_due)
     }
 
     /// A trial for the time that is left after the agenda.
@@ -180,7 +210,7 @@ impl Trials {
     }
 }
 
-/// The trials of single targets, in the order of their first turn. Every kind has at least one.
+/// The trials of single targets, in the order of their first turn. Every kind without rounds has at least one.
 fn ordinary(kinds: &[FaultKind], roles: &Roles, rng: &mut Rng) -> Vec<Trial> {
     let mut services: Vec<(String, usize)> = Vec::new();
     if roles.iter().count() > 1 {
@@ -208,7 +238,7 @@ fn ordinary(kinds: &[FaultKind], roles: &Roles, rng: &mut Rng) -> Vec<Trial> {
         trials.push(Trial::Together(FaultKind::Kill, None));
     }
     let mut others = kinds.to_vec();
-    others.retain(|kind| trials.iter().all(|trial| trial.kind() != Some(*kind)));
+    others.retain(|kind| !kind.is_connection() && trials.iter().all(|trial| trial.kind() != Some(*kind)));
     others.shuffle(rng);
     trials.extend(others.into_iter().map(|kind| Trial::Alone(kind, None)));
     trials

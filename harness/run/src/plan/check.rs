@@ -8,7 +8,7 @@ use rashomon_core::{
 };
 
 use super::capabilities::{Capabilities, affects_clients, names_clients};
-use super::{Nemesis, ProbeMatch, RecordedFault, crash_points, programs};
+use super::{Nemesis, ProbeMatch, RecordedFault, points, programs};
 use crate::{System, SystemKind, registry};
 
 /// Minimum delay at which a message counts as late rather than slow.
@@ -30,7 +30,7 @@ pub(super) fn nemesis(
     world: &Capabilities,
 ) -> Result<(), (String, String)> {
     let kind_fits = |kind, of_clients| kind_fits(kind, of_clients, system, nodes, world);
-    crash_points::check(nemesis, system, nodes, world)?;
+    points::check(nemesis, system, nodes, world)?;
     match nemesis {
         Nemesis::Random(random) => {
             if random.interval.is_some_and(|interval| interval < Duration::from_millis(10)) {
@@ -87,8 +87,7 @@ pub(super) fn nemesis(
                     }
                     (None, false) => {}
                 }
-                crash_points::check_step(step, &script.steps[..number])
-                    .map_err(|reason| wrong(reason.into()))?;
+                points::check_step(step, &script.steps[..number]).map_err(|reason| wrong(reason.into()))?;
                 let has_event = step.on.is_some() || step.point.is_some();
                 if step.at.is_some() && step.on.is_some()
                     || step.at.is_none() && !has_event && step.once_after.is_empty()
@@ -369,7 +368,7 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String>
         let roles = system.roles.iter().map(|role| role.name.as_str());
         Err(registry::unknown(&format!("role of {}", system.name), name, roles))
     };
-    if names_clients(fault) && !fault.kind().is_link() {
+    if names_clients(fault) && (!fault.kind().is_link() || fault.kind().is_connection()) {
         return Err(format!("{} targets nodes, and `clients` are none", fault.kind()));
     }
     let exists = |node: &NodeId| if *node == NodeId::CLIENTS { Ok(()) } else { exists(*node, nodes) };
@@ -427,6 +426,10 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String>
         | Fault::BitFlip { target: nodes }
         | Fault::Truncate { target: nodes }
         | Fault::FsyncError { target: nodes }
+        | Fault::KillChild { target: nodes }
+        | Fault::Reset { target: nodes }
+        | Fault::Stall { target: nodes }
+        | Fault::Blackhole { target: nodes }
         | Fault::Custom { target: nodes, .. }
         | Fault::FullDisk { target: nodes } => target(nodes),
         Fault::Clock { target: nodes, skew } => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use humantime::parse_duration;
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{CrashPoint, Disruption, Fault, FaultKind, Map, NodeId, NodeNames, Value};
+use rashomon_core::{Disruption, Fault, FaultKind, Map, NodeId, NodeNames, Point, Value};
 use rashomon_live::{DiskKind, FabricKind};
 use rashomon_sim::Timing;
 use rashomon_system_file::ProgramError;
@@ -203,7 +203,7 @@ pub struct RecordedFault {
     pub until: Option<Duration>,
     /// The crash point that it waits for from its start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub point: Option<CrashPoint>,
+    pub point: Option<Point>,
     /// The fault in the plan of that run.
     pub fault: Fault,
     /// The nodes and links that it targeted.
@@ -381,7 +381,7 @@ pub struct ScriptStep {
     pub leader_as: Option<NodeId>,
     /// After the trigger, waits until a node of the fault reaches this crash point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub point: Option<CrashPoint>,
+    pub point: Option<Point>,
     /// The id of the fault. With the seed, it decides which data a power failure keeps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u32>,

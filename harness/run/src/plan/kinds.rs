@@ -4,13 +4,25 @@ use std::str::FromStr;
 
 use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles, RuledOut, Seed};
 
-use super::{Capabilities, DEFAULT_KINDS, programs};
+use super::{Capabilities, DEFAULT_KINDS, Timetable, programs};
 use crate::{System, registry};
 
-/// The default faults that this cluster and its world support.
-pub(super) fn default_kinds(system: &System, nodes: u16, world: &Capabilities) -> Vec<FaultKind> {
+/// The default faults that only programs have.
+pub(crate) const PROGRAM_KINDS: [FaultKind; 3] = [FaultKind::Stop, FaultKind::Reset, FaultKind::Stall];
+
+/// The default faults that this cluster and its world support, and that fit into the run. Faults of connections
+/// need time for their rounds.
+pub(super) fn default_kinds(
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+    timetable: &Timetable,
+    has_rounds: bool,
+) -> Vec<FaultKind> {
     let kinds = DEFAULT_KINDS.iter().chain(&system.extra_faults).copied();
-    kinds.filter(|kind| is_possible(*kind, system, nodes, world)).collect()
+    let (rounds, others): (Vec<_>, Vec<_>) =
+        kinds.filter(|kind| is_possible(*kind, system, nodes, world)).partition(|kind| kind.is_connection());
+    timetable.fitting(others).into_iter().chain(rounds.into_iter().filter(|_| has_rounds)).collect()
 }
 
 /// Whether this cluster and its world support a kind of fault, and it is applicable.
@@ -82,7 +94,7 @@ impl KindList {
     pub(super) fn draw(&mut self, seed: Seed, system: &System, nodes: u16, world: &Capabilities) {
         self.restrict(system, nodes, world);
         // The search for crash points alternates between its kinds by itself.
-        if world.crash_points.is_ok() && self.kinds.iter().copied().all(super::takes_point) {
+        if world.crash_points.is_ok() && self.kinds.iter().copied().all(super::takes_crash_point) {
             return;
         }
         self.kinds = crate::search::sweep::draw_kinds(seed, system, std::mem::take(&mut self.kinds));
@@ -119,7 +131,7 @@ fn parse_names(names: &[&str], custom: &[FaultKind]) -> Result<KindList, KindLis
         match name {
             "none" => {}
             name if let Some(kind) = custom.iter().find(|kind| kind.name() == name) => kinds.push(*kind),
-            "default" => implied.extend(DEFAULT_KINDS.into_iter().chain([FaultKind::Stop])),
+            "default" => implied.extend(DEFAULT_KINDS.into_iter().chain(PROGRAM_KINDS)),
             "all" => implied.extend(FaultKind::general().chain(custom.iter().copied())),
             "packet" => kinds.extend([
                 FaultKind::Delay,

@@ -58,6 +58,17 @@ impl Choice {
     /// The wanted faults that fit the system, but need another machine, user or fabric.
     pub(super) fn impossible(&self, system: &System, nodes: u16, world: &Capabilities) -> Vec<UntestedFault> {
         let impossible = |&kind: &FaultKind| {
+            if kind.is_connection()
+                && system.kind.program().is_some_and(|program| !program.capabilities().tun)
+            {
+                let reason = "the connections of `hosts` do not pass the harness".to_owned();
+                return (nodes > 1).then_some(UntestedFault {
+                    kind,
+                    possible: false,
+                    partial: false,
+                    reason,
+                });
+            }
             let reason = match (world.supports(kind, false).err()?, &self.tun_error) {
                 (_, Some(error)) if kind.is_link() => format!("the tun fabric does not work here: {error}"),
                 (reason, _) => reason,

@@ -6,13 +6,13 @@
 
 mod capabilities;
 mod check;
-mod crash_points;
 mod file;
 mod input;
 mod kinds;
 mod machine;
 mod measure;
 pub mod portable;
+mod points;
 mod programs;
 pub(crate) mod replay;
 mod schema;
@@ -40,7 +40,6 @@ use crate::{System, registry};
 pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
 pub(crate) use check::{LEAST_LATE, exists, recorded as check_recorded};
-pub(crate) use crash_points::{is_first_start, is_removal, takes_point};
 pub use file::{
     Nemesis, PlanError, PlanFile, ProbeMatch, Random, RecordedFault, Script, ScriptStep, Simulation, parse,
     read, read_with_names, resolve_names,
@@ -49,8 +48,9 @@ pub(crate) use file::{line_of, plain};
 pub use input::Input;
 use kinds::default_kinds;
 pub use kinds::{KindList, KindListError, parse_kinds};
-pub(crate) use kinds::{is_applicable, is_possible};
+pub(crate) use kinds::{PROGRAM_KINDS, is_applicable, is_possible};
 pub use measure::Measure;
+pub(crate) use points::{is_first_start, is_removal, takes_crash_point};
 pub use schema::system_file_schema;
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
 pub(crate) use values::check_value_size;
@@ -112,7 +112,13 @@ impl Faults {
             Some(Nemesis::Random(random)) => random,
             Some(other) => return Ok(other),
             None => Random {
-                kinds: timetable.fitting(default_kinds(system, nodes, world)),
+                kinds: default_kinds(
+                    system,
+                    nodes,
+                    world,
+                    &timetable,
+                    interval.is_none() && time_limit.is_none_or(|limit| limit > DEFAULT_TIME_LIMIT * 2),
+                ),
                 retries: !system.kind.is_black_box(),
                 ..Random::default()
             },
@@ -169,10 +175,10 @@ fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
             + tests.unwrap_or_default()
             + if services > 1 { timeout / 2 } else { Duration::ZERO }.max(Duration::from_secs(10));
         let trials = (random.kinds.len() * services) as u32;
-        random
-            .at_least
-            .unwrap_or_default()
-            .saturating_add(timeout * 2 + (trial * trials).min(Duration::from_hours(2)))
+        let rounds = random.kinds.iter().filter(|kind| kind.is_connection()).count() as u32;
+        random.at_least.unwrap_or_default().saturating_add(
+            crate::nemesis::LONG_ROUND * rounds + timeout * 2 + (trial * trials).min(Duration::from_hours(2)),
+        )
     })
 }
 

@@ -190,6 +190,9 @@ pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
         FaultKind::Membership if program.is_some() => {
             Err(format!("{kind} needs a role with `join` and `leave`"))
         }
+        _ if kind.is_connection() => {
+            Err(format!("{kind} needs TCP, and the nodes of {} use UDP", system.name))
+        }
         _ if kind.is_operational() => {
             Err(format!("{kind} is a fault of programs, and {} is a reference system", system.name))
         }

@@ -1,6 +1,6 @@
 //! The plan of a shell, whose faults are known only when they are typed.
 
-use rashomon_core::{Fault, FaultKind};
+use rashomon_core::{Fault, FaultKind, Point};
 
 use super::{Capabilities, Environment, Plan, check};
 use crate::registry::Program;
@@ -30,7 +30,10 @@ impl Plan {
     }
 
     /// Checks a fault as if a script of the plan had it.
-    pub(crate) fn check_fault(&self, fault: &Fault) -> Result<(), String> {
-        check::fault_fits(fault, &self.system, self.nodes, &self.capabilities())
+    pub(crate) fn check_fault(&self, fault: &Fault, point: Option<&Point>) -> Result<(), String> {
+        let world = &self.capabilities();
+        check::fault_fits(fault, &self.system, self.nodes, world)?;
+        point
+            .map_or(Ok(()), |point| super::points::fits(point, fault.kind(), &self.system, self.nodes, world))
     }
 }

@@ -118,9 +118,10 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         roles,
         // Nodes that the harness does not start support only custom faults.
         extra_faults: if program.capabilities().supervised {
-            vec![FaultKind::Stop]
+            crate::plan::PROGRAM_KINDS.to_vec()
         } else {
-            program.custom_faults()
+            // The verdict names the last two as not possible.
+            [program.custom_faults(), vec![FaultKind::Reset, FaultKind::Stall]].concat()
         },
         durable: !matches!(program.durable, Durable::No),
         isolation: program.isolation.clone(),

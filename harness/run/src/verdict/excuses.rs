@@ -12,6 +12,8 @@ use super::{Deadline, Guarantees, InjectedFault, Late, Symptom};
 const FATAL_SIGNALS: [i32; 3] = [SIGSEGV, SIGILL, SIGFPE];
 /// How long a program may need to notice a problem and shut down.
 const SHUTDOWN: Duration = Duration::from_secs(5);
+/// How long a supervisor may need to miss a child, and to stop the others.
+const SUPERVISION: Duration = Duration::from_mins(1);
 
 /// Finds the excuse for a failure. Without one, the failure is a violation.
 ///
@@ -45,7 +47,7 @@ pub(crate) fn excuse(
     };
     let of_faults = faults.iter().rev().flat_map(|fault| {
         fault.kind.spec().excuses.iter().filter_map(move |excuse| {
-            let until = covered_until(*excuse, fault, symptom, guarantees)?;
+            let until = covered_until(*excuse, fault, faults, symptom, guarantees)?;
             Some(UsedExcuse {
                 fault: Some(fault.kind),
                 id: Some(fault.id),
@@ -60,6 +62,7 @@ pub(crate) fn excuse(
 fn covered_until(
     excuse: Excuse,
     fault: &InjectedFault,
+    faults: &[InjectedFault],
     symptom: &Symptom,
     guarantees: Guarantees,
 ) -> Option<Time> {
@@ -76,6 +79,10 @@ fn covered_until(
         }
         Excuse::LeftCluster => {
             at <= exit?.last_outside? + SHUTDOWN && exit?.signal.is_none_or(|signal| signal == SIGTERM)
+        }
+        Excuse::ChildKilled => {
+            let is_last = !faults.iter().any(|other| fault.from < other.from && other.from <= at);
+            exit?.started <= fault.from && at <= fault.from + if is_last { SUPERVISION } else { SHUTDOWN }
         }
         Excuse::FullDisk => exit?.started <= fault.until && at <= fault.until + SHUTDOWN,
         Excuse::FailedSync => exit?.has_failed_sync && at <= fault.until + SHUTDOWN,

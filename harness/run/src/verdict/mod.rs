@@ -121,7 +121,7 @@ pub(crate) fn decide(
     RunVerdict {
         excuses,
         assertions: record.assertions,
-        crash_points: record.crash_points,
+        points: record.points,
         controls: record.controls,
         measurement: record.measurement,
         returns: record.returns,

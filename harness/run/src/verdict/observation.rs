@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Class, CrashPoint, FaultId, FaultKind, NodeId, ProcessExit, Time};
+use rashomon_core::{Anomaly, Class, FaultId, FaultKind, NodeId, Point, ProcessExit, Time};
 
 /// A failure that an excuse may cover. Safety violations and malformed replies never have an excuse, so they
 /// are not represented here.
@@ -87,8 +87,8 @@ pub(crate) struct InjectedFault {
     pub(crate) id: FaultId,
     pub(crate) kind: FaultKind,
     pub(crate) nodes: Vec<NodeId>,
-    /// The crash point at which it began.
-    pub(crate) point: Option<CrashPoint>,
+    /// The point at which it began.
+    pub(crate) point: Option<Point>,
     pub(crate) from: Time,
     /// [`Time::MAX`] while the fault is active.
     pub(crate) until: Time,
@@ -107,6 +107,10 @@ pub(crate) struct InjectedFault {
 }
 
 impl InjectedFault {
+    pub(crate) fn is_at_message(&self) -> bool {
+        matches!(self.point, Some(Point::Message(_)))
+    }
+
     /// An active fault without a target.
     pub(crate) fn new(kind: FaultKind, from: Time) -> InjectedFault {
         InjectedFault {

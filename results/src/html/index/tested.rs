@@ -7,7 +7,7 @@ use rashomon_core::FaultKind;
 
 use crate::model::untested;
 use crate::text::describe::{clean, counted};
-use crate::{Case, CrashCoverage, SearchSpace, Status};
+use crate::{Case, PointCoverage, SearchSpace, Status};
 
 pub(super) fn section(cases: &[Case], spaces: &[SearchSpace]) -> Markup {
     let mut systems: BTreeMap<&str, Vec<Case>> = BTreeMap::new();
@@ -59,21 +59,23 @@ fn table(system: &str, cases: &[Case], spaces: &[SearchSpace]) -> Markup {
             }
         } }
         @for (label, text) in untested::listed(&untested) { p.soft { b { (label) } (text) } }
-        (crash_points(&cases.iter().map(|case| &case.crash_points).collect()))
+        @let [files, messages] = cases.iter().map(|case| &case.points).collect::<PointCoverage>().split();
+        (points(&files, &[FaultKind::Kill, FaultKind::PowerOff]))
+        (points(&messages, &[FaultKind::Reset, FaultKind::Stall, FaultKind::Blackhole, FaultKind::Kill]))
     }
 }
 
-fn crash_points(coverage: &CrashCoverage) -> Markup {
+fn points(coverage: &PointCoverage, kinds: &[FaultKind]) -> Markup {
     html! {
-        @if let Some(summary) = coverage.summary() {
+        @for summary in coverage.summaries() {
             details {
                 summary { (summary) }
                 div.scroll { table.matrix {
-                    tr { td {} th scope="col" { "kill" } th scope="col" { "power-off" } }
+                    tr { td {} @for kind in kinds { th scope="col" { (kind) } } }
                     @for (point, tries) in coverage.iter() {
                         tr {
                             th scope="row" { (clean(&point.to_string().replace('`', ""), 300)) }
-                            @for count in [tries.kills, tries.power_offs] {
+                            @for count in kinds.iter().map(|kind| tries.of(*kind)) {
                                 @if count == 0 { td.gap { "not tried" } } @else { td.covered { (count) } }
                             }
                         }

@@ -20,6 +20,7 @@ mod transactions;
 mod anomaly;
 
 mod availability;
+mod calls;
 mod charts;
 mod crashes;
 mod levels;

@@ -9,7 +9,7 @@ use rashomon_core::{History, Op, Time};
 use super::data::{self, Data, Operations};
 use super::parts::Loaded;
 use super::{
-    Parts, anomaly, availability, charts, crashes, levels, logs, network, services, spacetime, state,
+    Parts, anomaly, availability, calls, charts, crashes, levels, logs, network, services, spacetime, state,
 };
 use crate::model::faults;
 use crate::model::measurement::Metric;
@@ -119,6 +119,7 @@ fn page(parts: &Parts<'_>) -> String {
                 main {
                     (verdict(parts, &operations))
                     (anomaly::section(parts, &spans))
+                    (calls::section(parts, &spans))
                     (services::section(parts))
                     (notes(parts))
                     (crashes::section(parts))
@@ -150,6 +151,7 @@ fn contents(parts: &Parts<'_>) -> Markup {
     let levels = levels::is_available(parts).then_some(("levels", "Levels"));
     let crashes = (!parts.crashes.is_empty()).then_some(("crashes", "Crashes"));
     let story = spacetime::is_available(parts).then_some(("story", "What happened"));
+    let calls = (!calls::all(parts).is_empty()).then_some(("calls", "Calls"));
     let services = services::table(parts).map(|_| ("services", "Services"));
     let first = [("verdict", "Verdict"), ("anomaly", "Anomaly")];
     let measured = [("latency", "Latency"), ("rate", "Rate"), ("availability", "Availability")].into_iter();
@@ -158,7 +160,7 @@ fn contents(parts: &Parts<'_>) -> Markup {
     let state = state::is_available(parts).then_some(("state", "State"));
     let logs = logs::is_available(parts).then_some(("logs", "Logs"));
     let rest = [("timeline", "Timeline")].into_iter().chain(logs).chain(state).chain(measured).chain(rest);
-    html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(services).chain(crashes).chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
+    html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(calls).chain(services).chain(crashes).chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
 }
 
 /// The search field, which a script shows.
@@ -242,7 +244,7 @@ fn seeded_bugs(info: &RunInfo) -> Markup {
 }
 
 /// A text whose code is in backquotes.
-fn with_code(text: &str) -> Markup {
+pub(super) fn with_code(text: &str) -> Markup {
     html! {
         @for (position, part) in describe::clean(text, 1000).split('`').enumerate() {
             @if position % 2 == 1 { code { (part) } } @else { (part) }

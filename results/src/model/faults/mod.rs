@@ -104,7 +104,9 @@ pub(crate) fn spans(entries: &[ScheduleEntry], known: impl IntoIterator<Item = N
             span.resolved = disruption::resolved(disruption, &mentioned);
             span.nodes = targets(disruption, &nodes);
         }
-        span.resolved.extend(entry.point.iter().map(|point| format!(" at {point}")));
+        if let Some((point, kind)) = entry.point.as_ref().zip(span.kind) {
+            span.resolved = point.place(kind, &span.resolved);
+        }
         if let Some(impact) = &entry.impact {
             span.impact = Some(impact.clone());
         }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::measurement::{Measurement, NodeReturn};
 use crate::model::services::ServiceTable;
 use crate::text::describe;
-use crate::{CrashCoverage, EntryInfo, ErrorCount, RunFinding, Status, UntestedFault};
+use crate::{EntryInfo, ErrorCount, PointCoverage, RunFinding, Status, UntestedFault};
 pub use coverage::Coverage;
 pub use totals::Totals;
 
@@ -71,8 +71,8 @@ pub struct RunVerdict {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
     /// The crash points that were seen and tried.
-    #[serde(default, skip_serializing_if = "CrashCoverage::is_empty")]
-    pub crash_points: CrashCoverage,
+    #[serde(default, skip_serializing_if = "PointCoverage::is_empty")]
+    pub points: PointCoverage,
     /// The kinds of fault that were not possible or had no effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untested_faults: Vec<UntestedFault>,
@@ -347,7 +347,7 @@ impl RunVerdict {
             problems,
             controls: Vec::new(),
             assertions: Vec::new(),
-            crash_points: CrashCoverage::default(),
+            points: PointCoverage::default(),
             untested_faults: Vec::new(),
             measurement: None,
             returns: Vec::new(),

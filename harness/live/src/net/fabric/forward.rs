@@ -12,8 +12,10 @@ use super::Shared;
 use super::delays::Delays;
 use super::journal::{Entry, JournalWriter};
 use crate::clock::Clock;
+use crate::net::connections::{Outgoing, Route};
 use crate::net::pcap::{self, PacketLog};
 use crate::net::poller::Poller;
+use crate::process::notice::Notice;
 
 /// Maximum number of messages forwarded from one port before serving other ports.
 const BATCH: usize = 64;
@@ -89,6 +91,10 @@ impl<P: Ports> Forwarder<P> {
             }
             let timeout = self.delays.first().map(|at| at.since(self.clock.now()));
             self.poller.wait(timeout, &mut ready)?;
+            if ready.contains(&WAKER) {
+                let outbox = self.shared.tracker().map(|mut tracker| std::mem::take(&mut tracker.outbox));
+                self.send_all(outbox.unwrap_or_default());
+            }
             for port in ready.iter().filter(|token| **token != WAKER) {
                 self.forward(*port as usize, &mut buffer)?;
             }
@@ -112,27 +118,58 @@ impl<P: Ports> Forwarder<P> {
             };
             let message = &buffer[..count];
             let now = self.clock.now();
-            let fate = self.shared.switch().route(now, link, count);
-            self.journal.write(|| Entry::fate(now, link, P::kind(message), count, &fate));
-            if let Some(packets) = &self.packets {
-                packets.packet(now, link.from, message, &pcap::comment(now, &fate));
-            }
-            if let Some(port) = P::accepts(message) {
-                self.shared.add_connection(Link { from: link.to, to: link.from }, port);
-            }
-            // A node without power is cut off, so nothing is delivered to it.
-            if let Some(presence) = self.shared.presence.get(&link.to)
-                && fate.applied.cut
-                && P::needs_process(message)
-            {
-                presence.message_arrives();
-            }
-            for delivery in &fate.deliveries {
-                self.schedule(link, fate.sequence, *delivery, message, now);
-            }
+            let (route, outbox) = self.track(now, link, message);
+            self.send_all(outbox);
+            route.inspect(|route| self.send(now, link, message, *route));
         }
         self.poller.again(port as u64);
         Ok(())
+    }
+
+    /// Asks the tracker of connections about a packet. Also returns the packets that go before it.
+    fn track(&self, now: Time, link: Link, packet: &[u8]) -> (Option<Route>, Vec<Outgoing>) {
+        let Some(mut tracker) = self.shared.tracker() else { return (Some(Route::Forward), Vec::new()) };
+        let route = tracker.route(now, link, packet);
+        // The lock is still held, so that no notice follows the removal of its breakpoint.
+        if let Some((node, point)) = tracker.reached.take()
+            && self.shared.notices.try_send(Notice::Message(node, Box::new(point))).is_err()
+        {
+            tracker.set_breakpoints(now, &[]);
+        }
+        (route, std::mem::take(&mut tracker.outbox))
+    }
+
+    fn send_all(&mut self, outbox: Vec<Outgoing>) {
+        for Outgoing { link, packet, route } in outbox {
+            self.send(self.clock.now(), link, &packet, route);
+        }
+    }
+
+    /// Asks the switch about a message, records its fate, and passes it on.
+    fn send(&mut self, now: Time, link: Link, message: &[u8], route: Route) {
+        let fate = match route {
+            Route::Forward => self.shared.switch().route(now, link, message.len()),
+            Route::Drop => self.shared.switch().discard(link, message.len()),
+            // If this fails, the socket sends again and gets another reset.
+            Route::Local => return drop(self.ports.send(link, message)),
+        };
+        self.journal.write(|| Entry::fate(now, link, P::kind(message), message.len(), &fate));
+        if let Some(packets) = &self.packets {
+            packets.packet(now, link.from, message, &pcap::comment(now, &fate));
+        }
+        if let Some(port) = P::accepts(message) {
+            self.shared.add_connection(Link { from: link.to, to: link.from }, port);
+        }
+        // A node without power is cut off, so nothing is delivered to it.
+        if let Some(presence) = self.shared.presence.get(&link.to)
+            && fate.applied.cut
+            && P::needs_process(message)
+        {
+            presence.message_arrives();
+        }
+        for delivery in &fate.deliveries {
+            self.schedule(link, fate.sequence, *delivery, message, now);
+        }
     }
 
     /// Delivers one copy of a message, now or later.

@@ -23,17 +23,20 @@ use std::thread::JoinHandle;
 
 use mio::Waker;
 use rashomon_core::switch::{LinkCounts, LinkRule, Switch};
-use rashomon_core::{FaultId, Link, NodeId, ParseError, Seed};
+use rashomon_core::{FaultId, Link, NodeId, ParseError, Seed, SilentConnection};
 use serde::{Deserialize, Serialize};
 
 use super::address::Addresses;
+use super::connections::Tracker;
 use super::pcap::PacketLog;
 use super::poller::Poller;
 use super::presence::Presence;
 use super::relay::Relay;
 use super::tun::{self, KernelCounters, MachineCounters, Tun};
 use crate::clock::Clock;
+use crate::logging::OrLog;
 use crate::process::machine::{Isolation, Machine};
+use crate::process::notice::Notices;
 
 pub(crate) use connect::Connector;
 use drops::KernelDrops;
@@ -88,6 +91,8 @@ impl FromStr for FabricKind {
 #[derive(Debug)]
 struct Shared {
     switch: Mutex<Switch>,
+    tracker: Option<Mutex<Tracker>>,
+    notices: Notices,
     presence: Arc<BTreeMap<NodeId, Presence>>,
     /// Messages whose sender or receiver is not an endpoint of the run.
     strays: AtomicU64,
@@ -106,6 +111,10 @@ impl Shared {
         if ports.len() < MAX_PORTS {
             ports.insert(port);
         }
+    }
+
+    fn tracker(&self) -> Option<MutexGuard<'_, Tracker>> {
+        Some(self.tracker.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn switch(&self) -> MutexGuard<'_, Switch> {
@@ -144,6 +153,10 @@ pub(crate) struct Settings {
     pub(crate) journal: JournalPlan,
     /// The packet capture file, if enabled. Only the `tun` fabric has packets.
     pub(crate) packets: Option<PathBuf>,
+    /// Tracks TCP connections, if a fault may need that.
+    pub(crate) tracker: Option<Tracker>,
+    /// Receives the messages that reach a breakpoint.
+    pub(crate) notices: Notices,
 }
 
 /// Traffic statistics of the network.
@@ -174,10 +187,12 @@ impl FabricKind {
         clients: &Arc<Machine>,
         settings: Settings,
     ) -> io::Result<Fabric> {
-        let Settings { presence, addresses, decisions, clock, journal, packets } = settings;
+        let Settings { presence, addresses, decisions, clock, journal, packets, tracker, notices } = settings;
         let shared = Arc::new(Shared {
             switch: Mutex::new(Switch::new(decisions)),
             presence,
+            tracker: tracker.filter(|_| self == FabricKind::Tun).map(Mutex::new),
+            notices,
             strays: AtomicU64::new(0),
             connections: Mutex::default(),
             accepted: AtomicU64::new(0),
@@ -266,6 +281,26 @@ impl Fabric {
     /// Removes a rule and returns how many messages it changed.
     pub(crate) fn remove(&self, id: FaultId) -> u64 {
         self.shared.switch().remove(id)
+    }
+
+    /// Uses the tracker of connections, and sends the packets that result. Without one, returns the default.
+    pub(crate) fn track<T: Default>(&self, action: impl FnOnce(&mut Tracker) -> T) -> T {
+        let Some(mut tracker) = self.shared.tracker() else { return T::default() };
+        let result = action(&mut tracker);
+        if !tracker.outbox.is_empty() {
+            self.waker.wake().or_log("waking the switch");
+        }
+        result
+    }
+
+    /// The connections that faults have silenced, and that a process still keeps open.
+    pub(crate) fn silent_connections(&self) -> Vec<SilentConnection> {
+        let mut tables = BTreeMap::new();
+        let is_open = |node, ports| {
+            let table = tables.entry(node).or_insert_with(|| self.counters[&node].open_connections());
+            table.as_ref().is_ok_and(|open| open.contains(&ports))
+        };
+        self.track(|tracker| tracker.silent(is_open))
     }
 
     /// The links on which connections were opened, each with a port of its receiver.

@@ -1,5 +1,6 @@
 //! The kernel's counters for the network namespace of a machine.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek};
 
@@ -13,6 +14,8 @@ pub(crate) struct KernelCounters {
     dev: File,
     snmp: File,
     udp: File,
+    /// The tables of IPv4 and, if the kernel has it, IPv6.
+    tcp: Vec<File>,
 }
 
 /// Packets that never reached a program of a machine, or never left the machine.
@@ -31,21 +34,37 @@ impl KernelCounters {
             File::open(format!("/proc/thread-self/net/{name}"))
                 .map_err(doing("opening the network's counters"))
         };
-        Ok(KernelCounters { dev: open("dev")?, snmp: open("snmp")?, udp: open("udp")? })
+        let tcp = [open("tcp")?].into_iter().chain(open("tcp6")).collect();
+        Ok(KernelCounters { dev: open("dev")?, snmp: open("snmp")?, udp: open("udp")?, tcp })
     }
 
     /// Reads the counters.
     pub(crate) fn read(&mut self) -> io::Result<MachineCounters> {
-        Ok(parse(&text(&mut self.dev)?, &text(&mut self.snmp)?))
+        Ok(parse(&text(&self.dev)?, &text(&self.snmp)?))
+    }
+
+    /// The local and the remote port of each TCP connection that a process keeps open.
+    pub(crate) fn open_connections(&self) -> io::Result<BTreeSet<[u16; 2]>> {
+        let tables = self.tcp.iter().map(text).collect::<io::Result<String>>()?;
+        let port = |address: &str| u16::from_str_radix(address.split_once(':')?.1, 16).ok();
+        let ports = |line: &str| {
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            // A socket without a process has no inode.
+            fields
+                .get(9)
+                .filter(|inode| **inode != "0")
+                .and_then(|_| Some([port(fields[1])?, port(fields[2])?]))
+        };
+        Ok(tables.lines().filter_map(ports).collect())
     }
 
     /// The table of UDP sockets.
     pub(crate) fn udp_sockets(&mut self) -> io::Result<String> {
-        text(&mut self.udp)
+        text(&self.udp)
     }
 }
 
-fn text(file: &mut File) -> io::Result<String> {
+fn text(mut file: &File) -> io::Result<String> {
     file.rewind()?;
     let mut text = String::new();
     file.read_to_string(&mut text)?;

@@ -9,7 +9,6 @@
 
 mod access;
 mod counters;
-mod packet;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -21,6 +20,7 @@ use rashomon_core::{Link, NodeId};
 use rashomon_linux::{doing, namespace};
 
 use super::fabric::{Ports, Received};
+use super::packet::Packet;
 use super::poller::Poller;
 use crate::logging::OrLog;
 use crate::process::machine::{Machine, Pending};
@@ -28,7 +28,6 @@ pub use access::{Access, acquire, check, try_out};
 
 pub(crate) use counters::KernelCounters;
 pub use counters::MachineCounters;
-use packet::Packet;
 
 /// The network of one machine, as the harness holds it.
 #[derive(Debug)]

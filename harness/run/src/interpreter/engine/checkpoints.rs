@@ -170,6 +170,18 @@ impl Interpreter<'_> {
         if has_waited { Duration::ZERO } else { self.baseline.recovery_timeout }
     }
 
+    /// Gives a caller that waits on a silent connection the recovery timeout to notice that. Otherwise the final
+    /// reads could mistake a slow heartbeat for lost work.
+    pub(super) fn await_silent_connections(&mut self) -> Step {
+        while !self.reporter.observer.has_violation()
+            && let Some(silent) = self.world.silent_connections().first().filter(|silent| silent.is_awaited)
+            && self.world.now() < silent.since + self.baseline.recovery_timeout
+        {
+            self.wait(Duration::from_millis(250))?;
+        }
+        Ok(())
+    }
+
     /// Waits until acknowledged work is visible, or will not become so. Fails if final reads would mistake
     /// the backlog for a loss.
     pub(crate) fn await_backlog(&mut self) -> Step {

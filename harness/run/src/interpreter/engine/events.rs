@@ -65,7 +65,7 @@ impl Interpreter<'_> {
             return Ok(());
         }
         if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
-            self.faults.collect_crash_points(self.plan, self.world, &mut self.reporter.record)?;
+            self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
         }
         if self.faults.scheduler.closed_loop().is_some() {
             self.inform_closed_loop(now);
@@ -141,8 +141,8 @@ impl Interpreter<'_> {
             WorldEvent::Sync { node, sync } => {
                 self.faults.scheduler.observe_sync(self.world.now(), node, sync);
             }
-            WorldEvent::CrashPoint { node, point } => {
-                self.faults.observe_crash_point(node, *point, self.world)?;
+            WorldEvent::Point { node, point } => {
+                self.faults.observe_point(node, *point, self.world)?;
             }
             WorldEvent::Crash { node, report } => {
                 self.reporter.record.crashed.insert(node);

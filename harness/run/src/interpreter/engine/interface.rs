@@ -17,7 +17,7 @@ use super::Interpreter;
 use crate::interpreter::clients::mean_interval;
 use crate::interpreter::health::{Baseline, RECOVERY};
 use crate::interpreter::{Completed, Failure, Fallible, Halt, Load, Record, Report, Step, TICK};
-use crate::nemesis::{FaultCommand, FaultScheduler};
+use crate::nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use crate::plan::Plan;
 
 /// Sees what happens during a wait, and may end it. `()` sees nothing.
@@ -100,11 +100,37 @@ impl<'a> Interpreter<'a> {
 
     // Inject and heal.
 
+    /// Prepares a fault that waits for a point.
+    pub(crate) fn attempt(&mut self, fault: Fault, point: &rashomon_core::Point) -> Attempt {
+        let (nodes, roles) = (&self.nodes, &self.faults.roles);
+        let cluster =
+            Cluster { nodes, roles, running: nodes, leader: self.faults.leader(nodes), source: None };
+        planned(fault, point, &cluster, &mut self.rng)
+    }
+
+    /// Makes the world wait for this attempt alone. Returns true if a node has reached its point, and is held
+    /// until the next call.
+    pub(crate) fn watch(&mut self, attempt: Option<&Attempt>) -> Step<bool> {
+        let is_reached = attempt.is_some() && self.faults.breakpoints.reached.is_some();
+        if !is_reached {
+            let breakpoints = attempt.iter().map(|attempt| attempt.breakpoint.clone()).collect();
+            self.faults.breakpoints.replace(breakpoints, self.world)?;
+        }
+        Ok(is_reached)
+    }
+
+    /// An active fault with its nodes, links or point: `kill n2`.
+    pub(crate) fn describe_fault(&self, id: FaultId) -> String {
+        let fault = &self.faults.active[&id];
+        format!("{} {}", fault.kind(), self.faults.describe(id, fault))
+    }
+
     /// Draws the nodes or links of a fault. `None` if it finds nothing to hit.
     pub(crate) fn resolve(&mut self, fault: &Fault) -> Option<Disruption> {
         let (nodes, roles, running) = (&self.nodes, &self.faults.roles, &self.world.running());
         let leader = self.faults.leader(nodes).filter(|leader| running.contains(leader));
-        let cluster = Cluster { nodes, roles, running, leader, source: None };
+        let source = self.faults.breakpoints.reached.as_ref().map(|(node, _)| *node);
+        let cluster = Cluster { nodes, roles, running, leader, source };
         self.faults.narrow(fault.resolve(&cluster, &mut self.rng)?)
     }
 

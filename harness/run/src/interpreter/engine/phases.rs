@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Cause, CrashPoint, NodeId, Problem, Scenario, Time, Usage, Validity, WorldError};
+use rashomon_core::{Cause, NodeId, Point, Problem, Scenario, Time, Usage, Validity, WorldError};
 use rashomon_results::Ended;
 
 use super::Interpreter;
@@ -48,11 +48,12 @@ impl Interpreter<'_> {
         if record.ended == Ended::TimeLimit && self.faults.has_none_left() {
             record.ended = Ended::FaultsDone;
         }
+        record.silent = self.world.silent_connections();
         record.totals.leader_changes = self.faults.leader_changes();
         if record.totals.tested > Time::ZERO {
             self.observation.report(&self.faults, &mut self.reporter);
         }
-        self.faults.report_crash_points(&mut self.reporter.record);
+        self.faults.report_points(&mut self.reporter.record);
         self.recovery.finish(
             self.world.now(),
             self.baseline.recovery_timeout,
@@ -142,7 +143,7 @@ impl Interpreter<'_> {
         // After a crash, a node may have to do all the work of a first start.
         let start = self.plan.system.kind.program().map(|program| program.start_timeout);
         self.world.set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
-        self.faults.collect_crash_points(self.plan, self.world, &mut self.reporter.record)?;
+        self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
         while let Some(crash) = starts.next(self.world.now(), &mut self.faults.scheduler) {
             self.faults.breakpoints.replace(vec![crash.attempt.breakpoint.clone()], self.world)?;
             let source = self.repeat_first_start()?;
@@ -224,9 +225,9 @@ impl Interpreter<'_> {
         (self.reporter.record.totals.tested, self.last_ok) =
             (Time::ZERO + self.world.now().since(start), None);
         self.backlog_watch.release();
-        self.faults.collect_crash_points(self.plan, self.world, &mut self.reporter.record)?;
+        self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
         if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
-            let seen = |point: &CrashPoint| seen_instead_of(&self.reporter.record, point);
+            let seen = |point: &Point| seen_instead_of(&self.reporter.record, point);
             for step in
                 self.faults.scheduler.unfired(self.plan.time_limit, |on| self.events.describe(on), seen)
             {
@@ -363,6 +364,7 @@ impl Interpreter<'_> {
         }
         self.run_scenarios(Stage::BeforeFinalReads)?;
         self.await_backlog()?;
+        self.await_silent_connections()?;
         self.wait(self.plan.system.settle)?;
         self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
         self.reporter.observer.event(&Event::Phase(Phase::FinalReads));

@@ -1,23 +1,23 @@
-//! Keeps the breakpoints of the world equal to those that the nemesis waits for, and counts crash points.
+//! Keeps the breakpoints of the world equal to those that the nemesis waits for, and counts points.
 
-use rashomon_core::{Breakpoint, CrashPoint, Disruption, NodeId, Time, World};
+use rashomon_core::{Breakpoint, Disruption, MessagePoint, NodeId, Point, Time, World};
 use rashomon_results::{Note, NoteKind, Tries};
 
 use super::Faults;
 use crate::interpreter::{Fallible, Record};
 use crate::nemesis::FaultCommand;
-use crate::plan::{Plan, takes_point};
+use crate::plan::{Plan, takes_crash_point};
 
 #[derive(Default)]
 pub(crate) struct Breakpoints {
     /// The breakpoints that the world has.
     set: Vec<Breakpoint>,
-    /// Whether a disk may hold an operation.
+    /// Whether the world may hold an operation or a message.
     is_holding: bool,
     /// Since when the breakpoints and the active faults are unchanged.
     pub(crate) since: Time,
-    /// The node that waits for its crash.
-    pub(crate) reached: Option<(NodeId, CrashPoint)>,
+    /// The node that waits for its fault.
+    pub(crate) reached: Option<(NodeId, Point)>,
 }
 
 impl Breakpoints {
@@ -32,24 +32,19 @@ impl Breakpoints {
 }
 
 impl Faults {
-    pub(crate) fn observe_crash_point(
-        &mut self,
-        node: NodeId,
-        point: CrashPoint,
-        world: &mut dyn World,
-    ) -> Fallible {
+    pub(crate) fn observe_point(&mut self, node: NodeId, point: Point, world: &mut dyn World) -> Fallible {
         let state = &mut self.breakpoints;
         state.is_holding = true;
         if state.reached.is_some() {
             return Ok(());
         }
         let awaited = state.set.iter().filter_map(|breakpoint| breakpoint.matching(node, &point));
-        let Some(awaited) = awaited.min_by_key(|awaited| awaited.skip) else {
+        let Some(awaited) = awaited.min_by_key(|awaited| awaited.skip()) else {
             return state.replace(state.set.clone(), world);
         };
         // A replay must count the same operations, which may be more than one class.
-        let point = if awaited.skip > 0 { awaited.clone() } else { point };
-        self.scheduler.observe_crash_point(world.now(), node, &point);
+        let point = if awaited.skip() > 0 { awaited.clone() } else { point };
+        self.scheduler.observe_point(world.now(), node, &point);
         state.reached = Some((node, point));
         Ok(())
     }
@@ -62,22 +57,28 @@ impl Faults {
                 self.active.get(id).map(Disruption::kind)
             }
         };
-        if kind.is_none_or(takes_point) { Ok(()) } else { self.breakpoints.replace(Vec::new(), world) }
+        if kind.is_none_or(|kind| takes_crash_point(kind) || kind.is_connection()) {
+            Ok(())
+        } else {
+            self.breakpoints.replace(Vec::new(), world)
+        }
     }
 
-    /// Passes the points that the disks have seen to the record and to the search.
-    pub(crate) fn collect_crash_points(
+    /// Passes the points that the world has seen to the record and to the search.
+    pub(crate) fn collect_points(
         &mut self,
         plan: &Plan,
         world: &mut dyn World,
         record: &mut Record,
     ) -> Fallible {
-        if !plan.nemesis.has_crash_points() {
+        let (has_files, has_messages) = (plan.nemesis.has_crash_points(), plan.nemesis.has_message_points());
+        if !has_files && !has_messages {
             return Ok(());
         }
-        let counts = world.crash_points()?;
+        let mut counts = world.points()?;
+        counts.retain(|(point, _)| if point.file().is_some() { has_files } else { has_messages });
         for (point, _) in &counts {
-            record.crash_points.record(point, Tries::default());
+            record.points.record(point, Tries::default());
         }
         if let Some(search) = self.scheduler.crash_search() {
             search.observe(counts, world.now().since(Time::ZERO), record.faults.len());
@@ -85,20 +86,32 @@ impl Faults {
         Ok(())
     }
 
-    pub(crate) fn report_crash_points(&mut self, record: &mut Record) {
+    pub(crate) fn report_points(&mut self, record: &mut Record) {
         if let Some(search) = self.scheduler.crash_search() {
-            record.crash_points.add(&search.misses);
-            record.learned.crash_points.clone_from(&record.crash_points);
-            let summary = record.crash_points.summary();
+            record.points.add(&search.misses);
+            record.learned.points.clone_from(&record.points);
+            let summary = record.points.summaries();
             record.notes.extend(summary.map(|text| Note::new(NoteKind::Reached, text)));
         }
     }
 }
 
-/// Lists the operations that occurred in the phase of a point, for the end of a message.
-pub(crate) fn seen_instead_of(record: &Record, point: &CrashPoint) -> String {
-    let seen = record.crash_points.iter().filter(|(seen, _)| seen.during == point.during);
-    let mut names: Vec<&str> = seen.map(|(seen, _)| seen.operation.as_str()).collect();
+/// Lists the messages that occurred, or the operations in the phase of a point, for the end of a sentence.
+pub(crate) fn seen_instead_of(record: &Record, point: &Point) -> String {
+    let point = match point {
+        Point::File(point) => point,
+        Point::Message(point) => {
+            let any = MessagePoint { name: "*".to_owned(), ..point.clone() };
+            let seen = record.points.iter().filter_map(|(seen, _)| seen.message());
+            let names: Vec<&str> =
+                seen.filter(|seen| any.matches(seen)).map(|seen| seen.name.as_str()).collect();
+            let names = if names.is_empty() { "no such TCP message".to_owned() } else { names.join(", ") };
+            return format!(" (seen: {names:.500})");
+        }
+    };
+    let seen =
+        record.points.iter().filter_map(|(seen, _)| seen.file()).filter(|seen| seen.during == point.during);
+    let mut names: Vec<&str> = seen.map(|seen| seen.operation.as_str()).collect();
     names.dedup();
     if names.contains(&point.operation.as_str()) {
         return " (that operation was seen, but not after these others, or not while the step waited)"

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Cause, Cluster, CrashPoint, Disruption, FaultId, NodeId, Rng, Roles, Target, Time};
+use rashomon_core::{Cause, Cluster, Disruption, FaultId, NodeId, Point, Rng, Roles, Target, Time};
 
 use super::breakpoints::seen_instead_of;
 use crate::interpreter::record::reporter::Reporter;
@@ -22,7 +22,7 @@ pub(crate) struct Crash {
     pub(crate) id: Option<FaultId>,
     pub(crate) attempt: Attempt,
     /// The point, if the plan names it.
-    named: Option<CrashPoint>,
+    named: Option<Point>,
 }
 
 /// Chooses the crashes: first those of the plan, and then those of the search.

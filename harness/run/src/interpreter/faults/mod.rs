@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rashomon_core::{
     AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, FaultKind, Impact, Kind, Link, NodeId,
-    Op, Outcome, Process, Roles, Skew, TestCommand, Time, Value, World,
+    Op, Outcome, Point, Process, Roles, Skew, TestCommand, Time, Value, World,
 };
 use rashomon_results::services::ALL;
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption};
@@ -18,7 +18,7 @@ use super::record::reporter::Reporter;
 use super::{Fallible, Record, Sink};
 use crate::System;
 use crate::nemesis::{ClosedLoop, FaultCommand, FaultScheduler};
-use crate::plan::{is_first_start, takes_point};
+use crate::plan::is_first_start;
 use crate::progress::Event;
 use crate::verdict::InjectedFault;
 use breakpoints::Breakpoints;
@@ -44,8 +44,8 @@ pub(crate) struct Faults {
     leads: Option<fn(&AnyProbe) -> Option<u64>>,
     pub(super) roles: Roles,
     pub(super) breakpoints: Breakpoints,
-    /// The active faults that began at a crash point.
-    at_points: BTreeSet<FaultId>,
+    /// The active faults that began at a point.
+    at_points: BTreeMap<FaultId, Point>,
     /// The highest term that each node reported to lead.
     leaders: BTreeMap<NodeId, u64>,
     /// Every term that had a leader.
@@ -81,7 +81,7 @@ impl Faults {
             leads: system.leads,
             roles,
             breakpoints: Breakpoints::default(),
-            at_points: BTreeSet::new(),
+            at_points: BTreeMap::new(),
             leaders: BTreeMap::new(),
             terms: BTreeSet::new(),
             active: BTreeMap::new(),
@@ -123,6 +123,9 @@ impl Faults {
 
     /// The roles that a fault hits alone, or [`ALL`].
     fn services(&self, disruption: &Disruption) -> Vec<String> {
+        if disruption.kind().is_connection() {
+            return Vec::new();
+        }
         let is_hit = |own: &[NodeId]| match disruption {
             Disruption::Links { links, .. } => {
                 let others = || self.nodes.iter().filter(|other| !own.contains(other));
@@ -195,18 +198,19 @@ impl Faults {
         (self.changed, self.disturbed) = (Time::ZERO, None);
     }
 
-    /// Completes the intent of a crash whose node waits at a crash point, and counts the crash.
+    /// Completes the intent of a fault whose node waits at a point, and counts the fault.
     fn record_point(&mut self, entry: &mut ScheduleEntry, disruption: &Disruption, record: &mut Record) {
         let (kind, reached) = (disruption.kind(), &mut self.breakpoints.reached);
-        let reached = reached.take_if(|(node, _)| takes_point(kind) && disruption.nodes().contains(node));
+        let reached = reached.take_if(|(node, point)| point.takes(kind) && disruption.nodes().contains(node));
         let Some((_, point)) = reached else { return };
-        self.at_points.insert(entry.id);
-        record.crash_points.record(&point, Tries::crash(kind));
+        self.at_points.insert(entry.id, point.clone());
+        record.points.record(&point, Tries::one(kind));
         if let Some(search) = self.scheduler.crash_search() {
             search.hit(&point, kind);
         }
-        entry.waited =
-            (!is_first_start(Some(&point))).then(|| entry.time.since(self.breakpoints.since).into());
+        // Stalls overlap, and would get shorter if these waits were left out of a replay.
+        entry.waited = (!is_first_start(Some(&point)) && kind != FaultKind::Stall)
+            .then(|| entry.time.since(self.breakpoints.since).into());
         entry.point = Some(point);
     }
 
@@ -302,7 +306,12 @@ impl Faults {
     /// Leaves out the nodes that already have this operational fault. `None` if no node is left.
     pub(super) fn narrow(&self, disruption: Disruption) -> Option<Disruption> {
         let Disruption::Operational { kind, mut nodes } = disruption else { return Some(disruption) };
-        for active in self.active.values().filter(|active| active.kind() == kind && !kind.damages_files()) {
+        for active in self.active.values().filter(|active| {
+            active.kind() == kind
+                && !kind.damages_files()
+                && !kind.is_connection()
+                && kind != FaultKind::KillChild
+        }) {
             nodes.retain(|node| !active.nodes().contains(node));
         }
         (!nodes.is_empty()).then_some(Disruption::Operational { kind, nodes })
@@ -335,6 +344,12 @@ impl Faults {
     /// The active faults.
     pub(super) fn active(&self) -> Vec<FaultId> {
         self.active.keys().copied().collect()
+    }
+
+    /// The targets of an active fault, and its point.
+    pub(super) fn describe(&self, id: FaultId, disruption: &Disruption) -> String {
+        let targets = disruption::resolved(disruption, &self.all);
+        self.at_points.get(&id).map(|point| point.place(disruption.kind(), &targets)).unwrap_or(targets)
     }
 
     fn retry(&mut self, kind: FaultKind, record: &Record) {
@@ -372,8 +387,10 @@ impl Faults {
                 entry.leader = self.leader(&self.nodes).filter(|leader| world.running().contains(leader));
                 self.record_point(&mut entry, &disruption, record);
                 sink.schedule(&entry)?;
-                let mut description = disruption::resolved(&disruption, &self.all);
-                description.extend(entry.point.iter().map(|point| format!(" at {point}")));
+                if entry.point.as_ref().and_then(Point::message).is_some() {
+                    world.claim_message(id);
+                }
+                let description = self.describe(id, &disruption);
                 let begun = op(world.now(), "start", &disruption, &description);
                 // Active from the first attempt: an injection that fails half-way is healed as well.
                 self.active.insert(id, disruption.clone());
@@ -403,14 +420,17 @@ impl Faults {
                     self.late_until = self.late_until.max(Some(world.now() + delay));
                 }
                 let Some(disruption) = self.active.remove(&id) else { return Ok(Vec::new()) };
-                let description = disruption::resolved(&disruption, &self.all);
+                let description = self.describe(id, &disruption);
                 let begun = op(world.now(), "stop", &disruption, &description);
                 let mut impact = world.heal(id)?;
                 // `verify` tests the restart, even if no request arrived while the node was down.
                 impact.took_effect |=
                     disruption.kind().is_crash() && plan.test_command(TestCommand::Verify).is_some();
-                if self.at_points.remove(&id) {
-                    impact.counts.add(Counter::CrashPoints, 1);
+                if let Some(point) = self.at_points.remove(&id).filter(|_| !disruption.kind().is_connection())
+                {
+                    impact
+                        .counts
+                        .add(point.file().map_or(Counter::MessagePoints, |_| Counter::CrashPoints), 1);
                     impact.took_effect = true;
                 }
                 if let Some(fault) = record.faults.iter_mut().rfind(|fault| fault.id == id) {
@@ -453,6 +473,8 @@ pub(super) fn separate(active: &BTreeMap<FaultId, Disruption>, from: NodeId, to:
 /// The number of processes that a healed fault has ended and started again.
 fn restarts(disruption: &Disruption, impact: &Impact) -> u64 {
     match disruption.kind().spec().downtime {
+        // If the node ends, its exit is counted.
+        _ if disruption.kind() == FaultKind::KillChild => 0,
         Downtime::UntilHealed | Downtime::Restart => disruption.nodes().len() as u64,
         Downtime::Rolling => impact.counts.get(Counter::Stops),
         Downtime::None | Downtime::Unreachable | Downtime::DiskError => 0,
@@ -462,6 +484,7 @@ fn restarts(disruption: &Disruption, impact: &Impact) -> u64 {
 /// Whether a fault is over as soon as it is injected.
 fn is_instant(disruption: &Disruption) -> bool {
     disruption.kind().spec().downtime == Downtime::Restart
+        || matches!(disruption.kind(), FaultKind::Reset | FaultKind::Blackhole)
 }
 
 /// The event of a fault in the history: `start-kill` or `stop-kill`, before and after the action, as in

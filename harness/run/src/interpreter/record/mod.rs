@@ -13,7 +13,7 @@ use rashomon_core::{
 };
 use rashomon_results::measurement::{Measurement, NodeReturn};
 use rashomon_results::{
-    Coverage, CrashCoverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, ScheduleEntry, ScheduleWriter,
+    Coverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, PointCoverage, ScheduleEntry, ScheduleWriter,
     SeenControl, StoreError, Totals,
 };
 
@@ -130,7 +130,9 @@ pub struct Record {
     /// The observations of a closed loop.
     pub(crate) learned: Learned,
     /// The crash points that the run has seen and tried.
-    pub(crate) crash_points: CrashCoverage,
+    pub(crate) points: PointCoverage,
+    /// The connections that were silent at the end of the run.
+    pub(crate) silent: Vec<rashomon_core::SilentConnection>,
     /// The statistics of the run.
     pub totals: Totals,
     /// The measurement, if the plan requests one.
@@ -170,7 +172,8 @@ impl Record {
         Record {
             totals: Totals::default(),
             learned: Learned::default(),
-            crash_points: CrashCoverage::default(),
+            points: PointCoverage::default(),
+            silent: Vec::new(),
             measurement: None,
             returns: Vec::new(),
             write_operations: Vec::new(),

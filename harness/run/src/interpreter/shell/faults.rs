@@ -1,16 +1,26 @@
 //! Injects, heals and shows the faults of a shell.
 
-use rashomon_core::{Disruption, Downtime, Fault, FaultId, NodeId, Target};
-use rashomon_results::disruption;
+use rashomon_core::{Cause, Disruption, Downtime, Fault, FaultId, NodeId, Point, Target};
 use rashomon_results::terminal::{Align, Table};
 
 use super::{Shell, Stop, running_leader};
-use crate::interpreter::Interpreter;
+use crate::interpreter::{Interpreter, Report, Step};
 
 impl Shell {
-    pub(super) fn inject(&mut self, run: &mut Interpreter<'_>, fault: &Fault) -> Result<(), Stop> {
+    pub(super) fn inject(
+        &mut self,
+        run: &mut Interpreter<'_>,
+        fault: &Fault,
+        point: Option<&Point>,
+    ) -> Result<(), Stop> {
         if matches!(fault.target(), Some(Target::Leader | Target::Follower)) {
             self.await_leader(run)?;
+        }
+        if let Some(point) = point {
+            self.cancel_attempt(run)?;
+            self.attempt = Some(run.attempt(fault.clone(), point));
+            self.print(&format!("{} waits for {point}", fault.kind()));
+            return Ok(self.follow_attempt(run)?);
         }
         let Some(disruption) = run.resolve(fault) else {
             return Err("the fault finds nothing to hit: its nodes are down, paused or spared"
@@ -20,11 +30,40 @@ impl Shell {
         let id = run.inject(fault.clone(), disruption)?;
         self.target = target(run, id).or(self.target);
         if fault.kind().spec().downtime == Downtime::Restart {
-            self.print(&describe(run, id));
+            self.print(&run.describe_fault(id));
             return self.end_faults(run, &[id]);
         }
-        self.print(&format!("fault {}: {}", id.0, describe(run, id)));
+        self.print(&format!("fault {}: {}", id.0, run.describe_fault(id)));
         Ok(())
+    }
+
+    /// Injects the fault that waits for a message, if that has come.
+    pub(super) fn follow_attempt(&mut self, run: &mut Interpreter<'_>) -> Step {
+        if run.watch(self.attempt.as_ref())? {
+            if let Some(fault) = self.attempt.as_ref().map(|attempt| attempt.fault.clone())
+                && let Some(disruption) = run.resolve(&fault)
+            {
+                let id = run.inject(fault, disruption)?;
+                (self.attempt, self.target) = (None, target(run, id));
+                self.print(&format!("fault {}: {}", id.0, run.describe_fault(id)));
+            }
+            run.watch(None)?;
+        }
+        Ok(())
+    }
+
+    /// Ends the wait for a message.
+    pub(super) fn cancel_attempt(&mut self, run: &mut Interpreter<'_>) -> Step {
+        if let Some(attempt) = self.attempt.take() {
+            let point = &attempt.breakpoint.points[0];
+            let text = format!("{} never fired: {point} did not come", attempt.fault.kind());
+            if self.console.is_interactive() {
+                self.print(&text);
+            } else {
+                run.report(Report::Problem(Cause::Vacuous, text));
+            }
+        }
+        run.watch(None).map(drop)
     }
 
     pub(super) fn heal(&mut self, run: &mut Interpreter<'_>, id: Option<FaultId>) -> Result<(), Stop> {
@@ -32,8 +71,12 @@ impl Shell {
         if let Some(id) = id.filter(|id| !ids.contains(id)) {
             return Err(format!("fault {} is not active; see `status`", id.0).into());
         }
+        if id.is_none() {
+            self.cancel_attempt(run)?;
+        }
         ids.retain(|active| id.is_none_or(|id| id == *active));
-        let healed: Vec<String> = ids.iter().map(|id| format!("healed: {}", describe(run, *id))).collect();
+        let healed: Vec<String> =
+            ids.iter().map(|id| format!("healed: {}", run.describe_fault(*id))).collect();
         self.end_faults(run, &ids)?;
         self.print(&if ids.is_empty() { "no fault is active".to_owned() } else { healed.join("\n") });
         Ok(())
@@ -80,15 +123,9 @@ pub(super) fn status(run: &Interpreter<'_>, width: usize) -> String {
             table.row(vec![run.plan().system.names().of(*node), role.name.clone(), state.to_owned()]);
         }
     }
-    let faults = active.keys().map(|id| format!("fault {}: {}", id.0, describe(run, *id)));
+    let faults = active.keys().map(|id| format!("fault {}: {}", id.0, run.describe_fault(*id)));
     let none = active.is_empty().then(|| "no fault is active".to_owned());
     [table.render(width)].into_iter().chain(faults).chain(none).collect::<Vec<_>>().join("\n")
-}
-
-/// An active fault with its nodes or links: `kill n2`.
-fn describe(run: &Interpreter<'_>, id: FaultId) -> String {
-    let fault = &run.active_faults()[&id];
-    format!("{} {}", fault.kind(), disruption::resolved(fault, &run.nodes().iter().copied().collect()))
 }
 
 /// The first node of an active fault, or the node with most of its links.

@@ -39,6 +39,8 @@ pub(crate) struct Shell {
     open: BTreeMap<usize, (Time, String)>,
     /// A node that the last fault hit.
     target: Option<NodeId>,
+    /// The fault that waits for a message.
+    attempt: Option<crate::nemesis::Attempt>,
     line: String,
     /// The lines so far, as a script.
     pub(crate) script: String,
@@ -68,7 +70,7 @@ impl From<Halt> for Stop {
 impl Shell {
     pub(crate) fn new(console: Box<dyn Console>, language: Language) -> Shell {
         let (open, line, script) = Default::default();
-        Shell { console, language, client: 0, open, target: None, line, script }
+        Shell { console, language, client: 0, open, target: None, attempt: None, line, script }
     }
 
     fn print(&mut self, text: &str) {
@@ -119,6 +121,7 @@ impl Shell {
             let _ = writeln!(self.script, "{}", self.line);
         }
         self.wait(run, Duration::MAX, Interpreter::is_idle)?;
+        self.cancel_attempt(run)?;
         if !is_interactive && !refused.is_empty() {
             let lines = counted(refused.len() as u64, "line", "lines");
             let text =
@@ -151,7 +154,9 @@ impl Shell {
         if run.record().crashed.len() == run.nodes().len() {
             return Err(Halt::Ended(Ended::Crashed));
         }
-        let Some(Completed { open, op, reply, .. }) = run.next_completion(run.now() + POLL)? else {
+        let completed = run.next_completion(run.now() + POLL)?;
+        self.follow_attempt(run)?;
+        let Some(Completed { open, op, reply, .. }) = completed else {
             return Ok(None);
         };
         let Some((invoked, line)) = self.open.remove(&open.thread) else { return Ok(None) };
@@ -184,7 +189,7 @@ impl Shell {
         match command {
             Command::Nothing | Command::Quit => {}
             Command::Request(request) => self.send(run, &request)?,
-            Command::Fault(fault) => self.inject(run, &fault)?,
+            Command::Fault(fault, point) => self.inject(run, &fault, point.as_ref())?,
             Command::Heal(number) => self.heal(run, number.map(FaultId))?,
             Command::Status => self.print(&faults::status(run, self.console.width())),
             Command::Sleep(time) => drop(self.wait(run, time, |_| false)?),

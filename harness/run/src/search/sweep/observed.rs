@@ -98,7 +98,8 @@ pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) 
     while kinds.len() < spare.len() {
         kinds.extend(spare.pop());
     }
-    let is_ordinary = |kind: &FaultKind| DEFAULT_KINDS.contains(kind) || *kind == FaultKind::Stop;
+    let is_ordinary =
+        |kind: &FaultKind| DEFAULT_KINDS.contains(kind) || *kind == FaultKind::Stop || kind.is_connection();
     kinds.extend(
         pool.into_iter().filter(is_ordinary).filter(|_| system.kind.is_program() && system.roles.len() > 1),
     );

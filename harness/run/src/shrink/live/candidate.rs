@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{CrashPoint, Fault, NodeId};
+use rashomon_core::{Fault, NodeId, Point};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Candidate {
@@ -18,14 +18,20 @@ pub(super) struct TimedFault {
     pub(super) until: Duration,
     /// The fault, with the nodes of the original run.
     pub(super) fault: Fault,
-    /// The crash point that it waits for. The times leave out that wait.
-    pub(super) point: Option<CrashPoint>,
+    /// The point that it waits for. The times leave out that wait.
+    pub(super) point: Option<Point>,
     /// Its id in that run.
     pub(super) id: Option<u32>,
     /// The leader of that run when the fault began.
     pub(super) leader: Option<NodeId>,
     /// Its position in order of distance from the anomaly; 0 is the nearest.
     pub(super) rank: usize,
+}
+
+impl TimedFault {
+    pub(super) fn is_at_message(&self) -> bool {
+        matches!(self.point, Some(Point::Message(_)))
+    }
 }
 
 /// A time in which no fault begins or ends.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::{CrashPoint, History, Time, Validity};
+use rashomon_core::{History, Point, Target, Time, Validity};
 use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 
 use super::Trial;
@@ -33,7 +33,7 @@ pub struct Original {
     pub use_known: bool,
     pub(super) whole: Candidate,
     /// The points that may replace the time of a crash.
-    pub(super) points: Vec<CrashPoint>,
+    pub(super) points: Vec<Point>,
 }
 
 impl Original {
@@ -85,6 +85,9 @@ impl Original {
             } else {
                 (during_workload(fault.at)?, fault.until.and_then(during_workload).unwrap_or(end))
             };
+            // A message point names roles, and any copy of a service may reach it.
+            let is_at_message = matches!(fault.point, Some(Point::Message(_)))
+                && fault.fault.target() == Some(Target::Source);
             Some(TimedFault {
                 at,
                 until,
@@ -93,7 +96,11 @@ impl Original {
                 leader: entries
                     .iter()
                     .find_map(|entry| entry.leader.filter(|_| Some(entry.id.0) == fault.id)),
-                fault: layout.pinned(fault.fault, &fault.disruption),
+                fault: if is_at_message {
+                    fault.fault.at(Target::One)
+                } else {
+                    layout.pinned(fault.fault, &fault.disruption)
+                },
                 rank: 0,
             })
         });
@@ -122,7 +129,7 @@ impl Original {
             && plan.system.kind.program().is_none_or(|program| program.known.len() == entries);
         Some(Original {
             whole: Candidate { faults, end, clients: plan.concurrency },
-            points: super::points::guesses(&verdict.crash_points),
+            points: super::points::guesses(&verdict.points),
             plan,
             finding,
             use_known,

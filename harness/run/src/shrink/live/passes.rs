@@ -5,12 +5,12 @@ use std::cmp::Reverse;
 use std::iter::successors;
 use std::time::Duration;
 
-use rashomon_core::{CrashPoint, NodePhase};
+use rashomon_core::{NodePhase, Point};
 
 use super::candidate::{Candidate, Period};
 use super::script::on_leader_only;
 use super::search::{LiveShrinker, Threshold};
-use crate::plan::{Plan, is_removal, takes_point};
+use crate::plan::{Plan, is_removal, takes_crash_point};
 use crate::shrink::minimize::minimize;
 
 /// How many of the faults nearest to the anomaly are tried alone at first.
@@ -23,11 +23,7 @@ const MIN_RECOVERY: Duration = Duration::from_secs(3);
 const MIN_PERIOD: Duration = Duration::from_secs(1);
 
 /// The smallest candidate that fails repeatedly.
-pub(super) fn all(
-    search: &mut LiveShrinker<'_>,
-    whole: &Candidate,
-    points: &[CrashPoint],
-) -> Option<Candidate> {
+pub(super) fn all(search: &mut LiveShrinker<'_>, whole: &Candidate, points: &[Point]) -> Option<Candidate> {
     // The system never had more time to recover than this.
     let idle = whole.periods().into_iter().filter(|period| period.is_idle);
     let recovery = idle.map(|period| period.length).fold(MIN_RECOVERY, Duration::max);
@@ -70,6 +66,14 @@ fn reproduce(search: &mut LiveShrinker<'_>, whole: &Candidate, recovery: Duratio
     let nearest = sizes.map(|size| whole.keeping(|rank| rank < size));
     let mut guesses: Vec<Candidate> =
         singles.chain(nearest).map(|guess| guess.idle_at_most(recovery)).collect();
+    // A round has many faults, and its failure may show only at the end of the run.
+    let rounds =
+        whole.faults.chunk_by(|one, next| one.fault.kind() == next.fault.kind() && next.is_at_message());
+    let mut rounds: Vec<_> = rounds.filter(|round| (2..count).contains(&round.len())).collect();
+    rounds.sort_by_key(|round| round.iter().map(|fault| fault.rank).min());
+    let rounds =
+        rounds.into_iter().map(|round| Candidate { faults: round.to_vec(), ..*whole }.idle_at_most(recovery));
+    guesses.splice(count.min(SINGLE_GUESSES)..count.min(SINGLE_GUESSES), rounds);
     guesses.extend([whole.clone(), whole.clone().without_leaders()]);
     for misses in 1..=search.budget.tries * 2 {
         if misses > search.budget.tries {
@@ -98,10 +102,11 @@ fn fewer_faults(search: &mut LiveShrinker<'_>, from: &Candidate, idle: Duration)
 }
 
 /// Moves the last crash to a point at which it always fails, if it has no point or fails only sometimes.
-fn at_a_point(search: &mut LiveShrinker<'_>, from: &Candidate, points: &[CrashPoint]) -> Option<Candidate> {
-    let last = from.faults.iter().rposition(|timed| takes_point(timed.fault.kind()))?;
+fn at_a_point(search: &mut LiveShrinker<'_>, from: &Candidate, points: &[Point]) -> Option<Candidate> {
+    let last = from.faults.iter().rposition(|timed| takes_crash_point(timed.fault.kind()))?;
     if let Some(point) = &from.faults[last].point
-        && (point.during != NodePhase::Serving || search.tally(from).misses() == 0)
+        && (point.file().is_none_or(|point| point.during != NodePhase::Serving)
+            || search.tally(from).misses() == 0)
     {
         return None;
     }
@@ -118,20 +123,21 @@ fn at_a_point(search: &mut LiveShrinker<'_>, from: &Candidate, points: &[CrashPo
 fn simpler_points(_: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
     for position in 0..best.faults.len() {
         let Some(point) = best.faults[position].point.clone() else { continue };
-        for skip in 0..point.skip.min(SKIP_GUESSES) {
+        for skip in 0..point.skip().min(SKIP_GUESSES) {
             let mut candidate = best.clone();
             candidate.faults[position].point = Some(point.skipping(skip));
             if attempt(best, candidate) {
                 break;
             }
         }
+        let Point::File(point) = point else { continue };
         let is_common = point.during == NodePhase::Serving
             && matches!(point.operation.split(' ').next(), Some("write" | "fsync"));
         if is_common && point.after.iter().any(|operation| is_removal(operation)) {
             continue;
         }
         let mut candidate = best.clone();
-        if let Some(point) = &mut candidate.faults[position].point {
+        if let Some(Point::File(point)) = &mut candidate.faults[position].point {
             point.after.clear();
             attempt(best, candidate);
         }

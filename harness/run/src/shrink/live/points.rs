@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use rashomon_core::{CrashPoint, Fault, FaultKind, NodePhase};
-use rashomon_results::CrashCoverage;
+use rashomon_core::{Fault, FaultKind, NodePhase, Point};
+use rashomon_results::PointCoverage;
 
 use super::candidate::TimedFault;
-use crate::plan::{ScriptStep, is_first_start, is_removal, takes_point};
+use crate::plan::{ScriptStep, is_first_start, is_removal, takes_crash_point};
 
 /// A wait that begins this soon after the end of a crash covers the whole restart.
 const WITH_RESTART: Duration = Duration::from_millis(20);
@@ -18,14 +18,17 @@ const SHORT_KILL: Duration = Duration::from_millis(50);
 const GUESSES: usize = 6;
 
 /// The points to try in place of a time. Data is most at risk after an older copy was destroyed.
-pub(super) fn guesses(seen: &CrashCoverage) -> Vec<CrashPoint> {
-    let mut points: Vec<&CrashPoint> =
-        seen.iter().map(|(point, _)| point).filter(|point| point.during == NodePhase::Serving).collect();
+pub(super) fn guesses(seen: &PointCoverage) -> Vec<Point> {
+    let mut points: Vec<_> = seen
+        .iter()
+        .filter_map(|(point, _)| point.file())
+        .filter(|point| point.during == NodePhase::Serving)
+        .collect();
     points.sort_by_key(|point| {
         let mut operations = point.after.iter().chain([&point.operation]);
         operations.position(|operation| is_removal(operation)).unwrap_or(usize::MAX)
     });
-    points.into_iter().take(GUESSES).cloned().collect()
+    points.into_iter().take(GUESSES).cloned().map(Point::File).collect()
 }
 
 /// `timed` has one step for each fault.
@@ -48,7 +51,8 @@ pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptSt
         if let Some((position, time)) = anchor {
             follow(&mut step, &mut steps, position, at.saturating_sub(time));
         }
-        if let Some(point) = point {
+        // A message may depend on a fault that was removed, so no step waits for one.
+        if let Some(Point::File(point)) = point {
             let restart = crash.filter(|(_, end)| *at <= *end + WITH_RESTART).map(|(position, _)| position);
             if restart.is_none() && point.during == NodePhase::Recovery {
                 let kill = Fault::Kill { target: fault.target().unwrap_or_default() };
@@ -62,7 +66,7 @@ pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptSt
             }
             anchor = Some((steps.len(), *at));
         }
-        if takes_point(fault.kind()) {
+        if takes_crash_point(fault.kind()) {
             crash = Some((steps.len(), *until));
         }
         steps.push(ScriptStep { id, point: point.clone(), ..step });

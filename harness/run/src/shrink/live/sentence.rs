@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Fault, FaultKind, NodeId, Shape, Target};
+use rashomon_core::{Fault, FaultKind, NodeId, Point, Shape, Target};
 
 use crate::plan::{Nemesis, Plan};
 
@@ -26,6 +26,13 @@ pub fn sentence(plan: &Plan) -> String {
         };
         let leader = step.leader_as.map(|name| format!(" ({name} leads)")).unwrap_or_default();
         parts.push(match &step.point {
+            Some(point @ Point::Message(message))
+                if fault.kind().is_connection() || fault.target() == Some(Target::One) =>
+            {
+                let (kind, caller) = (fault.kind(), message.from.as_deref().unwrap_or("the caller"));
+                let length = (kind == FaultKind::Stall).then(|| format!(" for {} s", seconds(lasts)));
+                format!("{link}{kind} {}{}", point.place(kind, caller), length.unwrap_or_default())
+            }
             Some(point) if plan.nodes == 1 => {
                 format!("{link}{} at {point}", fault.kind().name().replace('-', " "))
             }

@@ -60,6 +60,8 @@ pub(crate) struct Triage<'a> {
     pub(crate) faults: &'a [InjectedFault],
     /// When the system was healthy between two trials.
     pub(crate) checkpoints: &'a [Time],
+    /// The connections that were silent at the end of the run.
+    pub(crate) silent: &'a [rashomon_core::SilentConnection],
     pub(crate) history: &'a History,
     pub(crate) names: &'a NodeNames,
     pub(crate) nodes: u16,
@@ -139,7 +141,7 @@ impl Triage<'_> {
     fn finding(&self, group: &[(&Occurrence, &Signature)]) -> RunFinding {
         let ((first, signature), all) = (group[0], group.iter().map(|(found, _)| *found).collect::<Vec<_>>());
         let finding = RunFinding {
-            sentence: self.sentence(&all),
+            sentence: self.sentence(&all) + &self.silence(first).unwrap_or_default(),
             fault: if let [only] = first.suspects[..] { Some(self.faults[only].id) } else { None },
             checkers: all.iter().map(|found| found.checker.clone()).collect(),
             events: first.events,

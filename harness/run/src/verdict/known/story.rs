@@ -3,13 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{FaultKind, Kind, NodeId, Time};
+use rashomon_core::{FaultKind, Kind, NodeId, SilentConnection, Time};
 use rashomon_results::logs::without_colours;
 use rashomon_results::{counted, headline, is_error};
 use rashomon_system_file::secrets;
 
 use super::Triage;
 use super::occurrence::{Occurrence, detail};
+use crate::interpreter::RECOVERY_CHECK;
 use crate::verdict::InjectedFault;
 
 /// Maximum number of faults that a sentence names.
@@ -40,7 +41,11 @@ impl Triage<'_> {
         let checkpoint = self.checkpoints.iter().rfind(|at| **at <= from);
         let is_recent = |fault: &InjectedFault| {
             let is_near = near.iter().any(|other| std::ptr::eq(*other, fault));
-            checkpoint.map_or(is_near, |at| fault.from >= *at && (is_near || !is_exact))
+            // All faults of a round are one trial.
+            let is_of_round = fault.is_at_message();
+            checkpoint.map_or(is_near || is_of_round, |at| {
+                fault.from >= *at && (is_near || is_of_round || !is_exact)
+            })
         };
         // A restart can go wrong even if no request needed the node.
         let could_harm =
@@ -82,6 +87,10 @@ impl Triage<'_> {
         match suspects[..] {
             [] if self.faults.is_empty() => symptom,
             [] => format!("before any fault had an effect, {symptom}"),
+            [fault] if fault.is_at_message() => format!("after {}, {symptom}", fault.text),
+            [one, ..] if suspects.iter().all(|fault| fault.kind == one.kind && fault.is_at_message()) => {
+                format!("after `{}` at {} messages, {symptom} ({advice})", one.kind, suspects.len())
+            }
             [fault] if first.at < fault.until => format!("during `{}`, {symptom}", fault.text),
             [fault] => format!("after `{}`{}, {symptom}", fault.text, length(fault)),
             _ if suspects.len() > MAX_FAULTS => {
@@ -92,6 +101,22 @@ impl Triage<'_> {
                 format!("after `{}`, {symptom} ({advice})", texts.join("` and `"))
             }
         }
+    }
+
+    /// Names the silent connection that may explain a hang, as a further sentence.
+    pub(super) fn silence(&self, found: &Occurrence) -> Option<String> {
+        let is_hang = found.checker == RECOVERY_CHECK;
+        // Other checkers see a hang as work that is missing at the end.
+        let is_at_end = self.faults.last().is_some_and(|last| last.from < found.at);
+        let explains =
+            |own: &&SilentConnection| own.since < found.at && (is_hang || own.is_awaited && is_at_end);
+        let SilentConnection { link, port, open_at, cause, since, .. } = self.silent.iter().find(explains)?;
+        let [from, to, open_at] = [link.from, link.to, *open_at].map(|node| self.names.of(node));
+        Some(format!(
+            ". The connection {from} -> {to}:{port} is silent since `{cause}` at {:.1} s, and {open_at} still keeps it \
+             open. If its timeout or heartbeat is only slower, raise `recovery-timeout`",
+            since.as_secs_f64()
+        ))
     }
 
     /// Names a request that has not succeeded since the last suspect, not even in the final check.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fault, FaultKind, NodeId, unknown};
+use rashomon_core::{Fault, FaultKind, NodeId, Point, unknown};
 
 use super::{Language, faults};
 use crate::plan::{self, Plan};
@@ -30,7 +30,7 @@ pub(super) const COMMANDS: [(&str, &str, &str); 9] = [
 pub(crate) enum Command {
     Nothing,
     Request(Request),
-    Fault(Fault),
+    Fault(Fault, Option<Point>),
     Heal(Option<u32>),
     Status,
     Sleep(Duration),
@@ -121,7 +121,8 @@ impl Language {
             }
             // A fault that is not possible here gets its reason from the plan.
             [name, ..] => match self.fault(name).or(name.parse().ok()) {
-                Some(kind) => Command::Fault(faults::parse(kind, &words[1..], plan)?),
+                Some(kind) => faults::parse(kind, &words[1..], plan)
+                    .map(|(fault, point)| Command::Fault(fault, point))?,
                 None => return Err(self.unknown(name, plan)),
             },
         })

@@ -1,6 +1,6 @@
 //! Faults as words: the name, the target, and the other fields of a plan's fault as `name=value`.
 
-use rashomon_core::{Fault, FaultKind, Map, NodeId, Shape, Value, unknown};
+use rashomon_core::{Fault, FaultKind, Map, MessagePoint, NodeId, Point, Shape, Value, unknown};
 use serde_json::json;
 
 use crate::plan::{Plan, plain};
@@ -25,23 +25,40 @@ pub(super) fn defaults(kind: FaultKind) -> Map<String, Value> {
 }
 
 /// Parses the words after the name of a fault, and checks the fault as that of a plan.
-pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<Fault, String> {
-    let mut fields = defaults(kind);
-    let (options, targets): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| word.contains('='));
+pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<(Fault, Option<Point>), String> {
+    let (mut fields, mut point) = (defaults(kind), Map::new());
+    let (options, mut targets): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| word.contains('='));
     for (name, text) in options.iter().filter_map(|option| option.split_once('=')) {
         let value = |text: &str| text.parse::<Value>().unwrap_or_else(|_| text.into());
+        if name == "skip" || MessagePoint::KEYS.contains(&name) {
+            point.insert(
+                name.to_owned(),
+                if matches!(name, "skip" | "port") { value(text) } else { text.into() },
+            );
+            continue;
+        }
         let value = match text.split_once(':').filter(|_| !text.starts_with('{')) {
             Some((variant, text)) => json!({variant: value(text)}),
             None => value(text),
         };
         fields.insert(name.to_owned(), value);
     }
+    if let [from, "->", to] = targets[..] {
+        point.extend([("from".to_owned(), from.into()), ("to".to_owned(), to.into())]);
+        if ["request", "reply-to", "push"].iter().all(|key| !point.contains_key(*key)) {
+            point
+                .insert(if kind == FaultKind::Stall { "request" } else { "reply-to" }.to_owned(), "*".into());
+        }
+        targets.clear();
+    }
+    let point = (!point.is_empty()).then(|| serde_json::from_value(point.into()).map(Point::Message));
+    let point = point.transpose().map_err(|error| plain(&error.to_string()))?;
     if !targets.is_empty() {
         let (field, target) = target(kind, &targets.join(" "), plan)?;
         fields.insert(field.to_owned(), target);
     }
     let fault: Fault = serde_json::from_value(fields.into()).map_err(|error| plain(&error.to_string()))?;
-    plan.check_fault(&fault).map(|()| fault)
+    plan.check_fault(&fault, point.as_ref()).map(|()| (fault, point))
 }
 
 /// The field that says where a fault acts, and its value.

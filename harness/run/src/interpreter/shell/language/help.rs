@@ -128,7 +128,11 @@ fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
         FaultKind::Membership => format!("the nodes that stay, or one of {}", faults::CHANGES.join(", ")),
         _ => format!("nodes as in `n1 n2`, a role ({roles}), or one of {names}"),
     };
-    let text = format!("TARGET: {targets}. The default is {default}.");
+    let mut text = format!("TARGET: {targets}. The default is {default}.");
+    if plan.system.kind.is_program() && plan.nodes > 1 && rashomon_results::Tries::KINDS.contains(&kind) {
+        text += " With `ROLE -> ROLE` as the target, it waits for a message between them. Add request=NAME, \
+                 reply-to=NAME or push=NAME to choose one.";
+    }
     format!("{}\n{}\n\n{}", usage.join(" "), paragraph(kind.spec().summary, width), paragraph(&text, width))
 }
 

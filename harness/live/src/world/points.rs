@@ -1,25 +1,27 @@
-//! Stops programs at file operations, and repeats their first start.
+//! Stops programs at file operations and messages, and repeats their first start.
 
 use std::sync::atomic::AtomicBool;
 
-use rashomon_core::{Breakpoint, CrashPoint, Event, FaultActions, NodeId, NodePhase, WorldError};
+use rashomon_core::{Breakpoint, CrashPoint, Event, FaultActions, NodeId, NodePhase, Point, WorldError};
 use rashomon_disk::{Class, Pattern, Phase};
 
 use super::processes::RESTART_DELAY;
 use super::{LiveWorld, doing};
 
 impl LiveWorld {
-    pub(super) fn arm_disks(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
+    pub(super) fn arm(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
         for control in self.states.values().filter_map(|state| state.storage.control()) {
             control.disarm().map_err(doing("removing crash points"))?;
         }
+        self.fabric.track(|tracker| tracker.set_breakpoints(self.clock.now(), &[]));
         self.handle_notices();
-        self.events.retain(|event| !matches!(event, Event::CrashPoint { .. }));
+        self.events.retain(|event| !matches!(event, Event::Point { .. }));
+        self.fabric.track(|tracker| tracker.set_breakpoints(self.clock.now(), breakpoints));
         for (node, state) in &self.states {
             let own = breakpoints.iter().filter(|breakpoint| breakpoint.nodes.contains(node));
             let points = own.flat_map(|breakpoint| &breakpoint.points);
             let patterns: Vec<Pattern> =
-                points.filter(|point| self.may_crash_at(*node, point)).map(pattern).collect();
+                points.filter(|point| self.may_crash_at(*node, point)).filter_map(Point::file).map(pattern).collect();
             if let Some(control) = state.storage.control().filter(|_| !patterns.is_empty()) {
                 control.arm(patterns).map_err(doing(format!("setting the crash points of {node}")))?;
             }
@@ -27,8 +29,9 @@ impl LiveWorld {
         Ok(())
     }
 
-    pub(super) fn seen_points(&self) -> Result<Vec<(CrashPoint, u64)>, WorldError> {
-        let mut points = Vec::new();
+    pub(super) fn seen_points(&self) -> Result<Vec<(Point, u64)>, WorldError> {
+        let messages = self.fabric.track(|tracker| tracker.points()).into_iter();
+        let mut points: Vec<_> = messages.map(|(point, count)| (Point::Message(point), count)).collect();
         for (node, state) in &self.states {
             let Some(control) = state.storage.control() else { continue };
             let classes = control.classes().map_err(doing("reading the crash points"))?;
@@ -42,8 +45,8 @@ impl LiveWorld {
         self.context(node).is_none_or(|context| context.role().first_start_faults)
     }
 
-    fn may_crash_at(&self, node: NodeId, point: &CrashPoint) -> bool {
-        point.during != NodePhase::FirstStart || self.has_first_start_faults(node)
+    fn may_crash_at(&self, node: NodeId, point: &Point) -> bool {
+point.file().is_none_or(|point| point.during != NodePhase::FirstStart) || self.has_first_start_faults(node)
     }
 
     /// Syncs the disks of the nodes whose first start has no faults.
@@ -57,9 +60,9 @@ impl LiveWorld {
         Ok(())
     }
 
-    pub(super) fn disk_held(&mut self, node: NodeId, class: Class) {
-        tracing::info!("{node} is held at `{}`", class.operation);
-        self.events.push_back(Event::CrashPoint { node, point: Box::new(point(class)) });
+    pub(super) fn held(&mut self, node: NodeId, point: Point) {
+        tracing::info!("{node} is held at {point}");
+        self.events.push_back(Event::Point { node, point: Box::new(point) });
     }
 
     /// Returns when all nodes are ready, or one has reached a breakpoint.
@@ -76,7 +79,7 @@ impl LiveWorld {
         }
         self.unstarted = self.nodes.clone();
         while !self.states.values().all(|state| state.startup.is_ready())
-            && !self.events.iter().any(|event| matches!(event, Event::CrashPoint { .. }))
+            && !self.events.iter().any(|event| matches!(event, Event::Point { .. }))
         {
             self.launch_unblocked()?;
             self.pump(self.clock.now() + RESTART_DELAY);
@@ -110,11 +113,11 @@ fn pattern(point: &CrashPoint) -> Pattern {
     }
 }
 
-fn point(Class { phase, operation, after }: Class) -> CrashPoint {
+pub(super) fn point(Class { phase, operation, after }: Class) -> Point {
     let during = match phase {
         Phase::FirstStart => NodePhase::FirstStart,
         Phase::Recovery => NodePhase::Recovery,
         Phase::Serving => NodePhase::Serving,
     };
-    CrashPoint { operation, after, during, skip: 0 }
+    Point::File(CrashPoint { operation, after, during, skip: 0 })
 }

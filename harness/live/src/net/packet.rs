@@ -1,15 +1,10 @@
-//! Parses the IP packet fields that the harness needs.
+//! The fields of IP packets that the harness needs.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+use etherparse::{IpNumber, Ipv4HeaderSlice, PacketBuilder, TcpHeader, TcpSlice, UdpHeader, UdpHeaderSlice};
 
 use crate::net::frame;
-
-const TCP: u8 = 6;
-const UDP: u8 = 17;
-const FIN: u8 = 1;
-const SYN: u8 = 2;
-const RST: u8 = 4;
-const ACK: u8 = 16;
 
 /// The parts of an IPv4 packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,12 +18,7 @@ pub(super) struct Packet<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Content<'a> {
-    Tcp {
-        from: u16,
-        to: u16,
-        flags: u8,
-        data: &'a [u8],
-    },
+    Tcp(Segment<'a>),
     Udp {
         from: u16,
         to: u16,
@@ -38,24 +28,46 @@ enum Content<'a> {
     Other(u8),
 }
 
+/// A TCP segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Segment<'a> {
+    pub(super) from: SocketAddrV4,
+    pub(super) to: SocketAddrV4,
+    pub(super) control: Control,
+    pub(super) sequence: u32,
+    pub(super) ack: Option<u32>,
+    pub(super) window: u16,
+    pub(super) data: &'a [u8],
+}
+
+/// The most important flag of a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Control {
+    Reset,
+    Syn,
+    Fin,
+    /// The segment ends a write.
+    Push,
+    None,
+}
+
 impl<'a> Packet<'a> {
     /// Parses a packet. `None` if it is not IPv4.
     pub(super) fn parse(bytes: &'a [u8]) -> Option<Packet<'a>> {
-        let header = bytes.first_chunk::<20>()?;
-        let length = usize::from(header[0] & 15) * 4;
-        if header[0] >> 4 != 4 || length < 20 {
-            return None;
-        }
-        let body = bytes.get(length..)?;
-        let address = |at: usize| Ipv4Addr::new(header[at], header[at + 1], header[at + 2], header[at + 3]);
-        let is_first_part = u16::from_be_bytes([header[6], header[7]]).trailing_zeros() >= 13;
-        let content = match header[9] {
-            TCP if is_first_part => Content::tcp(body),
-            UDP if is_first_part => Content::udp(body),
+        let header = Ipv4HeaderSlice::from_slice(bytes).ok()?;
+        let (source, destination) = (header.source_addr(), header.destination_addr());
+        let body = &bytes[header.slice().len()..];
+        let content = match header.protocol() {
+            _ if header.fragments_offset().value() > 0 => None,
+            IpNumber::TCP => Segment::parse(source, destination, body).map(Content::Tcp),
+            IpNumber::UDP => UdpHeaderSlice::from_slice(body).ok().map(|udp| Content::Udp {
+                from: udp.source_port(),
+                to: udp.destination_port(),
+                data: &body[UdpHeader::LEN..],
+            }),
             _ => None,
         };
-        let content = content.unwrap_or(Content::Other(header[9]));
-        Some(Packet { source: address(12), destination: address(16), content })
+        Some(Packet { source, destination, content: content.unwrap_or(Content::Other(header.protocol().0)) })
     }
 
     /// The packet's name in the journal. For a message of a reference system, the name is the message's kind.
@@ -65,15 +77,15 @@ impl<'a> Packet<'a> {
                 kind if frame::decode(data).is_ok() && !kind.is_empty() => kind,
                 _ => format!("udp {from}>{to}"),
             },
-            Content::Tcp { from, to, flags, data } => {
-                let kind = match flags {
-                    flags if flags & RST != 0 => "reset",
-                    flags if flags & SYN != 0 => "connect",
-                    flags if flags & FIN != 0 => "close",
+            Content::Tcp(Segment { from, to, control, data, .. }) => {
+                let kind = match control {
+                    Control::Reset => "reset",
+                    Control::Syn => "connect",
+                    Control::Fin => "close",
                     _ if data.is_empty() => "acknowledge",
-                    _ => "data",
+                    Control::Push | Control::None => "data",
                 };
-                format!("tcp {from}>{to} {kind}")
+                format!("tcp {}>{} {kind}", from.port(), to.port())
             }
             Content::Other(protocol) => format!("ip {protocol}"),
         }
@@ -82,8 +94,8 @@ impl<'a> Packet<'a> {
     /// The port of the sender, if the packet accepts a connection.
     pub(super) fn accepting_port(&self) -> Option<u16> {
         match self.content {
-            Content::Tcp { from, flags, .. } if flags & (SYN | ACK) == SYN | ACK => Some(from),
-            Content::Tcp { .. } | Content::Udp { .. } | Content::Other(_) => None,
+            Content::Tcp(Segment { from, control: Control::Syn, ack: Some(_), .. }) => Some(from.port()),
+            Content::Tcp(_) | Content::Udp { .. } | Content::Other(_) => None,
         }
     }
 
@@ -92,26 +104,63 @@ impl<'a> Packet<'a> {
     pub(super) fn needs_process(&self) -> bool {
         match self.content {
             Content::Udp { .. } => true,
-            Content::Tcp { flags, data, .. } => flags & RST == 0 && (flags & SYN != 0 || !data.is_empty()),
+            Content::Tcp(Segment { control, data, .. }) => {
+                control == Control::Syn || control != Control::Reset && !data.is_empty()
+            }
             Content::Other(_) => false,
         }
     }
 }
 
-impl<'a> Content<'a> {
-    fn tcp(body: &'a [u8]) -> Option<Content<'a>> {
-        let header = body.first_chunk::<20>()?;
-        let data = body.get(usize::from(header[12] >> 4) * 4..)?;
-        Some(Content::Tcp { from: port(body, 0), to: port(body, 2), flags: header[13], data })
+impl<'a> Segment<'a> {
+    /// The segment in an IP packet, if it has one.
+    pub(super) fn of(packet: &'a [u8]) -> Option<Segment<'a>> {
+        if let Content::Tcp(segment) = Packet::parse(packet)?.content { Some(segment) } else { None }
     }
 
-    fn udp(body: &'a [u8]) -> Option<Content<'a>> {
-        Some(Content::Udp { from: port(body.get(..8)?, 0), to: port(body, 2), data: &body[8..] })
+    fn parse(source: Ipv4Addr, destination: Ipv4Addr, body: &'a [u8]) -> Option<Segment<'a>> {
+        let tcp = TcpSlice::from_slice(body).ok()?;
+        Some(Segment {
+            from: SocketAddrV4::new(source, tcp.source_port()),
+            to: SocketAddrV4::new(destination, tcp.destination_port()),
+            control: match (tcp.rst(), tcp.syn(), tcp.fin(), tcp.psh()) {
+                (true, ..) => Control::Reset,
+                (_, true, ..) => Control::Syn,
+                (_, _, true, _) => Control::Fin,
+                (.., true) => Control::Push,
+                _ => Control::None,
+            },
+            sequence: tcp.sequence_number(),
+            ack: tcp.ack().then(|| tcp.acknowledgment_number()),
+            window: tcp.window_size(),
+            data: tcp.payload(),
+        })
     }
-}
 
-fn port(body: &[u8], at: usize) -> u16 {
-    u16::from_be_bytes([body[at], body[at + 1]])
+    /// The sequence number that follows the segment.
+    pub(super) fn end(&self) -> u32 {
+        let flag = u32::from(matches!(self.control, Control::Syn | Control::Fin));
+        self.sequence.wrapping_add(self.data.len() as u32 + flag)
+    }
+
+    /// The IP packet, with its checksums.
+    pub(super) fn to_packet(self) -> Vec<u8> {
+        let header = TcpHeader {
+            rst: self.control == Control::Reset,
+            syn: self.control == Control::Syn,
+            fin: self.control == Control::Fin,
+            psh: self.control == Control::Push,
+            ack: self.ack.is_some(),
+            acknowledgment_number: self.ack.unwrap_or(0),
+            ..TcpHeader::new(self.from.port(), self.to.port(), self.sequence, self.window)
+        };
+        let mut packet = Vec::new();
+        PacketBuilder::ipv4(self.from.ip().octets(), self.to.ip().octets(), 64)
+            .tcp_header(header)
+            .write(&mut packet, self.data)
+            .expect("a segment fits into a packet");
+        packet
+    }
 }
 
 #[cfg(test)]
@@ -121,6 +170,11 @@ mod tests {
 
     use super::*;
 
+    const TCP: u8 = 6;
+    const UDP: u8 = 17;
+    const FIN: u8 = 1;
+    const SYN: u8 = 2;
+    const RST: u8 = 4;
     const HEADER: [u8; 20] = [0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, 0, 0, 0, 10, 77, 0, 1, 10, 77, 0, 2];
 
     fn packet(protocol: u8, body: &[u8]) -> Vec<u8> {

@@ -7,8 +7,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::NodeId;
-
 /// A part of the life of a program's process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -40,12 +38,6 @@ pub struct CrashPoint {
 }
 
 impl CrashPoint {
-    /// The same class with another skip.
-    #[must_use]
-    pub fn skipping(&self, skip: u32) -> CrashPoint {
-        CrashPoint { skip, ..self.clone() }
-    }
-
     /// Whether an operation of the class `seen` is at this point, which may name fewer earlier operations.
     pub fn matches(&self, seen: &CrashPoint) -> bool {
         self.during == seen.during && self.operation == seen.operation && seen.after.ends_with(&self.after)
@@ -66,22 +58,5 @@ impl fmt::Display for CrashPoint {
             NodePhase::Recovery => " during recovery",
             NodePhase::Serving => "",
         })
-    }
-}
-
-/// A request to stop each of some nodes at the first of some crash points.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Breakpoint {
-    /// The nodes.
-    pub nodes: Vec<NodeId>,
-    /// The points.
-    pub points: Vec<CrashPoint>,
-}
-
-impl Breakpoint {
-    /// The point that stops this node at an operation of the class `seen`.
-    pub fn matching(&self, node: NodeId, seen: &CrashPoint) -> Option<&CrashPoint> {
-        let points = self.points.iter().filter(|point| self.nodes.contains(&node) && point.matches(seen));
-        points.min_by_key(|point| point.skip)
     }
 }

@@ -1,0 +1,111 @@
+//! Points: classes of moments in a program at which a fault can begin.
+//!
+//! The world holds a file operation or a message at a [`Breakpoint`], and an ordinary fault follows.
+
+mod file;
+mod message;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{FaultKind, Map, NodeId, Value};
+pub use file::{CrashPoint, NodePhase};
+pub use message::{CallEvent, FaultCalls, MessagePoint, MessageRole, ObservedCall, SilentConnection};
+
+/// A class of file operations or of messages.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(untagged, try_from = "Map<String, Value>")]
+pub enum Point {
+    /// A crash point.
+    File(CrashPoint),
+    /// A message point.
+    Message(MessagePoint),
+}
+
+impl Point {
+    /// The crash point, if it is one.
+    pub fn file(&self) -> Option<&CrashPoint> {
+        if let Point::File(point) = self { Some(point) } else { None }
+    }
+
+    /// The message point, if it is one.
+    pub fn message(&self) -> Option<&MessagePoint> {
+        if let Point::Message(point) = self { Some(point) } else { None }
+    }
+
+    /// How many operations or messages of the class pass before the fault.
+    pub fn skip(&self) -> u32 {
+        let (Point::File(CrashPoint { skip, .. }) | Point::Message(MessagePoint { skip, .. })) = self;
+        *skip
+    }
+
+    /// The same class with another skip.
+    pub fn skipping(&self, skip: u32) -> Point {
+        match self.clone() {
+            Point::File(point) => Point::File(CrashPoint { skip, ..point }),
+            Point::Message(point) => Point::Message(MessagePoint { skip, ..point }),
+        }
+    }
+
+    /// Whether a kind of fault can begin at this point.
+    pub fn takes(&self, kind: FaultKind) -> bool {
+        matches!(kind, FaultKind::Kill | FaultKind::PowerOff)
+            || kind.is_connection() && self.message().is_some()
+    }
+
+    /// The words that follow the name of a fault at this point: ``app -> bank at the reply to `charge` ``.
+    pub fn place(&self, kind: FaultKind, targets: &str) -> String {
+        match self {
+            Point::Message(point) if kind.is_connection() => format!("{} at {}", point.ends(), point.label()),
+            _ => format!("{targets} at {self}"),
+        }
+    }
+
+    fn matches(&self, seen: &Point) -> bool {
+        match (self, seen) {
+            (Point::File(own), Point::File(seen)) => own.matches(seen),
+            (Point::Message(own), Point::Message(seen)) => own.matches(seen),
+            _ => false,
+        }
+    }
+}
+
+/// Chooses the variant by its keys, so that an error can name the wrong key.
+impl TryFrom<Map<String, Value>> for Point {
+    type Error = serde_json::Error;
+
+    fn try_from(fields: Map<String, Value>) -> Result<Point, serde_json::Error> {
+        if MessagePoint::KEYS.iter().any(|key| fields.contains_key(*key)) {
+            MessagePoint::deserialize(fields).map(Point::Message)
+        } else {
+            CrashPoint::deserialize(fields).map(Point::File)
+        }
+    }
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Point::File(point) => point.fmt(f),
+            Point::Message(point) => write!(f, "{} ({})", point.label(), point.ends()),
+        }
+    }
+}
+
+/// A request to stop each of some nodes at the first of some points.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Breakpoint {
+    /// The nodes. A message belongs to the caller of its connection if that is listed, and else to the listener.
+    pub nodes: Vec<NodeId>,
+    /// The points.
+    pub points: Vec<Point>,
+}
+
+impl Breakpoint {
+    /// The point that stops this node at an operation or message of the class `seen`.
+    pub fn matching(&self, node: NodeId, seen: &Point) -> Option<&Point> {
+        let points = self.points.iter().filter(|point| self.nodes.contains(&node) && point.matches(seen));
+        points.min_by_key(|point| point.skip())
+    }
+}

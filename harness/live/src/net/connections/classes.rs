@@ -1,0 +1,155 @@
+//! Finds where the messages of a connection begin, and sorts them into a bounded number of classes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rashomon_core::{Link, MessagePoint, MessageRole, NodeId, Time};
+use rashomon_system_file::secrets;
+use rustc_hash::FxHashMap;
+
+use super::{CALLER, naming};
+use crate::net::packet::{Control, Segment};
+
+/// Maximum number of names for one port of a role, and of those with the same first word.
+pub(super) const MAX_NAMES: (usize, usize) = (48, 16);
+/// Maximum number of ports of one role that have classes of their own.
+const MAX_PORTS: usize = 8;
+/// Writes that follow each other within this time are one message. The second value is for a body after
+/// the head of an HTTP message.
+const SAME_MESSAGE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+/// A segment of this size is full, so its message goes on.
+const FULL: usize = rashomon_linux::tun::MTU as usize - 100;
+
+/// The recent messages of one connection.
+#[derive(Debug, Default)]
+pub(super) struct Exchange {
+    /// The end that sent last, and until when more of its data belongs to the same message.
+    last: Option<(usize, Time)>,
+    /// Whether the last segment of each end was in the middle of a write.
+    is_unfinished: [bool; 2],
+    /// The request that has no reply yet.
+    request: Option<Arc<str>>,
+    /// Rises when one end sends twice in a row, and falls when the ends take turns.
+    disorder: u8,
+    is_prompted: bool,
+    /// Whether the last message was no reply, so that the caller may be waiting for more.
+    pub(super) is_awaited: bool,
+}
+
+impl Exchange {
+    /// Whether replies follow their requests. Otherwise both ends send streams of messages.
+    pub(super) fn alternates(&self) -> bool {
+        self.disorder < 8
+    }
+
+    /// The role of the message that new data begins. `None` if it continues one.
+    pub(super) fn begin(&mut self, now: Time, side: usize, segment: &Segment<'_>) -> Option<MessageRole> {
+        let is_unfinished = segment.control == Control::None || segment.data.len() >= FULL;
+        let own = self.last.filter(|(last, _)| *last == side);
+        let was_unfinished = std::mem::replace(&mut self.is_unfinished[side], is_unfinished);
+        if own.is_some_and(|(_, until)| was_unfinished || now < until) || was_unfinished && !self.alternates()
+        {
+            return None;
+        }
+        let is_head = segment.data.ends_with(b"\r\n\r\n");
+        self.last = Some((side, now + if is_head { SAME_MESSAGE.1 } else { SAME_MESSAGE.0 }));
+        self.disorder =
+            if own.is_some() { (self.disorder + 4).min(32) } else { self.disorder.saturating_sub(1) };
+        let role = match side {
+            CALLER => MessageRole::Request,
+            _ if self.request.is_some() && self.alternates() => MessageRole::Reply,
+            _ => MessageRole::Push,
+        };
+        self.is_awaited = role != MessageRole::Reply;
+        Some(role)
+    }
+}
+
+/// A port of a role. All ports beyond the limit share `None`.
+type Port = (Arc<str>, Option<u16>);
+/// The role of the caller, the port, and the name and role of the message.
+type Key = (Arc<str>, Port, Arc<str>, MessageRole);
+
+/// The classes of a run.
+#[derive(Debug)]
+pub(super) struct Classes {
+    roles: BTreeMap<NodeId, Arc<str>>,
+    /// Clients have names of their own, which use up no room of the nodes.
+    names: FxHashMap<(Port, bool), Vec<Arc<str>>>,
+    counts: FxHashMap<Key, (Arc<MessagePoint>, u64)>,
+}
+
+impl Classes {
+    /// `roles` has the role of each node.
+    pub(super) fn new(roles: impl IntoIterator<Item = (NodeId, String)>) -> Classes {
+        let clients = (NodeId::CLIENTS, NodeId::CLIENTS.to_string());
+        let roles = roles.into_iter().chain([clients]).map(|(node, role)| (node, role.into())).collect();
+        Classes { roles, names: FxHashMap::default(), counts: FxHashMap::default() }
+    }
+
+    /// The classes of messages between nodes, each with the number of its messages.
+    pub(super) fn seen(&self) -> BTreeMap<MessagePoint, u64> {
+        let seen = self.counts.values().filter(|(_, count)| *count > 0);
+        seen.map(|(point, count)| (MessagePoint::clone(point), *count)).collect()
+    }
+
+    /// Counts a message on a connection to this port. A name that `is_wanted` is exempt from the limits.
+    pub(super) fn add(
+        &mut self,
+        (link, port): (Link, u16),
+        exchange: &mut Exchange,
+        role: MessageRole,
+        data: &[u8],
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Arc<MessagePoint> {
+        let mut port = ((self.roles[&link.to].clone(), Some(port)), link.is_of_clients());
+        if !self.names.contains_key(&port)
+            && self.names.keys().filter(|((to, _), _)| *to == port.0.0).count() >= MAX_PORTS
+        {
+            port.0.1 = None;
+        }
+        let name = match exchange.request.take() {
+            Some(request) if role == MessageRole::Reply => request,
+            _ if exchange.is_prompted => "answer to a prompt".into(),
+            _ => admit(self.names.entry(port.clone()).or_default(), data, is_wanted),
+        };
+        exchange.is_prompted = role != MessageRole::Request && data.len() < 64 && naming::is_prompt(data);
+        exchange.request = (role == MessageRole::Request).then(|| name.clone());
+        let entry = self.counts.entry((self.roles[&link.from].clone(), port.0, name, role));
+        let (point, count) = entry.or_insert_with_key(|(from, (to, port), name, _)| {
+            let (from, to) = (Some(from.to_string()), Some(to.to_string()));
+            (Arc::new(MessagePoint { from, to, port: *port, name: name.to_string(), role, skip: 0 }), 0)
+        });
+        *count += u64::from(!link.is_of_clients());
+        Arc::clone(point)
+    }
+}
+
+/// The name of a message among the names of its port. It is less specific if there are too many.
+fn admit(names: &mut Vec<Arc<str>>, data: &[u8], is_wanted: impl Fn(&str) -> bool) -> Arc<str> {
+    let find = |name: &str| names.iter().find(|known| ***known == *name).cloned();
+    let mut name = naming::name(data);
+    if let Some(known) = find(&name) {
+        return known;
+    }
+    if let Some(mut masked) = secrets::exist().then(|| data.to_vec())
+        && secrets::mask(&mut masked)
+    {
+        // The secret may have been the word that marks a login, so what follows it is left out too.
+        let length = data.iter().zip(&masked).take_while(|(plain, masked)| plain == masked).count();
+        name = naming::name(&data[..length]);
+    }
+    if find(&name).is_none() && !is_wanted(&name) {
+        let first = name.split_inclusive(' ').next().unwrap_or_default();
+        if first.ends_with(' ')
+            && names.iter().filter(|known| known.starts_with(first)).count() >= MAX_NAMES.1
+        {
+            name = format!("{first}*");
+        }
+        if names.len() >= MAX_NAMES.0 && find(&name).is_none() {
+            name = naming::size(data);
+        }
+    }
+    find(&name).unwrap_or_else(|| names.push_mut(name.into()).clone())
+}

@@ -1,0 +1,160 @@
+//! The state of one TCP connection, and the segments that the switch sends in the name of its ends.
+
+use std::net::SocketAddrV4;
+use std::time::Duration;
+
+use rashomon_core::{FaultId, FaultKind, Link, NodeId, SilentConnection, Time};
+
+use super::classes::Exchange;
+use super::{CALLER, LISTENER, Outgoing, Route};
+use crate::net::packet::{Control, Segment};
+
+/// For how long a blackhole acknowledges the first data of each end.
+const LAST_MESSAGE: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    Open,
+    /// Its packets wait in the queue of this fault, or in that of a breakpoint.
+    Held(Option<FaultId>),
+    Reset,
+    Blackholed(FaultId),
+    /// The machine of at least one end has lost power.
+    Forgotten,
+}
+
+#[derive(Debug)]
+pub(super) struct End {
+    pub(super) node: NodeId,
+    address: SocketAddrV4,
+    /// The sequence number after all segments of this end that have passed.
+    next: u32,
+    window: u16,
+    pub(super) is_closed: bool,
+    pub(super) has_lost_power: bool,
+    /// When it first sent data into a blackhole.
+    first_lost: Option<Time>,
+}
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    /// The caller and the listener.
+    pub(super) ends: [End; 2],
+    /// The sequence number of the caller's SYN.
+    pub(super) initial: u32,
+    pub(super) is_accepted: bool,
+    pub(super) state: State,
+    /// When a segment last passed, or the connection fell silent.
+    pub(super) used: Time,
+    pub(super) exchange: Exchange,
+}
+
+impl Connection {
+    pub(super) fn new(now: Time, link: Link, syn: &Segment<'_>) -> Connection {
+        let ends = [(link.from, syn.from), (link.to, syn.to)].map(|(node, address)| End {
+            node,
+            address,
+            next: 0,
+            window: 0,
+            is_closed: false,
+            has_lost_power: false,
+            first_lost: None,
+        });
+        Connection {
+            ends,
+            initial: syn.sequence,
+            is_accepted: false,
+            state: State::Open,
+            used: now,
+            exchange: Exchange::default(),
+        }
+    }
+
+    /// The end that has sent a segment.
+    pub(super) fn side(&self, segment: &Segment<'_>) -> usize {
+        if self.ends[CALLER].address == segment.from { CALLER } else { LISTENER }
+    }
+
+    /// The link on which an end sends.
+    pub(super) fn link(&self, side: usize) -> Link {
+        Link { from: self.ends[side].node, to: self.ends[1 - side].node }
+    }
+
+    pub(super) fn port(&self) -> u16 {
+        self.ends[LISTENER].address.port()
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.ends.iter().all(|end| end.is_closed)
+    }
+
+    /// Whether a segment has the next data of its stream, and so is no retransmission.
+    pub(super) fn is_next(&self, segment: &Segment<'_>) -> bool {
+        !segment.data.is_empty() && segment.sequence == self.ends[self.side(segment)].next
+    }
+
+    /// Records a segment that goes on to its receiver.
+    pub(super) fn pass(&mut self, now: Time, segment: &Segment<'_>) {
+        let end = &mut self.ends[self.side(segment)];
+        (self.used, end.window) = (now, segment.window);
+        match segment.control {
+            Control::Reset => self.ends.iter_mut().for_each(|end| end.is_closed = true),
+            Control::Syn => {
+                (end.next, self.is_accepted) = (segment.end(), self.is_accepted || segment.ack.is_some())
+            }
+            _ if segment.end().wrapping_sub(end.next).cast_signed() > 0 => end.next = segment.end(),
+            _ => {}
+        }
+    }
+
+    /// A reset for an end. A kernel takes it only with the next sequence number, and answers a higher one with
+    /// an acknowledgement. `expected` is the number from such an answer.
+    pub(super) fn reset(&self, side: usize, expected: Option<u32>) -> Outgoing {
+        let route = if self.ends[side].has_lost_power { Route::Local } else { Route::Forward };
+        Outgoing { route, ..self.forge(side, Control::Reset, expected, None) }
+    }
+
+    /// A bare acknowledgement for an end; by default, of all its data that has passed.
+    pub(super) fn acknowledge(&self, side: usize, ack: Option<u32>) -> Outgoing {
+        self.forge(side, Control::None, None, ack.or(Some(self.ends[side].next)))
+    }
+
+    /// Takes a segment into a blackhole. TCP sends keepalive probes only while all its data is acknowledged,
+    /// so the first message of each end still gets an acknowledgement, as from a proxy that then fails.
+    pub(super) fn swallow(&mut self, now: Time, segment: &Segment<'_>) -> Option<Outgoing> {
+        let side = self.side(segment);
+        (!segment.data.is_empty() && now < *self.ends[side].first_lost.get_or_insert(now) + LAST_MESSAGE)
+            .then(|| self.acknowledge(side, Some(segment.end())))
+    }
+
+    fn forge(&self, side: usize, control: Control, sequence: Option<u32>, ack: Option<u32>) -> Outgoing {
+        let End { address: from, next, window, .. } = self.ends[1 - side];
+        let (to, sequence) = (self.ends[side].address, sequence.unwrap_or(next));
+        let packet = Segment { from, to, control, sequence, ack, window, data: &[] }.to_packet();
+        Outgoing { link: self.link(1 - side), packet, route: Route::Forward }
+    }
+
+    /// Describes the connection if it is broken, and an end has not noticed that.
+    pub(super) fn silence(
+        &self,
+        mut is_open: impl FnMut(NodeId, [u16; 2]) -> bool,
+    ) -> Option<SilentConnection> {
+        let cause = match self.state {
+            State::Blackholed(_) => FaultKind::Blackhole,
+            State::Forgotten => FaultKind::PowerOff,
+            State::Open | State::Held(_) | State::Reset => return None,
+        };
+        let side = [CALLER, LISTENER].into_iter().find(|side| {
+            let (own, other) = (&self.ends[*side], &self.ends[1 - side]);
+            !own.has_lost_power && is_open(own.node, [own.address.port(), other.address.port()])
+        })?;
+        Some(SilentConnection {
+            link: self.link(CALLER),
+            port: self.port(),
+            open_at: self.ends[side].node,
+            is_awaited: side == CALLER && (self.exchange.is_awaited || cause == FaultKind::Blackhole),
+            cause,
+            since: self.used,
+        })
+    }
+}

@@ -1,0 +1,363 @@
+//! Tracks the TCP connections of the `tun` fabric, and breaks single ones.
+//!
+//! Every packet passes the [`Tracker`] before the switch. A fault begins by holding one message and all that
+//! follows on its connection. A `stall` later releases that queue, and the other faults drop it.
+//!
+//! # Invariants
+//!
+//! - The tracker has no clock, socket or thread.
+//! - It changes no packet, and its own packets have no data. So what arrives is a prefix of what was sent.
+//! - Its memory is bounded. The packets of a connection that it has evicted pass untouched.
+//! - No fault hits a connection of the clients.
+
+mod connection;
+mod classes;
+mod naming;
+mod calls;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddrV4;
+use std::time::Duration;
+
+use rashomon_core::{
+    Breakpoint, CallEvent, FaultCalls, FaultId, FaultKind, Link, MessagePoint, MessageRole, NodeId, Point,
+    SilentConnection, Time,
+};
+use rustc_hash::FxHashMap;
+
+use super::packet::{Control, Packet, Segment};
+use calls::{CallLog, Message};
+use classes::Classes;
+use connection::{Connection, State};
+
+/// The positions of the ends of a connection.
+const CALLER: usize = 0;
+const LISTENER: usize = 1;
+/// Maximum number of connections. Closed ones are evicted first, and then those that were idle for longest.
+const MAX_CONNECTIONS: usize = 50_000;
+/// Maximum size of the queue of one connection in bytes. TCP repeats the packets that do not fit.
+const MAX_QUEUE: usize = 1 << 20;
+/// How long the kill of a power failure may take.
+const DYING: Duration = Duration::from_millis(200);
+
+/// The two addresses of a connection, in ascending order.
+type Key = [SocketAddrV4; 2];
+
+/// Where a packet goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// To the switch.
+    Forward,
+    /// Only into the journal.
+    Drop,
+    /// Straight to a machine that has lost power, to remove a socket from its kernel.
+    Local,
+}
+
+/// A packet that the tracker has held or made.
+#[derive(Debug)]
+pub(crate) struct Outgoing {
+    pub(crate) link: Link,
+    pub(crate) packet: Vec<u8>,
+    pub(crate) route: Route,
+}
+
+/// A message that is held, with the later packets of its connection.
+#[derive(Debug)]
+struct Queue {
+    key: Key,
+    message: Message,
+    packets: Vec<(Link, Vec<u8>)>,
+    bytes: usize,
+}
+
+/// The connections of a run, and their faults.
+#[derive(Debug)]
+pub(crate) struct Tracker {
+    connections: FxHashMap<Key, Connection>,
+    classes: Classes,
+    log: CallLog,
+    /// The points of the breakpoints with their nodes. Each skip counts down.
+    armed: Vec<(MessagePoint, Vec<NodeId>)>,
+    /// The faults without a point, which wait for any message of their nodes.
+    waiting: BTreeMap<FaultId, (FaultKind, Vec<NodeId>)>,
+    /// The active faults that have hit a connection.
+    hits: BTreeSet<FaultId>,
+    /// The queue of each stall. That of a breakpoint has no fault yet.
+    queues: BTreeMap<Option<FaultId>, Queue>,
+    /// The breakpoint that was reached, for the caller to take.
+    pub(crate) reached: Option<(NodeId, MessagePoint)>,
+    /// The packets for the caller to send, in order.
+    pub(crate) outbox: Vec<Outgoing>,
+}
+
+impl Tracker {
+    /// `roles` has the role of each node.
+    pub(crate) fn new(roles: impl IntoIterator<Item = (NodeId, String)>) -> Tracker {
+        let (connections, log, armed, waiting, hits, queues, reached, outbox) = Default::default();
+        Tracker {
+            connections,
+            classes: Classes::new(roles),
+            log,
+            armed,
+            waiting,
+            hits,
+            queues,
+            reached,
+            outbox,
+        }
+    }
+
+    /// Decides where a packet goes. `None` if the tracker has taken it.
+    pub(crate) fn route(&mut self, now: Time, link: Link, packet: &[u8]) -> Option<Route> {
+        let Some(segment) = &Segment::of(packet) else { return Some(Route::Forward) };
+        let key = [segment.from.min(segment.to), segment.from.max(segment.to)];
+        if segment.control == Control::Syn
+            && segment.ack.is_none()
+            && self
+                .connections
+                .get(&key)
+                .is_none_or(|old| old.initial != segment.sequence || old.state == State::Forgotten)
+        {
+            self.make_room();
+            self.connections.insert(key, Connection::new(now, link, segment));
+        }
+        let Some(connection) = self.connections.get_mut(&key) else { return Some(Route::Forward) };
+        let (side, is_reset) = (connection.side(segment), segment.control == Control::Reset);
+        if (is_reset || segment.control == Control::Fin)
+            && !std::mem::replace(&mut connection.ends[side].is_closed, true)
+            && let (CALLER, State::Held(Some(id)) | State::Blackholed(id)) = (side, connection.state)
+        {
+            self.log.follow(id, now, link, CallEvent::Closed);
+        }
+        match connection.state {
+            State::Open => return self.route_open(now, key, segment, packet),
+            State::Held(id) => {
+                if let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.bytes < MAX_QUEUE) {
+                    queue.bytes += packet.len();
+                    queue.packets.push((link, packet.to_vec()));
+                    return None;
+                }
+            }
+            State::Blackholed(_) => self.outbox.extend(connection.swallow(now, segment)),
+            State::Forgotten if !connection.ends[side].has_lost_power => return Some(Route::Forward),
+            // A kernel that does not know a connection answers it with a reset that acknowledges nothing.
+            State::Forgotten if is_reset && segment.ack.is_none() => {
+                connection.pass(now, segment);
+                return Some(Route::Forward);
+            }
+            State::Reset | State::Forgotten if is_reset => {}
+            // The process may still run for a moment, and must not notice anything.
+            State::Forgotten if segment.control != Control::Fin && now < connection.used + DYING => {}
+            State::Reset | State::Forgotten => self.outbox.push(connection.reset(side, segment.ack)),
+        }
+        Some(Route::Drop)
+    }
+
+    /// Lets a segment pass, unless it begins a message that a fault or a breakpoint waits for.
+    fn route_open(&mut self, now: Time, key: Key, segment: &Segment<'_>, packet: &[u8]) -> Option<Route> {
+        let connection = self.connections.get_mut(&key).expect("the caller has found the connection");
+        let (side, call, port) = (connection.side(segment), connection.link(CALLER), connection.port());
+        if connection.is_next(segment)
+            && let Some(role) = connection.exchange.begin(now, side, segment)
+        {
+            let is_wanted = |name: &str| self.armed.iter().any(|(point, _)| point.name == name);
+            let class =
+                self.classes.add((call, port), &mut connection.exchange, role, segment.data, is_wanted);
+            let message = Message { time: now, link: connection.link(side), class };
+            let fault = self.waiting.iter().find(|(_, (kind, nodes))| {
+                let is_usual = (role == MessageRole::Request) == (*kind == FaultKind::Stall);
+                end_among(call, nodes).is_some() && (is_usual || !connection.exchange.alternates())
+            });
+            let fault = fault.map(|(id, (kind, _))| (*id, *kind));
+            let stopped =
+                if fault.is_none() { count_down(&mut self.armed, call, &message.class) } else { None };
+            if fault.is_some() || stopped.is_some() {
+                let id = fault.map(|(id, _)| id);
+                connection.state = State::Held(id);
+                self.reached = stopped.map(|node| (node, MessagePoint::clone(&message.class)));
+                let packets = vec![(message.link, packet.to_vec())];
+                self.queues.insert(id, Queue { key, message, packets, bytes: packet.len() });
+                fault.inspect(|(id, kind)| self.inject(now, *id, *kind, &[]));
+                return None;
+            }
+            self.log.add(message);
+        }
+        connection.pass(now, segment);
+        Some(Route::Forward)
+    }
+
+    fn make_room(&mut self) {
+        if self.connections.len() < MAX_CONNECTIONS {
+            return;
+        }
+        let rank = |key: &Key, own: &Connection| {
+            let is_hit = matches!(own.state, State::Held(_) | State::Blackholed(_));
+            (is_hit, !own.is_closed(), own.used, *key)
+        };
+        let mut ranks: Vec<_> = self.connections.iter().map(|(key, own)| rank(key, own)).collect();
+        for (.., key) in ranks.select_nth_unstable(MAX_CONNECTIONS / 4).0 {
+            self.connections.remove(key);
+        }
+    }
+
+    /// Replaces the breakpoints, and releases a message that no fault has claimed.
+    pub(crate) fn set_breakpoints(&mut self, now: Time, breakpoints: &[Breakpoint]) {
+        self.end_hold(now, None, State::Open);
+        self.armed.clear();
+        for Breakpoint { nodes, points } in breakpoints {
+            self.armed
+                .extend(points.iter().filter_map(Point::message).map(|point| (point.clone(), nodes.clone())));
+        }
+    }
+
+    /// Gives the message at the breakpoint to a fault.
+    pub(crate) fn claim(&mut self, id: FaultId) {
+        let Some(queue) = self.queues.remove(&None) else { return };
+        if let Some(connection) =
+            self.connections.get_mut(&queue.key).filter(|own| own.state == State::Held(None))
+        {
+            connection.state = State::Held(Some(id));
+        }
+        self.queues.insert(Some(id), queue);
+    }
+
+    /// Applies a fault to the message that it has claimed. Without one, a fault of connections waits for the
+    /// next message of these nodes.
+    pub(crate) fn inject(&mut self, now: Time, id: FaultId, kind: FaultKind, nodes: &[NodeId]) {
+        let Some(Queue { message, .. }) = self.queues.get(&Some(id)) else {
+            return self.waiting.extend(kind.is_connection().then(|| (id, (kind, nodes.to_vec()))));
+        };
+        self.waiting.remove(&id);
+        self.hits.extend(kind.is_connection().then_some(id));
+        self.log.begin(id, message.clone());
+        match kind {
+            FaultKind::Stall => {}
+            FaultKind::Blackhole => self.end_hold(now, Some(id), State::Blackholed(id)),
+            // After a kill, the sender's kernel would otherwise repeat the message.
+            _ => self.end_hold(now, Some(id), State::Reset),
+        }
+    }
+
+    /// Ends a stall, or the wait for a message. Returns whether the fault has hit a connection.
+    pub(crate) fn heal(&mut self, now: Time, id: FaultId) -> bool {
+        self.waiting.remove(&id);
+        self.end_hold(now, Some(id), State::Open);
+        self.hits.remove(&id)
+    }
+
+    /// Empties a queue, and gives its connection the next state.
+    fn end_hold(&mut self, now: Time, id: Option<FaultId>, next: State) {
+        let Some(Queue { key, message, packets, .. }) = self.queues.remove(&id) else { return };
+        let mut route = Route::Drop;
+        // A power failure may have come first.
+        if let Some(connection) = self.connections.get_mut(&key).filter(|own| own.state == State::Held(id)) {
+            (connection.state, connection.used) = (next, now);
+            let segments = packets.iter().filter_map(|(_, packet)| Segment::of(packet));
+            match next {
+                State::Open => {
+                    route = Route::Forward;
+                    segments.for_each(|segment| connection.pass(now, &segment));
+                    id.inspect(|id| self.log.follow(*id, now, message.link, CallEvent::Released));
+                }
+                State::Blackholed(_) => {
+                    // A reply also acknowledges its request, and that part still arrives.
+                    self.outbox.extend([CALLER, LISTENER].map(|side| connection.acknowledge(side, None)));
+                    self.outbox.extend(segments.filter_map(|segment| connection.swallow(now, &segment)));
+                }
+                _ => self.outbox.extend([CALLER, LISTENER].map(|side| connection.reset(side, None))),
+            }
+        }
+        self.outbox.extend(packets.into_iter().map(|(link, packet)| Outgoing { link, packet, route }));
+    }
+
+    /// Makes a machine forget its connections to other nodes, whose ends stay open. Call it before the node is
+    /// killed: the FIN of each socket is then answered by a reset, which removes the socket.
+    pub(crate) fn power_off(&mut self, now: Time, node: NodeId) {
+        // A handshake that is not answered yet can still succeed after the reboot.
+        let is_lost =
+            |own: &&mut Connection| own.is_accepted && !own.is_closed() && !own.link(CALLER).is_of_clients();
+        for connection in self.connections.values_mut().filter(is_lost) {
+            let Some(end) = connection.ends.iter_mut().find(|end| end.node == node) else { continue };
+            (end.has_lost_power, end.is_closed) = (true, true);
+            if matches!(connection.state, State::Open | State::Held(_)) {
+                (connection.state, connection.used) = (State::Forgotten, now);
+            }
+        }
+    }
+
+    /// The classes of messages between nodes, each with the number of its messages.
+    pub(crate) fn points(&self) -> BTreeMap<MessagePoint, u64> {
+        self.classes.seen()
+    }
+
+    /// The silent connections. Those on which a caller waits come first, and then the latest.
+    /// `is_open` says whether a node has a socket with this local and remote port.
+    pub(crate) fn silent(&self, mut is_open: impl FnMut(NodeId, [u16; 2]) -> bool) -> Vec<SilentConnection> {
+        let mut silent: Vec<_> =
+            self.connections.values().filter_map(|own| own.silence(&mut is_open)).collect();
+        silent.sort_by_key(|own| {
+            std::cmp::Reverse((own.is_awaited, own.open_at == own.link.from, own.since, own.link, own.port))
+        });
+        silent
+    }
+
+    /// The calls around each fault.
+    pub(crate) fn calls(&self) -> Vec<FaultCalls> {
+        self.log.excerpts()
+    }
+}
+
+/// The end of a connection between nodes that is one of `nodes`; the caller if both are.
+fn end_among(call: Link, nodes: &[NodeId]) -> Option<NodeId> {
+    [call.from, call.to].into_iter().find(|end| nodes.contains(end) && !call.is_of_clients())
+}
+
+/// Counts a message at each point that it matches. If one stops it, disarms all and returns the node.
+fn count_down(
+    armed: &mut Vec<(MessagePoint, Vec<NodeId>)>,
+    call: Link,
+    class: &MessagePoint,
+) -> Option<NodeId> {
+    let stopped = armed.iter_mut().filter(|(point, _)| point.matches(class)).find_map(|(point, nodes)| {
+        let (node, is_due) = (end_among(call, nodes)?, point.skip == 0);
+        point.skip = point.skip.saturating_sub(1);
+        is_due.then_some(node)
+    });
+    stopped.inspect(|_| armed.clear())
+}
+
+/// Passes any bytes to the parser and the tracker, for the fuzzer. Each part between two bytes `0xff` is used
+/// as a packet, and as the data of a segment whose first byte selects sender, flags and fault.
+#[doc(hidden)]
+pub fn fuzz_packets(bytes: &[u8]) {
+    let nodes = [NodeId(1), NodeId(2)];
+    let (mut tracker, mut next) = (Tracker::new(nodes.map(|node| (node, node.to_string()))), [0; 2]);
+    for (number, part) in (0..).zip(bytes.split(|byte| *byte == 0xff)) {
+        let Some((&choice, data)) = part[..part.len().min(9000)].split_first() else { continue };
+        let (now, side) = (Time(u64::from(number) * 1_500_000), usize::from(choice & 1));
+        let link = Link { from: nodes[side], to: nodes[1 - side] };
+        let _ = Packet::parse(data)
+            .map(|packet| (packet.kind(), packet.needs_process(), packet.accepting_port()));
+        tracker.route(now, link, data);
+        let [from, to] = [link.from, link.to].map(|node| SocketAddrV4::new(u32::from(node.0).into(), 1));
+        let control =
+            [Control::Syn, Control::Push, Control::Fin, Control::Reset][usize::from(choice >> 1 & 3)];
+        let ack = (choice & 7 > 0).then_some(next[1 - side]);
+        let segment = Segment { from, to, control, sequence: next[side], ack, window: 1, data };
+        next[side] = segment.end();
+        tracker.route(now, link, &segment.to_packet());
+        match choice >> 5 {
+            3 => tracker.inject(now, FaultId(number), FaultKind::Reset, &nodes),
+            4 => tracker.inject(now, FaultId(number), FaultKind::Stall, &nodes),
+            5 => tracker.inject(now, FaultId(number), FaultKind::Blackhole, &nodes),
+            6 => _ = tracker.heal(now, FaultId(data.len() as u32)),
+            7 => tracker.power_off(now, link.from),
+            _ => {}
+        }
+    }
+    let _ = (tracker.points(), tracker.silent(|_, _| true), tracker.calls());
+}

@@ -1,0 +1,176 @@
+//! Gives a message a name that is the same for all messages of its kind, without knowing its protocol.
+//!
+//! Names appear in results. So a name ends where a login begins, and binary messages contribute no text
+//! except SQL and JSON.
+
+/// How much of a message is read.
+const PREFIX: usize = 96;
+const MAX_WORDS: usize = 4;
+/// The length of the header before a statement of PostgreSQL or MySQL.
+const SQL_HEADER: usize = 5;
+const SQL_VERBS: [&str; 12] = [
+    "select",
+    "insert",
+    "update",
+    "delete",
+    "begin",
+    "commit",
+    "rollback",
+    "with",
+    "call",
+    "listen",
+    "notify",
+    "savepoint",
+];
+/// A credential may follow a word that contains one of the first, or equals one of the second.
+const LOGIN_PARTS: [&str; 14] = [
+    "auth", "pass", "pwd", "login", "logon", "signin", "token", "secret", "cred", "identif", "apikey",
+    "_key", "-key", "session",
+];
+const LOGIN_WORDS: [&str; 12] = [
+    "user", "username", "pw", "pin", "key", "hello", "connect", "bearer", "basic", "plain", "sasl", "setuser",
+];
+
+/// The name of the message that begins with these bytes.
+pub(super) fn name(data: &[u8]) -> String {
+    let start = &data[..data.len().min(PREFIX)];
+    let is_cut = data.len() > PREFIX;
+    let name = match start {
+        [22, 3, ..] | [20, 3, 3, ..] => return "TLS handshake".to_owned(),
+        [21 | 23, 3, 1..=4, ..] => return format!("TLS, {}", size(data)),
+        [b'p', 0, 0, ..] => return "password".to_owned(),
+        // Redis has each word on a line of its own.
+        [b'*' | b'>', b'0'..=b'9', ..] => words(start, is_cut),
+        _ if start.iter().take(8).all(|byte| is_text(*byte)) => {
+            let line = start.trim_ascii_start().split(|byte| *byte == b'\n').next().unwrap_or_default();
+            words(line, is_cut && line.as_ptr_range().end == start.as_ptr_range().end)
+        }
+        [_, _, _, _, b'{', b'"', text @ ..] => words(text, is_cut),
+        _ => sql(start).map(|statement| words(statement, is_cut)).unwrap_or_default(),
+    };
+    if !name.is_empty() {
+        return name;
+    }
+    // Types of messages are small numbers. Lengths and counters soon become larger.
+    let mut tags = start.iter().take(16).filter(|byte| (1..32).contains(*byte) && !b"\r\n".contains(byte));
+    match (tags.next(), tags.next()) {
+        (Some(first), Some(second)) => format!("0x{first:02x}{second:02x}"),
+        (Some(first), None) => format!("0x{first:02x}"),
+        (None, _) => size(data),
+    }
+}
+
+/// The name of a message by its size alone.
+pub(super) fn size(data: &[u8]) -> String {
+    format!("up to {} bytes", data.len().next_power_of_two().max(8))
+}
+
+/// Whether a message asks for a credential, which the next one may then contain without any keyword.
+pub(super) fn is_prompt(data: &[u8]) -> bool {
+    data.trim_ascii_end().ends_with(b":")
+        || data.trim_ascii_end().ends_with(b"?")
+        || data.starts_with(b"334 ")
+}
+
+fn is_text(byte: u8) -> bool {
+    byte.is_ascii_graphic() || byte.is_ascii_whitespace()
+}
+
+/// The statement in a binary message. The name of a prepared statement may come before it.
+fn sql(start: &[u8]) -> Option<&[u8]> {
+    let fields = start.get(SQL_HEADER..)?.split(|byte| !is_text(*byte)).take(3);
+    fields.map(<[u8]>::trim_ascii_start).find(|field| {
+        let verb = field.split(|byte| !byte.is_ascii_graphic() || *byte == b';').next().unwrap_or_default();
+        SQL_VERBS.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(verb))
+    })
+}
+
+/// The first words of a text, without values. `is_cut` says whether its last word may be incomplete.
+fn words(text: &[u8], is_cut: bool) -> String {
+    let is_separator = |byte: &u8| !byte.is_ascii_alphanumeric() && !b"_-%".contains(byte);
+    let (mut name, mut count, mut before, mut rest) = (String::new(), 0, b' ', text);
+    while count < MAX_WORDS && !rest.is_empty() {
+        let length = rest.iter().position(is_separator).unwrap_or(rest.len());
+        let (word, after) = (str::from_utf8(&rest[..length]).unwrap_or_default(), &rest[length..]);
+        if is_cut && after.is_empty() || after.starts_with(b"@") || word == "HTTP" && count > 0 {
+            break;
+        }
+        if is_word(word) {
+            name.push_str(match (count, before) {
+                (0, _) => "",
+                (1, b'/') => " /",
+                (_, b'/') => "/",
+                _ => " ",
+            });
+            name.push_str(word);
+            count += 1;
+        }
+        let Some((&next, following)) = after.split_first() else { break };
+        if is_login(word) || b"?='".contains(&next) || !is_text(next) || after.starts_with(b"://") {
+            break;
+        }
+        (before, rest) = (next, following);
+    }
+    name
+}
+
+/// Whether a token is a word, and not a number, an id or a constant.
+fn is_word(token: &str) -> bool {
+    let capitals = token.bytes().skip(1).filter(u8::is_ascii_uppercase).count();
+    let has_random_case = capitals * 4 > token.len() && token.bytes().any(|byte| byte.is_ascii_lowercase());
+    (2..=40).contains(&token.len())
+        && !token.bytes().any(|byte| byte.is_ascii_digit())
+        && !has_random_case
+        && !["true", "false", "null", "none"].iter().any(|constant| constant.eq_ignore_ascii_case(token))
+}
+
+fn is_login(word: &str) -> bool {
+    word.len() > 1 && {
+        let word = word.to_ascii_lowercase();
+        LOGIN_WORDS.contains(&word.as_str()) || LOGIN_PARTS.iter().any(|part| word.contains(part))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_has_the_kind_of_a_message_and_none_of_its_values() {
+        for (message, expected) in [
+            ("charge [17, true]\n", "charge"),
+            ("POST /orders/17/items?note=rush HTTP/1.1\r\nHost: shop\r\n", "POST /orders/items"),
+            ("HTTP/1.1 200 OK\r\nDate: Tue, 29 Dec\r\n", "HTTP OK"),
+            ("*3\r\n$5\r\nLPUSH\r\n$4\r\njobs\r\n$8\r\nxKqPzRwa\r\n", "LPUSH jobs"),
+            ("Q\0\0\0AINSERT INTO orders VALUES ('tea')\0", "INSERT INTO orders VALUES"),
+            ("P\0\0\0\x20s1\0COMMIT\0\0\0B", "COMMIT"),
+            ("\0\0\0\x20{\"op\":\"ship\",\"id\":\"cafe-17\"}", "op ship id"),
+            ("\0\0\0\x40\0\0\0\x02\0\x04text", "0x0204"),
+            ("\x17\x03\x03\0\x05abcde", "TLS, up to 16 bytes"),
+        ] {
+            assert_eq!(name(message.as_bytes()), expected);
+        }
+    }
+
+    #[test]
+    fn a_name_has_no_password() {
+        for login in [
+            "AUTH sesame\r\n",
+            "*2\r\n$4\r\nauth\r\n$6\r\nsesame\r\n",
+            "*5\r\n$5\r\nHELLO\r\n$1\r\n3\r\n$4\r\nAUTH\r\n$1\r\nu\r\n$6\r\nsesame\r\n",
+            "CONFIG SET requirepass sesame\r\n",
+            "MIGRATE h 1 k 0 9 AUTH2 u sesame\r\n",
+            "CONNECT {\"pass\":\"sesame\"}\r\n",
+            "{\"password\":\"sesame\"}",
+            "a1 LOGIN me sesame\r\n",
+            "p\0\0\0\x12select sesame\0",
+            "\x01\0\0\0\0\0\x20\0\x0a\0\x0b\x05PLAIN\0me\0sesame",
+            "GET /?p=sesame HTTP/1.1\r\n",
+            "GET / HTTP/1.1\r\nX: sesame\r\n",
+            "open redis://me:sesame@db\n",
+            "Q\0\0\0\x20SELECT check('sesame')\0",
+        ] {
+            assert!(!name(login.as_bytes()).contains("sesame"), "{login:?}");
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! A round: one kind of fault at many message points, the least tried first.
+//!
+//! Faults of different kinds erase each other: a kill ends a stalled connection, and repairs a hang. So a round
+//! has one kind, and ends with a checkpoint.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rashomon_core::{
+    Breakpoint, Fault, FaultKind, MessagePoint, MessageRole, Point, Rng, Roles, Target, Time,
+};
+
+use super::crashes::{Attempt, CrashSearch};
+use super::patterns::{Step, pause};
+
+/// The longest round of a search, and of a test.
+pub(crate) const LONG_ROUND: Duration = Duration::from_secs(15);
+pub(super) const SHORT_ROUND: Duration = Duration::from_secs(3);
+/// The longest wait for a point.
+pub(super) const WAIT: Duration = Duration::from_millis(1500);
+/// A round ends after this many waits that have timed out.
+const MAX_MISSES: u32 = 3;
+/// Maximum number of messages of a class that pass before a fault.
+const MAX_SKIP: u64 = 5;
+/// The shortest stalls of a round, in milliseconds. They outlast the usual timeouts of 1, 5, 10 and 30 s.
+const STALLS: [u64; 7] = [1500, 1500, 1500, 1500, 5500, 10_500, 30_500];
+
+#[derive(Debug)]
+pub(super) struct Round {
+    pub(super) kind: FaultKind,
+    end: Time,
+    /// How many more faults each point may get.
+    turns: BTreeMap<Point, u32>,
+    /// The points that did not come. They stay armed, but the round no longer waits for them.
+    missed: Vec<Point>,
+    misses: u32,
+    pub(super) hits: u32,
+    stall: Duration,
+}
+
+impl Round {
+    /// A round until `end`, over the points of this run.
+    pub(super) fn new(kind: FaultKind, end: Time, search: &CrashSearch, roles: &Roles) -> Round {
+        let is_target = |name: &Option<String>| {
+            roles.iter().any(|(role, _)| role.faults && Some(&role.name) == name.as_ref())
+        };
+        let fits = |point: &MessagePoint| {
+            let reply = Point::Message(MessagePoint { role: MessageRole::Reply, ..point.clone() });
+            // A lost request had no effect, and a late reply changes nothing at the listener.
+            let is_useful = match (kind, point.role) {
+                (FaultKind::Stall, role) => role != MessageRole::Reply,
+                (_, role) => role != MessageRole::Request || !search.messages.contains_key(&reply),
+            };
+            is_useful && (is_target(&point.from) || kind.is_connection() && is_target(&point.to))
+        };
+        // A stall shows a race only if a rival comes at the right time.
+        let turns = match kind {
+            FaultKind::Stall => 4,
+            FaultKind::Reset => 2,
+            _ => 1,
+        };
+        let points = search.messages.keys().filter(|point| point.message().is_some_and(fits));
+        let turns =
+            points.filter(|point| !search.avoided.has_point(kind, point)).map(|point| (point.clone(), turns));
+        let stall = Duration::from_millis(STALLS[0]);
+        Round { kind, end, turns: turns.collect(), missed: Vec::new(), misses: 0, hits: 0, stall }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.turns.is_empty()
+    }
+
+    /// Draws the length of the stalls, since the program's timeouts and leases are unknown.
+    pub(super) fn draw_length(&mut self, at_most: Duration, rng: &mut Rng) {
+        let drawn = STALLS.choose(rng).map(|millis| Duration::from_millis(*millis));
+        self.stall = drawn.filter(|drawn| *drawn <= at_most).unwrap_or(self.stall);
+    }
+
+    /// The next fault, which waits for all the least tried points. `None` if the round is over.
+    pub(super) fn choose(
+        &self,
+        now: Time,
+        search: &CrashSearch,
+        roles: &Roles,
+        rng: &mut Rng,
+    ) -> Option<Attempt> {
+        let open = || search.known.iter().filter(|(point, _)| self.turns.get(point) > Some(&0));
+        let awaited = || open().filter(|(point, _)| !self.missed.contains(point));
+        let level = awaited().map(|(_, tries)| tries.score(self.kind)).min()?;
+        let expected = awaited().filter(|(_, tries)| tries.score(self.kind) == level);
+        let expected = expected.map(|(point, _)| point.clone()).collect();
+        // Several steps of a request may be in one class, above all under TLS. Only a skip reaches the later ones.
+        let points =
+            open().filter(|(_, tries)| u64::from(tries.of(self.kind)) <= level).map(|(point, tries)| {
+                let most = (search.messages[point] / 2).min(MAX_SKIP).min(tries.of(self.kind).into());
+                point.skipping(rng.random_range(0..=most) as u32)
+            });
+        let breakpoint = Breakpoint { nodes: roles.fault_targets(), points: points.collect() };
+        let fault = self.fault(Target::Source);
+        (now < self.end && self.misses < MAX_MISSES).then_some(Attempt { fault, breakpoint, expected })
+    }
+
+    pub(super) fn fault(&self, target: Target) -> Fault {
+        if self.kind == FaultKind::Kill {
+            Fault::Kill { target }
+        } else {
+            Fault::operational(self.kind, target)
+        }
+    }
+
+    /// Counts a fault at a point, and returns the steps until the next one.
+    pub(super) fn hit(&mut self, point: &Point, rng: &mut Rng) -> Vec<Step> {
+        self.hits += 1;
+        self.turns.entry(point.skipping(0)).and_modify(|turns| *turns = turns.saturating_sub(1));
+        match self.kind {
+            FaultKind::Kill => vec![pause(100, rng), Step::Heal, Step::Recover],
+            FaultKind::Stall => {
+                let length = self.stall + Duration::from_millis(rng.random_range(0..=2000));
+                vec![Step::HealAfter(length), pause(250, rng)]
+            }
+            _ => vec![Step::Heal, pause(200, rng)],
+        }
+    }
+
+    pub(super) fn miss(&mut self, attempt: &Attempt) {
+        self.misses += 1;
+        self.missed.extend_from_slice(&attempt.expected);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{NodeId, RoleInfo, Seed};
+    use serde_json::{from_value, json};
+
+    use super::*;
+    use crate::plan::Random;
+
+    #[test]
+    fn the_least_tried_point_comes_first_and_a_missed_one_blocks_no_other() {
+        let role = RoleInfo::PEER.name;
+        let point = |key: &str, name: &str| {
+            from_value::<Point>(json!({"from": role, "to": role, key: name})).unwrap()
+        };
+        let (common, rare, one_way) =
+            (point("reply-to", "get"), point("reply-to", "pay"), point("request", "log"));
+        let mut search = CrashSearch::new(&Random::default());
+        let seen = [common.clone(), rare.clone(), one_way.clone(), point("request", "pay")];
+        search.observe(seen.map(|point| (point, 1)).into(), LONG_ROUND, 0);
+        search.hit(&common, FaultKind::Blackhole);
+        let (roles, rng) =
+            (&Roles::assign(&[RoleInfo::PEER], &NodeId::first(2)).unwrap(), &mut Seed(1).rng());
+        let mut round = Round::new(FaultKind::Blackhole, Time(1), &search, roles);
+        assert_eq!(
+            round.choose(Time(0), &search, roles, rng).unwrap().expected,
+            [one_way.clone(), rare.clone()]
+        );
+        round.hit(&one_way, rng);
+        round.miss(&round.choose(Time(0), &search, roles, rng).unwrap());
+        assert_eq!(
+            round.choose(Time(0), &search, roles, rng).unwrap().breakpoint.points,
+            [common.clone(), rare]
+        );
+        round.hit(&common, rng);
+        assert!(round.choose(Time(0), &search, roles, rng).is_none());
+    }
+}
