@@ -20,7 +20,7 @@ use rashomon_run::registry::{Extensions, Folder, Program, Selection, extend};
 pub(crate) type Parser = (&'static str, fn(&[u8]), &'static [&'static str]);
 
 /// All parsers. Mutations start from the valid inputs.
-pub(crate) const ALL: [Parser; 14] = [
+pub(crate) const ALL: [Parser; 15] = [
     ("jsonl", jsonl, &[JSONL]),
     (
         "jepsen_edn",
@@ -39,8 +39,11 @@ pub(crate) const ALL: [Parser; 14] = [
     ("schedule", schedule, &[SCHEDULE]),
     ("journal", journal, &[JOURNAL]),
     ("protocol", protocol, &[PROTOCOL]),
+    ("packet", packet, &[PACKET]),
 ];
 
+/// One byte for the fuzzer, and then IPv4 and TCP.
+const PACKET: &str = "\0E\0\0-\0\0@\0@\x06\0\0\nM\0\x01\nM\0\x02abcd\0\0\0\0\0\0\0\0P\x02zz\0\0\0\0take\n";
 const JSONL: &str = concat!(
     "{\"rashomon\":\"history\",\"version\":1}\n",
     "{\"index\":0,\"time\":5,\"type\":\"invoke\",\"process\":0,\"f\":\"write\",\"value\":1,\"key\":\"x\"}\n",
@@ -271,4 +274,9 @@ pub(crate) fn protocol(bytes: &[u8]) {
             }
         }
     }
+}
+
+/// The packets of programs, and the messages in them.
+pub(crate) fn packet(bytes: &[u8]) {
+    rashomon_live::fuzz_packets(bytes);
 }

@@ -22,6 +22,7 @@ const SHORT: &[&str] = &[
     "correct/kill/custom/explore",
     "correct/pause/custom/test",
     "correct/stop/read-write/explore",
+    "correct/kill-child/read-write/test",
     "correct/wipe/read-write/test",
     "correct/truncate/custom/test",
     "correct/fsync-error/read-write/test",

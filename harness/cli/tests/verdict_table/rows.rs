@@ -1,7 +1,7 @@
 //! The behaviours of the store, and what each implies for the verdict.
 
 use rashomon_core::FaultKind::{
-    self, BitFlip, FsyncError, FullDisk, Kill, Partition, PowerOff, Restart, RollingRestart, RollingUpgrade,
+    self, BitFlip, FsyncError, FullDisk, Kill, KillChild, Blackhole, Reset, Stall, Partition, PowerOff, Restart, RollingRestart, RollingUpgrade,
     SlowDisk, Stop, Truncate, Wipe,
 };
 
@@ -52,6 +52,7 @@ pub(crate) const ROWS: &[Row] = &[
     // A cache does not survive the end of its process, and does not use its disk.
     correct("cache", "in-memory").with("durable = false").except(&[
         Kill,
+KillChild,
         PowerOff,
         Restart,
         Wipe,
@@ -84,6 +85,9 @@ pub(crate) const ROWS: &[Row] = &[
     flawed("lost-writes", "in-memory", Some(Kill), &["safety"]),
     flawed("no-fsync", "no-fsync", Some(PowerOff), &["safety"]),
     flawed("stale-reads", "stale-reads", Some(Partition), &["safety"]).with("defaults.both-sides = true"),
+    flawed("no-reconnect", "no-reconnect", Some(Reset), &["liveness"]),
+    flawed("gives-up-on-timeout", "no-reconnect", Some(Stall), &["liveness"]),
+    flawed("no-timeout", "no-timeout", Some(Blackhole), &["liveness"]),
     flawed("write-outage", "write-outage", None, &["liveness/limit-exceeded"])
         .with("defaults.measure.max-outage = '2s'"),
 ];

@@ -320,7 +320,7 @@ impl ClosedLoop {
         let length = if self.trials.is_search { LONG_ROUND } else { SHORT_ROUND }.min(self.timeouts.run / 4);
         let last = Trial::Round(FaultKind::Blackhole);
         let (is_last_open, is_late) =
-            (self.trials.pending == [FaultKind::Blackhole], left < self.reserve * 3 + length);
+            (self.trials.pending == [FaultKind::Blackhole], left < self.reserve * 2 + length);
         if self.trial.as_ref() == Some(&last)
             && (is_enough || is_late)
             && !self.trials.plans(FaultKind::Blackhole)
@@ -343,7 +343,8 @@ impl ClosedLoop {
         };
         if let Trial::Round(kind) = trial {
             self.since = now;
-            let mut round = Round::new(kind, self.deadline(length), &self.crashes, cluster.roles);
+let end = if self.trials.pending == [kind] { now + length } else { self.deadline(length) };
+let mut round = Round::new(kind, end, &self.crashes, cluster.roles);
             if round.is_empty() && !kind.is_connection() {
                 return;
             }

@@ -56,23 +56,31 @@ pub(crate) fn get(address: &str, path: &str) -> io::Result<()> {
 
 /// A connection to the primary, which is opened on demand and closed after any error.
 #[derive(Default)]
-pub(crate) struct Upstream(Option<TcpStream>);
+pub(crate) struct Upstream { stream: Option<TcpStream>, waits_forever: bool, has_given_up: bool }
 
 impl Upstream {
     /// Sends a request at most once. After status 503 it had no effect; after 504 its outcome is unknown.
     pub(crate) fn forward(&mut self, primary: SocketAddr, path: &str) -> Reply {
-        match self.0.take().map_or_else(|| TcpStream::connect_timeout(&primary, TIMEOUT), Ok) {
+        match self.stream.take().map_or_else(|| TcpStream::connect_timeout(&primary, TIMEOUT), Ok) {
             Ok(stream) => self.exchange(stream, path).unwrap_or_else(|error| (504, error.to_string())),
             Err(error) => (503, error.to_string()),
         }
     }
 
+    /// Like `forward`, but either has no timeout, or never connects again after an error.
+    pub(crate) fn forward_carelessly(&mut self, primary: SocketAddr, path: &str, waits_forever: bool) -> Reply {
+        self.waits_forever = waits_forever;
+        let reply = if self.has_given_up { (504, "broken".to_owned()) } else { self.forward(primary, path) };
+        self.has_given_up = !waits_forever && reply.0 == 504;
+        reply
+    }
+
     fn exchange(&mut self, mut stream: TcpStream, path: &str) -> io::Result<Reply> {
-        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_read_timeout((!self.waits_forever).then_some(TIMEOUT))?;
         stream.write_all(format!("POST {path} HTTP/1.1\r\n\r\n").as_bytes())?;
         let mut reader = BufReader::new(&stream);
         let reply = (read_head(&mut reader)?.parse().map_err(io::Error::other)?, read_line(&mut reader)?);
-        self.0 = Some(stream);
+        self.stream = Some(stream);
         Ok(reply)
     }
 }

@@ -1,1 +1,182 @@
+use proptest::prelude::*;
+use rashomon_core::FaultKind::{Blackhole, Kill, Reset, Stall};
+use serde_json::json;
 
+use super::*;
+
+const NODES: [NodeId; 2] = [NodeId(1), NodeId(2)];
+const FAULT: FaultId = FaultId(7);
+/// The sequence numbers soon wrap around.
+const INITIAL: u32 = u32::MAX - 20;
+
+/// One connection from `app` to `bank`, and all that the tracker has let through.
+struct Pair {
+    tracker: Tracker,
+    now: Time,
+    caller: SocketAddrV4,
+    next: [u32; 2],
+    arrived: [Vec<Vec<u8>>; 2],
+}
+
+impl Pair {
+    fn new() -> Pair {
+        let tracker = Tracker::new(NODES.into_iter().zip(["app", "bank"].map(str::to_owned)));
+        let caller = SocketAddrV4::new(1.into(), 1);
+        let mut pair = Pair { tracker, now: Time::ZERO, caller, next: [0; 2], arrived: Default::default() };
+        pair.connect(1);
+        pair
+    }
+
+    fn connect(&mut self, number: u32) {
+        (self.caller, self.next) = (SocketAddrV4::new(number.into(), 1), [INITIAL; 2]);
+        self.send(CALLER, Control::Syn, b"");
+        self.send(LISTENER, Control::Syn, b"");
+        self.arrived = Default::default();
+    }
+
+    fn send(&mut self, side: usize, control: Control, data: &[u8]) -> Option<Route> {
+        let ends = [self.caller, SocketAddrV4::new(0.into(), 7000)];
+        let has_ack = control != Control::Reset && (side, control) != (CALLER, Control::Syn);
+        let (sequence, ack) = (self.next[side], has_ack.then_some(self.next[1 - side]));
+        let segment = Segment { from: ends[side], to: ends[1 - side], control, sequence, ack, window: 99, data };
+        (self.next[side], self.now) = (segment.end(), self.now + Duration::from_millis(300));
+        let (link, packet) = (Link { from: NODES[side], to: NODES[1 - side] }, segment.to_packet());
+        let route = self.tracker.route(self.now, link, &packet);
+        self.tracker.outbox.extend(route.map(|route| Outgoing { link, packet, route }));
+        self.flush();
+        route
+    }
+
+    fn flush(&mut self) {
+        for sent in self.tracker.outbox.drain(..).filter(|sent| sent.route != Route::Drop) {
+            self.arrived[usize::from(sent.link.to == NODES[1])].push(sent.packet);
+        }
+    }
+
+    fn call(&mut self, request: &str) {
+        self.send(CALLER, Control::Push, request.as_bytes());
+        self.send(LISTENER, Control::Push, b"ok\n");
+    }
+
+    fn segments(&self, side: usize) -> Vec<Segment<'_>> {
+        self.arrived[side].iter().map(|packet| Segment::of(packet).unwrap()).collect()
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.tracker.points().into_keys().map(|point| point.label()).collect()
+    }
+}
+
+#[test]
+fn a_breakpoint_holds_its_message_and_a_crash_resets_both_ends_in_its_place() {
+    let mut pair = Pair::new();
+    let points = vec![serde_json::from_value(json!({"to": "bank", "reply-to": "cha*", "skip": 1})).unwrap()];
+    pair.tracker.set_breakpoints(pair.now, &[Breakpoint { nodes: NODES.into(), points }]);
+    pair.call("charge 1\n");
+    pair.call("refund 1\n");
+    assert_eq!(pair.tracker.reached, None);
+    let lost = pair.next[LISTENER];
+    pair.call("charge 2\n");
+    let (node, point) = pair.tracker.reached.take().unwrap();
+    assert_eq!((node, &*Point::Message(point).place(Reset, "")), (NODES[0], "app -> bank at the reply to `charge`"));
+    pair.tracker.claim(FAULT);
+    pair.tracker.inject(pair.now, FAULT, Kill, &[node]);
+    pair.flush();
+    let last = |side| pair.segments(side).last().map(|last| (last.control, last.sequence)).unwrap();
+    assert_eq!([CALLER, LISTENER].map(last), [(Control::Reset, lost), (Control::Reset, pair.next[CALLER])]);
+    assert_eq!(pair.tracker.calls()[0].calls.iter().position(|call| call.event == CallEvent::Hit), Some(5));
+}
+
+#[test]
+fn a_blackhole_leaves_nothing_unacknowledged_and_answers_no_probe() {
+    let mut pair = Pair::new();
+    pair.tracker.inject(pair.now, FAULT, Blackhole, &NODES);
+    pair.call("take\n");
+    assert!(pair.tracker.heal(pair.now, FAULT));
+    assert_eq!([CALLER, LISTENER].map(|side| pair.segments(side).last().unwrap().ack.unwrap()), pair.next);
+    let before = pair.arrived.clone();
+    pair.send(CALLER, Control::None, b"");
+    pair.send(LISTENER, Control::Push, b"ping\n");
+    pair.send(LISTENER, Control::Fin, b"");
+    assert_eq!(pair.arrived, before);
+    assert!(pair.tracker.silent(|_, _| true)[0].is_awaited && pair.tracker.silent(|_, _| false).is_empty());
+    pair.connect(2);
+    assert_eq!(pair.send(CALLER, Control::Push, b"take\n"), Some(Route::Forward));
+}
+
+#[test]
+fn a_machine_without_power_sends_no_fin_but_answers_with_a_reset() {
+    let mut pair = Pair::new();
+    pair.tracker.power_off(pair.now, NODES[LISTENER]);
+    assert_eq!(pair.send(LISTENER, Control::Fin, b""), Some(Route::Drop));
+    assert_eq!((pair.segments(CALLER).len(), pair.segments(LISTENER)[0].control), (0, Control::Reset));
+    assert_eq!(pair.send(CALLER, Control::Push, b"ping\n"), Some(Route::Forward));
+    assert_eq!(pair.send(LISTENER, Control::Reset, b""), Some(Route::Forward));
+}
+
+#[test]
+fn continuations_retransmissions_secrets_and_answers_to_prompts_make_no_name() {
+    rashomon_system_file::secrets::hide("WORD", "abracadabra");
+    let mut pair = Pair::new();
+    pair.send(CALLER, Control::None, b"open abracadabra ");
+    pair.send(CALLER, Control::Push, b"rest\n");
+    pair.next[CALLER] = pair.next[CALLER].wrapping_sub(5);
+    pair.send(CALLER, Control::Push, b"rest\n");
+    pair.send(LISTENER, Control::Push, b"Password: ");
+    pair.send(CALLER, Control::Push, b"sesame\n");
+    assert_eq!(pair.names(), ["the request `answer to a prompt`", "the request `open`", "the reply to `open`"]);
+}
+
+#[test]
+fn memory_is_bounded_with_many_connections_and_names_and_a_stalled_transfer() {
+    let mut pair = Pair::new();
+    pair.tracker.inject(pair.now, FAULT, Stall, &NODES);
+    let held = (0..1000).filter(|_| pair.send(CALLER, Control::None, &[1; 8000]).is_none()).count();
+    assert!((1..=MAX_QUEUE / 8000).contains(&held), "{held}");
+    for number in 2..=100_000 {
+        pair.connect(number);
+        if number < 2000 {
+            pair.call(&number.to_string().bytes().map(|digit| char::from(digit + 50)).collect::<String>());
+        }
+    }
+    assert!(pair.tracker.connections.len() <= MAX_CONNECTIONS);
+    assert!(pair.names().len() <= 2 * classes::MAX_NAMES.0 + 2);
+    pair.tracker.heal(pair.now, FAULT);
+    pair.flush();
+    assert_eq!(pair.arrived[LISTENER].len(), held);
+}
+
+proptest! {
+    #[test]
+    fn what_arrives_is_a_prefix_of_what_was_sent(
+        steps in prop::collection::vec((0..24_u32, 0..2_usize, prop::collection::vec(any::<u8>(), 1..30)), 0..40),
+    ) {
+        let (mut pair, mut sent, mut is_broken) = (Pair::new(), [Vec::new(), Vec::new()], false);
+        let points = ["request", "reply-to"].map(|key| serde_json::from_value(json!({key: "*"})).unwrap());
+        for (id, (action, side, data)) in (0..).map(FaultId).zip(steps) {
+            is_broken |= matches!(action, 0..3 | 6);
+            match action {
+                0..6 => {
+                    pair.tracker.claim(id);
+                    pair.tracker.inject(pair.now, id, [Reset, Blackhole, Kill, Stall][action.min(3) as usize], &NODES);
+                }
+                6 => pair.tracker.power_off(pair.now, NODES[side]),
+                7..10 => _ = pair.tracker.heal(pair.now, FaultId(data.len() as u32 % (id.0 + 1))),
+                10..12 => pair.tracker.set_breakpoints(pair.now, &[Breakpoint { nodes: NODES.into(), points: points.to_vec() }]),
+                _ => {
+                    pair.send(side, Control::Push, &data);
+                    sent[1 - side].extend(data);
+                }
+            }
+        }
+        pair.tracker.set_breakpoints(pair.now, &[]);
+        (0..40).for_each(|id| _ = pair.tracker.heal(pair.now, FaultId(id)));
+        pair.flush();
+        let ends = &pair.tracker.connections.values().next().unwrap().ends;
+        // A machine that has lost power has no socket that could receive.
+        for side in [CALLER, LISTENER].into_iter().filter(|side| !ends[*side].has_lost_power) {
+            let arrived: Vec<u8> = pair.segments(side).iter().flat_map(|segment| segment.data).copied().collect();
+            prop_assert!(sent[side].starts_with(&arrived) && (is_broken || arrived == sent[side]));
+        }
+    }
+}
