@@ -49,7 +49,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     );
     println!("|---|---|---|---|---|");
     for _ in 0..arguments.times {
-        let (tun, veth) = (on_tun()?, on_veth()?);
+        let (tun, tracked, veth) = (on_tun("none")?, on_tun("reset")?, on_veth()?);
         let (tun_up, veth_up) = (five_on_tun()?, five_on_veth()?);
         for (name, Measurements { round_trip, rate, megabytes }, up) in
             [("`tun` fabric", tun, tun_up), ("veth pairs", veth, veth_up)]
@@ -64,16 +64,22 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             tun.megabytes / veth.megabytes,
             tun_up.as_secs_f64() / veth_up.as_secs_f64()
         );
+        println!(
+            "| `tun` that tracks connections, against `tun` | {:.2} | {:.2} | {:.2} | |",
+            tracked.round_trip.as_secs_f64() / tun.round_trip.as_secs_f64(),
+            tracked.rate / tun.rate,
+            tracked.megabytes / tun.megabytes,
+        );
     }
     Ok(())
 }
 
 /// Runs this command on each node of the `tun` fabric. Returns the folder with the run.
-fn nodes_on_tun(nodes: u32, command: &str, ready: &str) -> Result<TempDir> {
+fn nodes_on_tun(nodes: u32, command: &str, ready: &str, nemesis: &str) -> Result<TempDir> {
     let folder = tempfile::tempdir()?;
     let system = folder.path().join("peers.toml");
     let text = format!(
-        "name = \"peers\"\nnodes = {nodes}\nworkloads = [\"read-write\"]\n\n[node]\ncommand = '{command}'\npeer = \"{{ip}}\"\n\
+        "name = \"peers\"\nnodes = {nodes}\nrecovery-timeout = \"1s\"\nworkloads = [\"read-write\"]\n\n[node]\ncommand = '{command}'\npeer = \"{{ip}}\"\n\
          ready = {{ log = \"{ready}\" }}\n\n[client.http]\nbase = \"http://{{ip}}:1\"\n\
          read = {{ get = \"/{{key}}\", value = \"/value\" }}\nwrite = {{ put = \"/{{key}}\", json = {{ value = \"{{value}}\" }} }}\n",
     );
@@ -81,7 +87,7 @@ fn nodes_on_tun(nodes: u32, command: &str, ready: &str) -> Result<TempDir> {
     let output = Command::new(runs::binary()?)
         .arg("test")
         .arg(&system)
-        .args(["--fabric", "tun", "--nemesis", "none", "--time-limit", "100ms", "--out"])
+        .args(["--fabric", "tun", "--nemesis", nemesis, "--time-limit", "100ms", "--out"])
         .arg(folder.path())
         .output()?;
     if !folder.path().join("latest/nodes").exists() {
@@ -90,16 +96,17 @@ fn nodes_on_tun(nodes: u32, command: &str, ready: &str) -> Result<TempDir> {
     Ok(folder)
 }
 
-fn on_tun() -> Result<Measurements> {
+/// The peers measure before they are ready, and so before any fault of the nemesis.
+fn on_tun(nemesis: &str) -> Result<Measurements> {
     let command = format!("{} peer {{index}} {{peers}} --stay", std::env::current_exe()?.display());
-    let folder = nodes_on_tun(2, &command, "serving|round trip")?;
+    let folder = nodes_on_tun(2, &command, "serving|round trip", nemesis)?;
     parse(&std::fs::read_to_string(folder.path().join("latest/nodes/n2/stderr.log"))?)
 }
 
 /// The time from the start of the harness until programs run on five connected nodes.
 fn five_on_tun() -> Result<Duration> {
     let begun = SystemTime::now();
-    let folder = nodes_on_tun(5, "sh -c \"date +%s%N; exec sleep 100\"", "[0-9]+")?;
+    let folder = nodes_on_tun(5, "sh -c \"date +%s%N; exec sleep 100\"", "[0-9]+", "none")?;
     let logs = (1..=5).map(|node| folder.path().join(format!("latest/nodes/n{node}/stderr.log")));
     let times = logs.map(|log| since(begun, &std::fs::read_to_string(log)?)).collect::<Result<Vec<_>>>()?;
     Ok(times.into_iter().max().unwrap_or_default())
@@ -215,7 +222,9 @@ pub(crate) fn peer(arguments: &PeerArguments) -> Result<()> {
 
 /// The times of as many round trips as fit into a second.
 fn round_trips(stream: &mut TcpStream) -> Result<Vec<Duration>> {
-    let (begun, mut times, mut message) = (Instant::now(), Vec::new(), [0; 64]);
+    let (begun, mut times, mut message) = (Instant::now(), Vec::new(), [b' '; 64]);
+    // The switch names each message, which costs most for text.
+    message[..31].copy_from_slice(b"SELECT total FROM orders WHERE ");
     while begun.elapsed() < SECOND {
         let sent = Instant::now();
         stream.write_all(&message)?;
@@ -225,7 +234,7 @@ fn round_trips(stream: &mut TcpStream) -> Result<Vec<Duration>> {
     Ok(times)
 }
 
-/// Answers each message of 64 bytes that begins with a zero, and discards everything else.
+/// Answers each message of 64 bytes that begins with an `S`, and discards everything else.
 fn serve() -> Result<()> {
     let listener = TcpListener::bind(("0.0.0.0", PORT))?;
     println!("serving");
@@ -235,7 +244,7 @@ fn serve() -> Result<()> {
         std::thread::spawn(move || {
             let mut buffer = vec![0; 1 << 16];
             while let Ok(count) = stream.read(&mut buffer) {
-                if count == 0 || buffer[0] == 0 && stream.write_all(&buffer[..count]).is_err() {
+                if count == 0 || buffer[0] == b'S' && stream.write_all(&buffer[..count]).is_err() {
                     break;
                 }
             }

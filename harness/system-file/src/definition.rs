@@ -67,6 +67,8 @@ pub struct Program {
     pub isolation: Option<String>,
     /// How long the system needs to converge once all faults are healed.
     pub settle: Duration,
+    /// The kernel setting `net.ipv4.tcp_retries2` of each node, if it is not the default.
+    pub tcp_retries: Option<u16>,
     /// How long the system may take to serve clients, at startup and once all faults are healed. `None` for
     /// the default.
     pub recovery_timeout: Option<Duration>,

@@ -1,8 +1,8 @@
 //! The behaviours of the store, and what each implies for the verdict.
 
 use rashomon_core::FaultKind::{
-    self, BitFlip, FsyncError, FullDisk, Kill, KillChild, Blackhole, Reset, Stall, Partition, PowerOff, Restart, RollingRestart, RollingUpgrade,
-    SlowDisk, Stop, Truncate, Wipe,
+    self, BitFlip, Blackhole, FsyncError, FullDisk, Kill, KillChild, Partition, PowerOff, Reset, Restart,
+    RollingRestart, RollingUpgrade, SlowDisk, Stall, Stop, Truncate, Wipe,
 };
 
 pub(crate) struct Row {
@@ -52,7 +52,7 @@ pub(crate) const ROWS: &[Row] = &[
     // A cache does not survive the end of its process, and does not use its disk.
     correct("cache", "in-memory").with("durable = false").except(&[
         Kill,
-KillChild,
+        KillChild,
         PowerOff,
         Restart,
         Wipe,

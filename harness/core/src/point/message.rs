@@ -125,6 +125,8 @@ pub struct SilentConnection {
     pub open_at: NodeId,
     /// Whether that end is the caller, and expects a reply or a push.
     pub is_awaited: bool,
+    /// Whether that end has sent data that TCP still repeats.
+    pub is_repeating: bool,
     /// `blackhole` or `power-off`.
     pub cause: FaultKind,
     /// When it fell silent.

@@ -201,6 +201,7 @@ impl LiveWorld {
         let settings = fabric::Settings {
             tracker: config.tracked_roles.clone().map(Tracker::new),
             notices: notices_sender.clone(),
+            tcp_retries: config.program.as_ref().and_then(|program| program.tcp_retries),
             presence: Arc::clone(&presence),
             // The addresses do not depend on the run's seed, because two runs with the same seed may overlap.
             addresses: Seed(config.run.0).split("network").split_number(std::process::id().into()),

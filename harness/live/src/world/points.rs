@@ -20,8 +20,11 @@ impl LiveWorld {
         for (node, state) in &self.states {
             let own = breakpoints.iter().filter(|breakpoint| breakpoint.nodes.contains(node));
             let points = own.flat_map(|breakpoint| &breakpoint.points);
-            let patterns: Vec<Pattern> =
-                points.filter(|point| self.may_crash_at(*node, point)).filter_map(Point::file).map(pattern).collect();
+            let patterns: Vec<Pattern> = points
+                .filter(|point| self.may_crash_at(*node, point))
+                .filter_map(Point::file)
+                .map(pattern)
+                .collect();
             if let Some(control) = state.storage.control().filter(|_| !patterns.is_empty()) {
                 control.arm(patterns).map_err(doing(format!("setting the crash points of {node}")))?;
             }
@@ -46,7 +49,8 @@ impl LiveWorld {
     }
 
     fn may_crash_at(&self, node: NodeId, point: &Point) -> bool {
-point.file().is_none_or(|point| point.during != NodePhase::FirstStart) || self.has_first_start_faults(node)
+        point.file().is_none_or(|point| point.during != NodePhase::FirstStart)
+            || self.has_first_start_faults(node)
     }
 
     /// Syncs the disks of the nodes whose first start has no faults.

@@ -323,6 +323,7 @@ impl ClosedLoop {
             (self.trials.pending == [FaultKind::Blackhole], left < self.reserve * 2 + length);
         if self.trial.as_ref() == Some(&last)
             && (is_enough || is_late)
+            && self.trials.pending.is_empty()
             && !self.trials.plans(FaultKind::Blackhole)
         {
             return self.wake = None;
@@ -343,8 +344,8 @@ impl ClosedLoop {
         };
         if let Trial::Round(kind) = trial {
             self.since = now;
-let end = if self.trials.pending == [kind] { now + length } else { self.deadline(length) };
-let mut round = Round::new(kind, end, &self.crashes, cluster.roles);
+            let end = if self.trials.pending == [kind] { now + length } else { self.deadline(length) };
+            let mut round = Round::new(kind, end, &self.crashes, cluster.roles);
             if round.is_empty() && !kind.is_connection() {
                 return;
             }

@@ -51,6 +51,8 @@ impl Round {
             // A lost request had no effect, and a late reply changes nothing at the listener.
             let is_useful = match (kind, point.role) {
                 (FaultKind::Stall, role) => role != MessageRole::Reply,
+                // Keepalive cannot help a caller that goes on sending.
+                (FaultKind::Blackhole, role) => role != MessageRole::Request,
                 (_, role) => role != MessageRole::Request || !search.messages.contains_key(&reply),
             };
             is_useful && (is_target(&point.from) || kind.is_connection() && is_target(&point.to))
@@ -149,10 +151,10 @@ mod tests {
         let mut search = CrashSearch::new(&Random::default());
         let seen = [common.clone(), rare.clone(), one_way.clone(), point("request", "pay")];
         search.observe(seen.map(|point| (point, 1)).into(), LONG_ROUND, 0);
-        search.hit(&common, FaultKind::Blackhole);
+        search.hit(&common, FaultKind::Kill);
         let (roles, rng) =
             (&Roles::assign(&[RoleInfo::PEER], &NodeId::first(2)).unwrap(), &mut Seed(1).rng());
-        let mut round = Round::new(FaultKind::Blackhole, Time(1), &search, roles);
+        let mut round = Round::new(FaultKind::Kill, Time(1), &search, roles);
         assert_eq!(
             round.choose(Time(0), &search, roles, rng).unwrap().expected,
             [one_way.clone(), rare.clone()]

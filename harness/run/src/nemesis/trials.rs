@@ -128,8 +128,14 @@ impl Trials {
             |trial: &&Trial| matches!(trial, Trial::Alone(kind, _) if OF_EACH_SERVICE[..4].contains(kind));
         let position = trials.agenda.iter().take_while(is_first).count();
         // A later restart would repair a hang that only the final check can see, so `blackhole` ends the run.
-        let rounds = trials.rounds.iter().filter(|kind| **kind != FaultKind::Blackhole);
-        trials.agenda.splice(position..position, rounds.copied().map(Trial::Round));
+        // It also comes early if findings have ended the earlier runs before it.
+        let mut rounds: Vec<Trial> = trials.rounds.iter().copied().map(Trial::Round).collect();
+        rounds.sort_by_key(|round| trials.count(round));
+        let is_overdue = rounds.get(1).is_some_and(|round| trials.count(round) > 0);
+        rounds.retain(|round| {
+            round.kind() != Some(FaultKind::Blackhole) || is_overdue && trials.count(round) == 0
+        });
+        trials.agenda.splice(position..position, rounds);
         trials
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use libc::{SIGABRT, SIGILL, SIGINT, SIGKILL, SIGSEGV, SIGTERM};
 use rashomon_core::Excuse as E;
 use rashomon_core::FaultKind::{
-    self, BitFlip, Clock, FsyncError, FullDisk, Kill, Membership, Partition, RollingRestart, Stop,
+    self, BitFlip, Clock, FsyncError, FullDisk, Kill, KillChild, Membership, Partition, RollingRestart, Stop,
 };
 use rashomon_core::Validity::{Invalid, Unknown, Valid};
 use rashomon_core::{Class, FaultId, NodeId, ProcessExit as Exit, Time};
@@ -118,6 +118,10 @@ fn exits() {
         (BitFlip, Exit { has_damage: false, ..REFUSED }, Invalid, None),
         (BitFlip, Exit { has_served: true, ..REFUSED }, Unknown, Some(E::DamagedFile)),
         (BitFlip, Exit { ready_for: SECOND * 6, ..REFUSED }, Unknown, Some(E::DamagedFile)),
+        (KillChild, EXIT, Valid, Some(E::ChildKilled)),
+        (KillChild, Exit { at: time(71), ..EXIT }, Invalid, None),
+        (KillChild, Exit { started: time(11), ..EXIT }, Invalid, None),
+        (KillChild, Exit { node: NodeId(2), ..EXIT }, Invalid, None),
         (Clock, EXIT, Invalid, None),
     ] {
         for fatal in [SIGSEGV, SIGILL] {

@@ -29,6 +29,8 @@ keys! {
         "promised": Text, "the former name of `isolation`";
         "settle": Text, "how long the nodes need to agree once all faults are healed, such as `\"5s\"`. The \
             last reads wait for it, and for a [backlog](verdicts.md#backlogs) [0s]";
+        "tcp-retries": Number, "how often TCP repeats a packet [before it gives up](network.md#hangs): the \
+            sysctl `net.ipv4.tcp_retries2` of each node, on the `tun` fabric [15]";
         "recovery-timeout": Text, "how long the system may take to serve clients: at first, and [after the \
             faults](verdicts.md#healthy) [the largest of 30s, the `timeout` of a role, and twice the first \
             start]";

@@ -121,6 +121,7 @@ fn parse_variant(
         durable: durable(&file.need("durable")?)?,
         isolation: file.read("isolation", Field::text)?.or(former_isolation),
         settle: settle.unwrap_or_default(),
+        tcp_retries: file.read("tcp-retries", |field| field.number(1..256))?,
         recovery_timeout: file.read("recovery-timeout", Field::duration)?,
         start_timeout: roles.iter().map(|role| role.timeout).max().unwrap_or_default(),
         timeout,

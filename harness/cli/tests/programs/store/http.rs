@@ -56,7 +56,11 @@ pub(crate) fn get(address: &str, path: &str) -> io::Result<()> {
 
 /// A connection to the primary, which is opened on demand and closed after any error.
 #[derive(Default)]
-pub(crate) struct Upstream { stream: Option<TcpStream>, waits_forever: bool, has_given_up: bool }
+pub(crate) struct Upstream {
+    stream: Option<TcpStream>,
+    waits_forever: bool,
+    has_given_up: bool,
+}
 
 impl Upstream {
     /// Sends a request at most once. After status 503 it had no effect; after 504 its outcome is unknown.
@@ -68,7 +72,12 @@ impl Upstream {
     }
 
     /// Like `forward`, but either has no timeout, or never connects again after an error.
-    pub(crate) fn forward_carelessly(&mut self, primary: SocketAddr, path: &str, waits_forever: bool) -> Reply {
+    pub(crate) fn forward_carelessly(
+        &mut self,
+        primary: SocketAddr,
+        path: &str,
+        waits_forever: bool,
+    ) -> Reply {
         self.waits_forever = waits_forever;
         let reply = if self.has_given_up { (504, "broken".to_owned()) } else { self.forward(primary, path) };
         self.has_given_up = !waits_forever && reply.0 == 504;

@@ -63,7 +63,7 @@ pub(crate) fn run(
         started: Instant::now(),
         requests: AtomicUsize::new(0),
         log: Mutex::new(log?),
-shared: Mutex::default(),
+        shared: Mutex::default(),
     };
     let listener = TcpListener::bind((ip, PORT))?;
     eprintln!("listening as {}", if node.primary.is_none() { "the primary" } else { "a follower" });
@@ -122,9 +122,11 @@ impl Node {
             let mut reply = match (self.intercept(key, value.is_some(), count), self.primary) {
                 (Some((status, body)), _) => (status, body.to_owned()),
                 (None, None) => self.execute(key, value),
-                (None, Some(primary)) if matches!(self.behaviour, "no-timeout" | "no-reconnect") => {
-                    self.shared.lock().unwrap().forward_carelessly(primary, &path, self.behaviour == "no-timeout")
-                }
+                (None, Some(primary)) if matches!(self.behaviour, "no-timeout" | "no-reconnect") => self
+                    .shared
+                    .lock()
+                    .unwrap()
+                    .forward_carelessly(primary, &path, self.behaviour == "no-timeout"),
                 (None, Some(primary)) => self.relay(upstream.forward(primary, &path), key, value),
             };
             if self.behaviour == "error-in-200" && value.is_some() && count % 4 == 3 {

@@ -15,6 +15,8 @@ use crate::net::packet::{Control, Segment};
 pub(super) const MAX_NAMES: (usize, usize) = (48, 16);
 /// Maximum number of ports of one role that have classes of their own.
 const MAX_PORTS: usize = 8;
+/// Maximum number of prepared statements that are known for one connection.
+const MAX_STATEMENTS: usize = 64;
 /// Writes that follow each other within this time are one message. The second value is for a body after
 /// the head of an HTTP message.
 const SAME_MESSAGE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
@@ -33,6 +35,8 @@ pub(super) struct Exchange {
     /// Rises when one end sends twice in a row, and falls when the ends take turns.
     disorder: u8,
     is_prompted: bool,
+    /// The name of each prepared statement, by the checksum of its id.
+    statements: BTreeMap<u32, Arc<str>>,
     /// Whether the last message was no reply, so that the caller may be waiting for more.
     pub(super) is_awaited: bool,
 }
@@ -109,12 +113,23 @@ impl Classes {
         {
             port.0.1 = None;
         }
+        let statement = naming::statement(data).map(|(tag, id)| (tag, crc32c::crc32c(id)));
         let name = match exchange.request.take() {
             Some(request) if role == MessageRole::Reply => request,
-            _ if exchange.is_prompted => "answer to a prompt".into(),
+            _ if exchange.is_prompted && role == MessageRole::Request => "answer to a prompt".into(),
+            _ if let Some((b'B', id)) = statement
+                && let Some(name) = exchange.statements.get(&id) =>
+            {
+                name.clone()
+            }
             _ => admit(self.names.entry(port.clone()).or_default(), data, is_wanted),
         };
-        exchange.is_prompted = role != MessageRole::Request && data.len() < 64 && naming::is_prompt(data);
+        if let Some((b'P', id)) = statement
+            && exchange.statements.len() < MAX_STATEMENTS
+        {
+            exchange.statements.insert(id, name.clone());
+        }
+        exchange.is_prompted = role != MessageRole::Request && naming::is_prompt(data);
         exchange.request = (role == MessageRole::Request).then(|| name.clone());
         let entry = self.counts.entry((self.roles[&link.from].clone(), port.0, name, role));
         let (point, count) = entry.or_insert_with_key(|(from, (to, port), name, _)| {

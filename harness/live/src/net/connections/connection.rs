@@ -34,6 +34,8 @@ pub(super) struct End {
     pub(super) has_lost_power: bool,
     /// When it first sent data into a blackhole.
     first_lost: Option<Time>,
+    /// Whether it has sent more after that.
+    is_repeating: bool,
 }
 
 #[derive(Debug)]
@@ -59,6 +61,7 @@ impl Connection {
             is_closed: false,
             has_lost_power: false,
             first_lost: None,
+            is_repeating: false,
         });
         Connection {
             ends,
@@ -123,8 +126,9 @@ impl Connection {
     /// so the first message of each end still gets an acknowledgement, as from a proxy that then fails.
     pub(super) fn swallow(&mut self, now: Time, segment: &Segment<'_>) -> Option<Outgoing> {
         let side = self.side(segment);
-        (!segment.data.is_empty() && now < *self.ends[side].first_lost.get_or_insert(now) + LAST_MESSAGE)
-            .then(|| self.acknowledge(side, Some(segment.end())))
+        let end = Some(&mut self.ends[side]).filter(|_| !segment.data.is_empty())?;
+        end.is_repeating = now >= *end.first_lost.get_or_insert(now) + LAST_MESSAGE;
+        (!end.is_repeating).then(|| self.acknowledge(side, Some(segment.end())))
     }
 
     fn forge(&self, side: usize, control: Control, sequence: Option<u32>, ack: Option<u32>) -> Outgoing {
@@ -153,6 +157,7 @@ impl Connection {
             port: self.port(),
             open_at: self.ends[side].node,
             is_awaited: side == CALLER && (self.exchange.is_awaited || cause == FaultKind::Blackhole),
+            is_repeating: self.ends[side].is_repeating,
             cause,
             since: self.used,
         })

@@ -51,6 +51,12 @@ pub(super) fn name(data: &[u8]) -> String {
     if !name.is_empty() {
         return name;
     }
+    // PostgreSQL has a letter for the type.
+    if let [tag, 0, 0, ..] = start
+        && tag.is_ascii_alphabetic()
+    {
+        return format!("type {}", char::from(*tag));
+    }
     // Types of messages are small numbers. Lengths and counters soon become larger.
     let mut tags = start.iter().take(16).filter(|byte| (1..32).contains(*byte) && !b"\r\n".contains(byte));
     match (tags.next(), tags.next()) {
@@ -67,9 +73,14 @@ pub(super) fn size(data: &[u8]) -> String {
 
 /// Whether a message asks for a credential, which the next one may then contain without any keyword.
 pub(super) fn is_prompt(data: &[u8]) -> bool {
-    data.trim_ascii_end().ends_with(b":")
-        || data.trim_ascii_end().ends_with(b"?")
-        || data.starts_with(b"334 ")
+    let asks = matches!(data.trim_ascii_end().last(), Some(b':' | b'?')) || data.starts_with(b"334 ");
+    asks && data.len() < PREFIX && data.iter().all(|byte| is_text(*byte))
+}
+
+/// The prepared statement that a message of PostgreSQL defines (`P`) or executes (`B`), with that type.
+pub(super) fn statement(data: &[u8]) -> Option<(u8, &[u8])> {
+    let [tag @ (b'P' | b'B'), 0, _, _, _, fields @ ..] = data else { return None };
+    Some((*tag, fields.split(|byte| *byte == 0).nth(usize::from(*tag == b'B'))?))
 }
 
 fn is_text(byte: u8) -> bool {
@@ -95,6 +106,10 @@ fn words(text: &[u8], is_cut: bool) -> String {
         if is_cut && after.is_empty() || after.starts_with(b"@") || word == "HTTP" && count > 0 {
             break;
         }
+        // A segment may have several messages of one kind.
+        if count > 0 && name.split(' ').next() == Some(word) {
+            break;
+        }
         if is_word(word) {
             name.push_str(match (count, before) {
                 (0, _) => "",
@@ -116,6 +131,11 @@ fn words(text: &[u8], is_cut: bool) -> String {
 
 /// Whether a token is a word, and not a number, an id or a constant.
 fn is_word(token: &str) -> bool {
+    // The version of a function is part of its name.
+    let token = match token.as_bytes() {
+        [name @ .., b'_', b'v', b'0'..=b'9'] => &token[..name.len()],
+        _ => token,
+    };
     let capitals = token.bytes().skip(1).filter(u8::is_ascii_uppercase).count();
     let has_random_case = capitals * 4 > token.len() && token.bytes().any(|byte| byte.is_ascii_lowercase());
     (2..=40).contains(&token.len())

@@ -38,7 +38,8 @@ impl Pair {
         let ends = [self.caller, SocketAddrV4::new(0.into(), 7000)];
         let has_ack = control != Control::Reset && (side, control) != (CALLER, Control::Syn);
         let (sequence, ack) = (self.next[side], has_ack.then_some(self.next[1 - side]));
-        let segment = Segment { from: ends[side], to: ends[1 - side], control, sequence, ack, window: 99, data };
+        let segment =
+            Segment { from: ends[side], to: ends[1 - side], control, sequence, ack, window: 99, data };
         (self.next[side], self.now) = (segment.end(), self.now + Duration::from_millis(300));
         let (link, packet) = (Link { from: NODES[side], to: NODES[1 - side] }, segment.to_packet());
         let route = self.tracker.route(self.now, link, &packet);
@@ -78,7 +79,10 @@ fn a_breakpoint_holds_its_message_and_a_crash_resets_both_ends_in_its_place() {
     let lost = pair.next[LISTENER];
     pair.call("charge 2\n");
     let (node, point) = pair.tracker.reached.take().unwrap();
-    assert_eq!((node, &*Point::Message(point).place(Reset, "")), (NODES[0], "app -> bank at the reply to `charge`"));
+    assert_eq!(
+        (node, &*Point::Message(point).place(Reset, "")),
+        (NODES[0], "app -> bank at the reply to `charge`")
+    );
     pair.tracker.claim(FAULT);
     pair.tracker.inject(pair.now, FAULT, Kill, &[node]);
     pair.flush();
@@ -124,7 +128,18 @@ fn continuations_retransmissions_secrets_and_answers_to_prompts_make_no_name() {
     pair.send(CALLER, Control::Push, b"rest\n");
     pair.send(LISTENER, Control::Push, b"Password: ");
     pair.send(CALLER, Control::Push, b"sesame\n");
-    assert_eq!(pair.names(), ["the request `answer to a prompt`", "the request `open`", "the reply to `open`"]);
+    assert_eq!(
+        pair.names(),
+        ["the request `answer to a prompt`", "the request `open`", "the reply to `open`"]
+    );
+}
+
+#[test]
+fn a_prepared_statement_keeps_its_name() {
+    let mut pair = Pair::new();
+    pair.call("P\0\0\0\x20s1\0DELETE FROM jobs\0\0\0");
+    pair.call("B\0\0\0\x10\0s1\0\0\0");
+    assert_eq!(pair.names(), ["the request `DELETE FROM jobs`", "the reply to `DELETE FROM jobs`"]);
 }
 
 #[test]

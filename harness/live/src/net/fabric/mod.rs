@@ -157,6 +157,8 @@ pub(crate) struct Settings {
     pub(crate) tracker: Option<Tracker>,
     /// Receives the messages that reach a breakpoint.
     pub(crate) notices: Notices,
+    /// How often TCP repeats a packet of a node, if not as usual. Only the `tun` fabric can set that.
+    pub(crate) tcp_retries: Option<u16>,
 }
 
 /// Traffic statistics of the network.
@@ -187,7 +189,17 @@ impl FabricKind {
         clients: &Arc<Machine>,
         settings: Settings,
     ) -> io::Result<Fabric> {
-        let Settings { presence, addresses, decisions, clock, journal, packets, tracker, notices } = settings;
+        let Settings {
+            presence,
+            addresses,
+            decisions,
+            clock,
+            journal,
+            packets,
+            tracker,
+            notices,
+            tcp_retries,
+        } = settings;
         let shared = Arc::new(Shared {
             switch: Mutex::new(Switch::new(decisions)),
             presence,
@@ -223,6 +235,9 @@ impl FabricKind {
                     .collect::<io::Result<Vec<_>>>()?;
                 let uplinks = uplinks.into_iter().map(|(node, uplink)| Ok((node, uplink.wait()?)));
                 let (tun, counters) = Tun::new(uplinks.collect::<io::Result<_>>()?);
+                if let Some(retries) = tcp_retries {
+                    machines.values().try_for_each(|machine| tun::set_retries(machine, retries))?;
+                }
                 (start.forward(tun)?, counters, Connector::from(Arc::clone(clients)))
             }
         };

@@ -56,6 +56,11 @@ pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pendin
     })
 }
 
+/// Sets how often TCP repeats a packet, on a machine that is [connected](connect).
+pub(crate) fn set_retries(machine: &Machine, retries: u16) -> io::Result<()> {
+    machine.run(move || std::fs::write("/proc/sys/net/ipv4/tcp_retries2", retries.to_string()))
+}
+
 impl Uplink {
     /// Returns an error unless the machine has sent a packet for this address.
     fn expect_packet_for(&mut self, address: Ipv4Addr) -> io::Result<()> {

@@ -171,9 +171,10 @@ impl Interpreter<'_> {
     }
 
     /// Gives a caller that waits on a silent connection the recovery timeout to notice that. Otherwise the final
-    /// reads could mistake a slow heartbeat for lost work.
+    /// reads after `settle` could mistake a slow heartbeat for lost work.
     pub(super) fn await_silent_connections(&mut self) -> Step {
-        while !self.reporter.observer.has_violation()
+        while !self.plan.system.settle.is_zero()
+            && !self.reporter.observer.has_violation()
             && let Some(silent) = self.world.silent_connections().first().filter(|silent| silent.is_awaited)
             && self.world.now() < silent.since + self.baseline.recovery_timeout
         {

@@ -15,6 +15,8 @@ use crate::verdict::InjectedFault;
 
 /// Maximum number of faults that a sentence names.
 const MAX_FAULTS: usize = 3;
+/// Maximum number of silent connections that a finding names.
+const MAX_SILENT: usize = 4;
 /// Maximum number of new lines in all, and of one node.
 const MAX_LINES: (usize, usize) = (4, 2);
 /// Maximum number of different lines that are counted for each node.
@@ -103,20 +105,31 @@ impl Triage<'_> {
         }
     }
 
-    /// Names the silent connection that may explain a hang, as a further sentence.
+    /// Names the silent connections that may explain a hang, in further sentences.
     pub(super) fn silence(&self, found: &Occurrence) -> Option<String> {
         let is_hang = found.checker == RECOVERY_CHECK;
         // Other checkers see a hang as work that is missing at the end.
         let is_at_end = self.faults.last().is_some_and(|last| last.from < found.at);
         let explains =
             |own: &&SilentConnection| own.since < found.at && (is_hang || own.is_awaited && is_at_end);
-        let SilentConnection { link, port, open_at, cause, since, .. } = self.silent.iter().find(explains)?;
-        let [from, to, open_at] = [link.from, link.to, *open_at].map(|node| self.names.of(node));
-        Some(format!(
-            ". The connection {from} -> {to}:{port} is silent since `{cause}` at {:.1} s, and {open_at} still keeps it \
-             open. If its timeout or heartbeat is only slower, raise `recovery-timeout`",
-            since.as_secs_f64()
-        ))
+        let mut pairs = BTreeSet::new();
+        let silent =
+            self.silent.iter().filter(explains).filter(|own| pairs.insert((own.link, own.port, own.open_at)));
+        let (mut sentences, mut tcp) = (Vec::new(), "");
+        for SilentConnection { link, port, open_at, cause, since, is_repeating, .. } in
+            silent.take(MAX_SILENT)
+        {
+            let [from, to, open_at] = [link.from, link.to, *open_at].map(|node| self.names.of(node));
+            let since = since.as_secs_f64();
+            sentences.push(format!(
+                ". The connection {from} -> {to}:{port} fell silent after `{cause}` at {since:.1} s, and {open_at} keeps it open"
+            ));
+            if *is_repeating {
+                tcp = ". TCP repeats lost data for 15 minutes, unless you set `tcp-retries`";
+            }
+        }
+        let advice = ". If a timeout or heartbeat is only slower, raise `recovery-timeout`";
+        (!sentences.is_empty()).then(|| sentences.concat() + advice + tcp)
     }
 
     /// Names a request that has not succeeded since the last suspect, not even in the final check.

@@ -83,6 +83,7 @@ fn triage_until(
     let (entries, start) = (std::slice::from_ref(entry), Some(time(1)));
     let (faults, checkpoints, names) = (&faults, &[9, 19, 29, 39].map(time), &NodeNames::default());
     Triage {
+        silent: &[],
         entries,
         faults,
         checkpoints,
