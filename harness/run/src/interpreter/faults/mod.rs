@@ -370,7 +370,10 @@ impl Faults {
         let (FaultCommand::Skip { id, .. } | FaultCommand::Inject { id, .. } | FaultCommand::Heal { id }) =
             order;
         self.last_id = self.last_id.max(Some(id));
-        self.changed = world.now();
+        // Healing does not bring a connection back.
+        if !self.active.get(&id).is_some_and(|fault| fault.kind().is_connection() && is_instant(fault)) {
+            self.changed = world.now();
+        }
         match order {
             FaultCommand::Skip { id, fault } => {
                 self.retry(fault.kind(), record);
