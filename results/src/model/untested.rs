@@ -51,6 +51,9 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
         let reason = match (fault.injected, fault.idle) {
             _ if verdict.ended == Ended::Shell => "no request or message met it",
             (0, _) => "never injected; try a longer --time-limit",
+            (_, true) if fault.kind.is_connection() => {
+                "it needs TCP calls between nodes, and none came; it does not apply to UDP"
+            }
             (_, true) => "there was nothing to affect; try another --workload or a higher --rate",
             (_, false) => "try a longer --time-limit or a higher --rate",
         };

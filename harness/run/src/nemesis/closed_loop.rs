@@ -352,6 +352,10 @@ impl ClosedLoop {
             if self.trials.is_search && self.trials.count(&trial) > 0 {
                 round.draw_length(left / 4, rng);
             }
+            // Services may restart slowly, and each of their calls can have a bug of its own.
+            if self.trials.is_search && !self.trials.calls.is_empty() {
+                round.first_pass = end.max(self.deadline(length * 5));
+            }
             self.round = Some(round);
         }
         self.trials.begin(&trial);

@@ -15,7 +15,7 @@ use rashomon_core::{
 use super::crashes::{Attempt, CrashSearch};
 use super::patterns::{Step, pause};
 
-/// The longest round of a search, and of a test.
+/// The usual length of a round of a search, and of a test.
 pub(crate) const LONG_ROUND: Duration = Duration::from_secs(15);
 pub(super) const SHORT_ROUND: Duration = Duration::from_secs(3);
 /// The longest wait for a point.
@@ -31,6 +31,8 @@ const STALLS: [u64; 7] = [1500, 1500, 1500, 1500, 5500, 10_500, 30_500];
 pub(super) struct Round {
     pub(super) kind: FaultKind,
     end: Time,
+    /// Until when it goes on while some points have never had this kind of fault.
+    pub(super) first_pass: Time,
     /// How many more faults each point may get.
     turns: BTreeMap<Point, u32>,
     /// The points that did not come. They stay armed, but the round no longer waits for them.
@@ -67,7 +69,16 @@ impl Round {
         let turns =
             points.filter(|point| !search.avoided.has_point(kind, point)).map(|point| (point.clone(), turns));
         let stall = Duration::from_millis(STALLS[0]);
-        Round { kind, end, turns: turns.collect(), missed: Vec::new(), misses: 0, hits: 0, stall }
+        Round {
+            kind,
+            end,
+            first_pass: end,
+            turns: turns.collect(),
+            missed: Vec::new(),
+            misses: 0,
+            hits: 0,
+            stall,
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -101,7 +112,8 @@ impl Round {
             });
         let breakpoint = Breakpoint { nodes: roles.fault_targets(), points: points.collect() };
         let fault = self.fault(Target::Source);
-        (now < self.end && self.misses < MAX_MISSES).then_some(Attempt { fault, breakpoint, expected })
+        let end = if level == 0 { self.first_pass } else { self.end };
+        (now < end && self.misses < MAX_MISSES).then_some(Attempt { fault, breakpoint, expected })
     }
 
     pub(super) fn fault(&self, target: Target) -> Fault {

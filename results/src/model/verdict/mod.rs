@@ -148,6 +148,8 @@ pub enum NoteKind {
     NodesDoNotServe,
     /// Some services wrote no file, so a power failure had nothing to lose there.
     Stateless,
+    /// A caller has not noticed that some of its connections are silent.
+    SilentConnections,
     /// A node exited in an allowed way and was restarted.
     Exits,
     /// An inconclusive run was repeated without the suspected cause of its failure.

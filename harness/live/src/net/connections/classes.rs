@@ -17,6 +17,8 @@ pub(super) const MAX_NAMES: (usize, usize) = (48, 16);
 const MAX_PORTS: usize = 8;
 /// Maximum number of prepared statements that are known for one connection.
 const MAX_STATEMENTS: usize = 64;
+/// A login may go on for this many writes without a reply.
+const LOGIN_WRITES: u8 = 4;
 /// Writes that follow each other within this time are one message. The second value is for a body after
 /// the head of an HTTP message.
 const SAME_MESSAGE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
@@ -34,7 +36,10 @@ pub(super) struct Exchange {
     request: Option<Arc<str>>,
     /// Rises when one end sends twice in a row, and falls when the ends take turns.
     disorder: u8,
-    is_prompted: bool,
+    /// The number of messages so far, up to 255.
+    messages: u8,
+    /// How many of the next requests may be the rest of a login.
+    prompted: u8,
     /// The name of each prepared statement, by the checksum of its id.
     statements: BTreeMap<u32, Arc<str>>,
     /// Whether the last message was no reply, so that the caller may be waiting for more.
@@ -116,7 +121,7 @@ impl Classes {
         let statement = naming::statement(data).map(|(tag, id)| (tag, crc32c::crc32c(id)));
         let name = match exchange.request.take() {
             Some(request) if role == MessageRole::Reply => request,
-            _ if exchange.is_prompted && role == MessageRole::Request => "answer to a prompt".into(),
+            _ if exchange.prompted > 0 && role == MessageRole::Request => "part of a login".into(),
             _ if let Some((b'B', id)) = statement
                 && let Some(name) = exchange.statements.get(&id) =>
             {
@@ -129,7 +134,12 @@ impl Classes {
         {
             exchange.statements.insert(id, name.clone());
         }
-        exchange.is_prompted = role != MessageRole::Request && naming::is_prompt(data);
+        exchange.messages = exchange.messages.saturating_add(1);
+        exchange.prompted = match role {
+            _ if exchange.messages < u8::MAX && naming::is_prompt(data) => LOGIN_WRITES,
+            MessageRole::Request => exchange.prompted.saturating_sub(1),
+            MessageRole::Reply | MessageRole::Push => 0,
+        };
         exchange.request = (role == MessageRole::Request).then(|| name.clone());
         let entry = self.counts.entry((self.roles[&link.from].clone(), port.0, name, role));
         let (point, count) = entry.or_insert_with_key(|(from, (to, port), name, _)| {

@@ -53,7 +53,7 @@ pub(crate) enum Route {
     Forward,
     /// Only into the journal.
     Drop,
-    /// Straight to a machine that has lost power, to remove a socket from its kernel.
+    /// Straight to its receiver, although a power failure has cut the link.
     Local,
 }
 
@@ -170,7 +170,8 @@ impl Tracker {
             let message = Message { time: now, link: connection.link(side), class };
             let fault = self.waiting.iter().find(|(_, (kind, nodes))| {
                 let is_usual = (role == MessageRole::Request) == (*kind == FaultKind::Stall);
-                end_among(call, nodes).is_some() && (is_usual || !connection.exchange.alternates())
+                end_among(call, nodes).is_some()
+                    && (is_usual || *kind != FaultKind::Blackhole && !connection.exchange.alternates())
             });
             let fault = fault.map(|(id, (kind, _))| (*id, *kind));
             let stopped =
@@ -283,6 +284,12 @@ impl Tracker {
         for connection in self.connections.values_mut().filter(is_lost) {
             let Some(end) = connection.ends.iter_mut().find(|end| end.node == node) else { continue };
             (end.has_lost_power, end.is_closed) = (true, true);
+            // The request of a held reply has arrived, so its sender does not repeat it.
+            if let State::Held(_) = connection.state {
+                let survivor = usize::from(connection.ends[CALLER].node == node);
+                self.outbox.push(Outgoing { route: Route::Local, ..connection.acknowledge(survivor, None) });
+                connection.exchange.is_awaited = true;
+            }
             if matches!(connection.state, State::Open | State::Held(_)) {
                 (connection.state, connection.used) = (State::Forgotten, now);
             }

@@ -30,6 +30,7 @@ const LOGIN_PARTS: [&str; 14] = [
 const LOGIN_WORDS: [&str; 12] = [
     "user", "username", "pw", "pin", "key", "hello", "connect", "bearer", "basic", "plain", "sasl", "setuser",
 ];
+const LOGIN_CALLS: [&str; 5] = ["login", "logon", "signin", "auth", "authenticate"];
 
 /// The name of the message that begins with these bytes.
 pub(super) fn name(data: &[u8]) -> String {
@@ -39,6 +40,7 @@ pub(super) fn name(data: &[u8]) -> String {
         [22, 3, ..] | [20, 3, 3, ..] => return "TLS handshake".to_owned(),
         [21 | 23, 3, 1..=4, ..] => return format!("TLS, {}", size(data)),
         [b'p', 0, 0, ..] => return "password".to_owned(),
+        [b'{' | b'[', ..] | [_, _, _, _, b'{', ..] if is_login_call(data) => return "login".to_owned(),
         // Redis has each word on a line of its own.
         [b'*' | b'>', b'0'..=b'9', ..] => words(start, is_cut),
         _ if start.iter().take(8).all(|byte| is_text(*byte)) => {
@@ -71,10 +73,24 @@ pub(super) fn size(data: &[u8]) -> String {
     format!("up to {} bytes", data.len().next_power_of_two().max(8))
 }
 
-/// Whether a message asks for a credential, which the next one may then contain without any keyword.
+/// Whether a message begins a login or asks for a credential, which may then follow without any keyword.
 pub(super) fn is_prompt(data: &[u8]) -> bool {
     let asks = matches!(data.trim_ascii_end().last(), Some(b':' | b'?')) || data.starts_with(b"334 ");
-    asks && data.len() < PREFIX && data.iter().all(|byte| is_text(*byte))
+    let is_data = matches!(data.first(), Some(b'{' | b'[' | b'$')) || data.starts_with(b"HTTP/");
+    !is_data
+        && data.len() < PREFIX
+        && data.iter().all(|byte| is_text(*byte))
+        && (asks || tokens(data).any(is_login))
+}
+
+fn tokens(text: &[u8]) -> impl Iterator<Item = &str> {
+    text.split(|byte| !byte.is_ascii_alphabetic()).filter_map(|token| str::from_utf8(token).ok())
+}
+
+/// Whether a JSON message is a login. Its arguments may come before its method.
+fn is_login_call(data: &[u8]) -> bool {
+    let is_verb = |token: &str| LOGIN_CALLS.iter().any(|verb| verb.eq_ignore_ascii_case(token));
+    tokens(&data[..data.len().min(PREFIX * 8)]).any(is_verb)
 }
 
 /// The prepared statement that a message of PostgreSQL defines (`P`) or executes (`B`), with that type.
@@ -182,6 +198,7 @@ mod tests {
             "MIGRATE h 1 k 0 9 AUTH2 u sesame\r\n",
             "CONNECT {\"pass\":\"sesame\"}\r\n",
             "{\"password\":\"sesame\"}",
+            r#"{"params":["me","sesame"],"method":"login"}"#,
             "a1 LOGIN me sesame\r\n",
             "p\0\0\0\x12select sesame\0",
             "\x01\0\0\0\0\0\x20\0\x0a\0\x0b\x05PLAIN\0me\0sesame",

@@ -126,12 +126,10 @@ fn continuations_retransmissions_secrets_and_answers_to_prompts_make_no_name() {
     pair.send(CALLER, Control::Push, b"rest\n");
     pair.next[CALLER] = pair.next[CALLER].wrapping_sub(5);
     pair.send(CALLER, Control::Push, b"rest\n");
-    pair.send(LISTENER, Control::Push, b"Password: ");
+    pair.send(LISTENER, Control::Push, b"Enter password\n");
+    pair.send(CALLER, Control::Push, b"me ");
     pair.send(CALLER, Control::Push, b"sesame\n");
-    assert_eq!(
-        pair.names(),
-        ["the request `answer to a prompt`", "the request `open`", "the reply to `open`"]
-    );
+    assert_eq!(pair.names(), ["the request `open`", "the reply to `open`", "the request `part of a login`"]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{Cause, Fallback, Problem, Time};
+use rashomon_core::{Cause, Fallback, FaultKind, Problem, Time};
 use rashomon_results::counted;
 use rashomon_workloads::Backlog;
 
@@ -171,11 +171,11 @@ impl Interpreter<'_> {
     }
 
     /// Gives a caller that waits on a silent connection the recovery timeout to notice that. Otherwise the final
-    /// reads after `settle` could mistake a slow heartbeat for lost work.
+    /// reads after `settle` could mistake a slow heartbeat for lost work, or come before a hang shows.
     pub(super) fn await_silent_connections(&mut self) -> Step {
-        while !self.plan.system.settle.is_zero()
-            && !self.reporter.observer.has_violation()
+        while !self.reporter.observer.has_violation()
             && let Some(silent) = self.world.silent_connections().first().filter(|silent| silent.is_awaited)
+            && (silent.cause == FaultKind::Blackhole || !self.plan.system.settle.is_zero())
             && self.world.now() < silent.since + self.baseline.recovery_timeout
         {
             self.wait(Duration::from_millis(250))?;

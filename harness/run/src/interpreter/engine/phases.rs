@@ -49,6 +49,7 @@ impl Interpreter<'_> {
             record.ended = Ended::FaultsDone;
         }
         record.silent = self.world.silent_connections();
+        record.note_hung_calls(self.world.now(), self.baseline.recovery_timeout);
         record.totals.leader_changes = self.faults.leader_changes();
         if record.totals.tested > Time::ZERO {
             self.observation.report(&self.faults, &mut self.reporter);

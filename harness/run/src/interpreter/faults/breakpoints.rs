@@ -101,6 +101,9 @@ pub(crate) fn seen_instead_of(record: &Record, point: &Point) -> String {
     let point = match point {
         Point::File(point) => point,
         Point::Message(point) => {
+            if record.points.iter().filter_map(|(seen, _)| seen.message()).any(|seen| point.matches(seen)) {
+                return " (that message was seen, but not while the step waited)".to_owned();
+            }
             let any = MessagePoint { name: "*".to_owned(), ..point.clone() };
             let seen = record.points.iter().filter_map(|(seen, _)| seen.message());
             let names: Vec<&str> =

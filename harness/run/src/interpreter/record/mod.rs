@@ -168,6 +168,21 @@ pub struct Record {
 }
 
 impl Record {
+    /// Adds a note for the callers that have waited on silent connections for the whole recovery timeout. Other
+    /// threads may still serve all clients.
+    pub(crate) fn note_hung_calls(&mut self, now: Time, timeout: std::time::Duration) {
+        let mut counts = BTreeMap::<_, u64>::new();
+        for silent in self.silent.iter().filter(|silent| silent.is_awaited && silent.since + timeout <= now) {
+            *counts.entry((silent.link.from, silent.link.to, silent.port)).or_default() += 1;
+        }
+        for ((from, to, port), count) in counts {
+            let open = rashomon_results::counted(count, "silent connection", "silent connections");
+            let text =
+                format!("{from} kept {open} to {to}:{port} open for over {timeout:?}; it may lack a timeout");
+            self.notes.push(Note::new(NoteKind::SilentConnections, text));
+        }
+    }
+
     pub(crate) fn new(requested: BTreeSet<FaultKind>) -> Record {
         Record {
             totals: Totals::default(),

@@ -17,7 +17,11 @@ impl Shell {
             self.await_leader(run)?;
         }
         if let Some(point) = point {
-            self.cancel_attempt(run)?;
+            if self.attempt.is_some() {
+                return Err("another fault still waits for its message; `heal` cancels that"
+                    .to_owned()
+                    .into());
+            }
             self.attempt = Some(run.attempt(fault.clone(), point));
             self.print(&format!("{} waits for {point}", fault.kind()));
             return Ok(self.follow_attempt(run)?);

@@ -61,7 +61,9 @@ impl Triage<'_> {
         let from =
             if anomaly.name == "unreadable" { self.last_read(&anomaly) } else { span.map(|(from, _)| from) };
         let is_exact = span.is_some() && !anomaly.details.contains_key("time");
-        let mut suspects = match from {
+        // What a custom check finds only at the end may be as old as the run.
+        let is_at_end = |from: &Time| self.faults.iter().all(|fault| fault.until <= *from);
+        let mut suspects = match from.filter(|from| checker != "check" || !is_at_end(from)) {
             Some(from) => self.suspects((from, at), &before, is_exact),
             None => self.suspects((Time::ZERO, at), &[], false),
         };
