@@ -101,7 +101,10 @@ fn last_error(evidence: &[String]) -> Option<String> {
     };
     // A Java server logs the exception, and then a general error about its exit.
     let exception = lines.iter().rev().take(LAST_LINES).find(|line| line.contains("Exception: "));
+    // SQLAlchemy appends the statement and a link to its message.
+    let has_link = lines.last().is_some_and(|line| line.starts_with("(Background on this error"));
     let error = exception
+        .or_else(|| lines.iter().rfind(|line| has_link && line.starts_with("sqlalchemy.exc.")))
         .or_else(|| find(&FATAL, LAST_LINES))
         .or_else(|| find(&ERRORS, LAST_LINES))
         .or_else(|| find(&FATAL, lines.len()));
@@ -130,6 +133,10 @@ mod tests {
                 ": Caused by: IOException: bad epoch",
             ),
             ("PANIC: no checkpoint\nLOG: startup failed\n[rashomon] error", ": PANIC: no checkpoint"),
+            (
+                "sqlalchemy.exc.A: closed\n[SQL: a]\n(Background on this error at: b)",
+                ": sqlalchemy.exc.A: closed",
+            ),
             ("error: retrying\na\nb\nserving", "; its last output was: serving"),
             ("[rashomon] n1 starts: kv --fatal", ""),
         ] {

@@ -35,6 +35,11 @@ pub(crate) fn has_rules(plan: &Plan) -> bool {
     of(plan).is_some_and(|(_, workload)| workload.has_rules())
 }
 
+/// Whether the workload of a plan is `recovery`, or the empty one of `[tests]`.
+pub(crate) fn is_unchecked(plan: &Plan) -> bool {
+    of(plan).is_some_and(|(_, workload)| !workload.has_rules())
+}
+
 /// The rules of a custom workload, in one run.
 pub(crate) struct CustomTest {
     workload: Arc<CustomWorkload>,

@@ -23,7 +23,7 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
         return report_shell(record);
     }
     if guarantees.is_black_box {
-        mark_idle_faults(record, guarantees);
+        mark_idle_faults(record);
     }
     let faults = || record.coverage.values();
     let all_idle = !guarantees.may_avoid_faults
@@ -92,13 +92,11 @@ fn too_little_work(record: &Record) -> Option<String> {
 }
 
 /// Marks the faults that were active while a program gave them nothing to affect.
-fn mark_idle_faults(record: &mut Record, guarantees: Guarantees) {
+fn mark_idle_faults(record: &mut Record) {
     for fault in record.coverage.values_mut().filter(|fault| fault.injected > 0 && fault.took_effect == 0) {
         let silence = (fault.kind.is_link() && record.messages == Some(0))
             .then_some("the nodes never sent each other a message");
-        let unused = (guarantees.has_partial_load && !fault.kind.is_operational())
-            .then_some("no request depended on its targets");
-        let Some(reason) = silence.or(fault.kind.spec().idle_reason).or(unused) else { continue };
+        let Some(reason) = silence.or(fault.kind.spec().idle_reason) else { continue };
         fault.idle = true;
         let text = format!("{} had nothing to affect: {reason}", fault.kind);
         record.notes.push(Note::new(NoteKind::IdleFault, text));

@@ -42,8 +42,6 @@ pub(crate) struct Guarantees {
     pub(crate) is_black_box: bool,
     /// Whether a run is valid even if no fault finds anything to affect, as in some exercises of Maelstrom.
     pub(crate) may_avoid_faults: bool,
-    /// Whether its requests are not meant to use every service, as with `recovery` and `[tests]`.
-    pub(crate) has_partial_load: bool,
     /// The fraction of operations that must succeed.
     pub(crate) availability: Option<f64>,
 }
@@ -53,7 +51,6 @@ impl Guarantees {
         Guarantees {
             is_black_box: plan.system.kind.is_black_box(),
             may_avoid_faults: matches!(plan.system.kind, crate::SystemKind::Maelstrom),
-            has_partial_load: crate::custom::of(plan).is_some_and(|(_, workload)| !workload.has_rules()),
             availability: None,
         }
     }

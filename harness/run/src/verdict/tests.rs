@@ -14,8 +14,7 @@ use rashomon_results::{Coverage, Totals};
 use super::*;
 use crate::interpreter::Failure;
 
-const PROGRAM: Guarantees =
-    Guarantees { is_black_box: true, may_avoid_faults: false, has_partial_load: false, availability: None };
+const PROGRAM: Guarantees = Guarantees { is_black_box: true, may_avoid_faults: false, availability: None };
 const SECOND: Duration = Duration::from_secs(1);
 
 const fn time(seconds: u64) -> Time {

@@ -141,7 +141,7 @@ impl Project {
         let health = service.health_url().filter(|(own, path)| *own == port && path != "/");
         let health = health.map(|(_, path)| format!("health = {{ get = \"{path}\" }}\n")).unwrap_or_default();
         Some(format!(
-            r#"{}defaults.rate = 20
+            r#"{}defaults = {{ rate = 20, concurrency = 1 }}
 
 # Each request must succeed again after every fault. Add requests that need your other services.
 [client.http]

@@ -155,6 +155,9 @@ impl<'a> Interpreter<'a> {
         if self.suite.has_failed {
             return Err(Halt::Reported);
         }
+        if self.is_by_hand {
+            self.reporter.record.operations.count(true);
+        }
         let summary = format!(
             "`verify` passed at the start and at {}",
             counted(self.suite.passes, "checkpoint", "checkpoints")
@@ -290,10 +293,10 @@ impl<'a> Interpreter<'a> {
     /// Waits for the result of the command. After a crash or a violation, that would add nothing.
     fn await_test(&mut self, until: Time) -> Step<Option<Result<(), String>>> {
         loop {
-            self.check_nodes()?;
             if self.reporter.observer.has_violation() {
                 return Err(Halt::Ended(Ended::Violation));
             }
+            self.check_nodes()?;
             let result = self.poll_test()?;
             if result.is_some() || self.now() >= until {
                 return Ok(result);

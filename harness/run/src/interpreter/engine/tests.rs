@@ -161,12 +161,8 @@ fn interpret(plan: &Plan, world: &mut FakeWorld, invariants: Vec<Invariant<AnyPr
 }
 
 fn verdict(record: &Record) -> rashomon_results::RunVerdict {
-    let guarantees = crate::verdict::Guarantees {
-        is_black_box: true,
-        may_avoid_faults: false,
-        has_partial_load: false,
-        availability: None,
-    };
+    let guarantees =
+        crate::verdict::Guarantees { is_black_box: true, may_avoid_faults: false, availability: None };
     crate::verdict::decide(Vec::new(), record.clone(), guarantees, None)
 }
 

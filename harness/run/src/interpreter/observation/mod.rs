@@ -87,7 +87,7 @@ impl ExternalView {
             }
             return None;
         };
-        let only_reads = crate::custom::of(plan).is_some_and(|(_, workload)| !workload.has_rules());
+        let only_reads = crate::custom::is_unchecked(plan);
         if is_write || only_reads || op.time.since(self.last_write) > STALL.max(call_limit * 2) {
             faults.scheduler.observe_progress(open.invoked);
             faults.scheduler.observe_ack(op.time, open.as_write(), node);

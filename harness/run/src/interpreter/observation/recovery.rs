@@ -98,7 +98,9 @@ impl RecoveryWatch {
         baseline: &Baseline,
     ) -> bool {
         let Some(since) = faults.calm_since() else {
-            return faults.changed == Time::ZERO && self.error_rate.is_learning(now);
+            // The first fault must not get the blame for requests that fail already.
+            let is_down = crate::custom::is_unchecked(plan) && self.outages[0].1.is_some();
+            return faults.changed == Time::ZERO && (is_down || self.error_rate.is_learning(now));
         };
         if self.error_rate.is_failing(now, since, window) {
             return true;

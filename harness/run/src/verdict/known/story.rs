@@ -188,7 +188,10 @@ impl Triage<'_> {
         let mut all = BTreeMap::<String, Tally>::new();
         self.evidence.for_each_line(node, &mut |time, line| {
             let line = without_colours(line);
-            let is_frame = line.starts_with(char::is_whitespace) || line.starts_with("Traceback ");
+            let is_frame = line.starts_with(char::is_whitespace)
+                || ["Traceback ", "The above exception ", "During handling of "]
+                    .iter()
+                    .any(|start| line.starts_with(start));
             let Some(period) = ends.iter().position(|end| time < *end) else { return };
             let words = line.split_whitespace().filter(|word| !word.contains(char::is_numeric));
             let pattern = words.collect::<Vec<_>>().join(" ");
