@@ -16,11 +16,12 @@ const MIN_LENGTH: usize = 4;
 /// environment.
 static SECRETS: RwLock<Vec<(String, String)>> = RwLock::new(Vec::new());
 
-/// Maximum number of encoded tokens. A server may send a new cookie with each reply.
-const MAX_TOKENS: usize = 1000;
+/// Maximum number of encoded tokens of one source. A server may send a new cookie with each reply.
+const MAX_TOKENS: usize = 500;
+const MAX_SOURCES: usize = 20;
 
-/// The secrets that logins have returned, oldest first. `None` unless a system file has a login.
-static TOKENS: RwLock<Option<VecDeque<String>>> = RwLock::new(None);
+/// The secrets that logins have returned, by source and oldest first. `None` unless a system file has a login.
+static TOKENS: RwLock<Option<BTreeMap<String, VecDeque<String>>>> = RwLock::new(None);
 
 /// The texts of [`publish`].
 static PUBLIC: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
@@ -77,9 +78,12 @@ pub(crate) fn expect_tokens() {
 }
 
 /// Makes a token or a cookie a secret, with the placeholder `{login.NAME}`.
-pub(crate) fn hide_token(name: &str, value: &str) {
+/// It can only displace those of the same `source`, such as earlier values of one cookie.
+pub(crate) fn hide_token(name: &str, source: &str, value: &str) {
     let mut tokens = TOKENS.write().unwrap_or_else(PoisonError::into_inner);
     let tokens = tokens.get_or_insert_default();
+    let source = if tokens.len() < MAX_SOURCES || tokens.contains_key(source) { source } else { name };
+    let tokens = tokens.entry(source.to_owned()).or_default();
     tokens.extend(insert(&format!("{{login.{name}}}"), value));
     for old in tokens.drain(..tokens.len().saturating_sub(MAX_TOKENS)) {
         SECRETS.write().unwrap_or_else(PoisonError::into_inner).retain(|(secret, _)| *secret != old);

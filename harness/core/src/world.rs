@@ -302,9 +302,9 @@ pub trait World {
         None
     }
 
-    /// How many TCP connections the nodes have accepted from clients and tests. `None` if packets bypass the
+    /// How many packets with data the nodes have sent to clients and tests. `None` if packets bypass the
     /// harness.
-    fn accepted_connections(&self) -> Option<u64> {
+    fn replies_to_clients(&self) -> Option<u64> {
         None
     }
 

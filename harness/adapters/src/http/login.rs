@@ -37,11 +37,17 @@ pub(super) struct Credentials {
     /// The number of the login. A late reply to an earlier one changes nothing.
     number: u64,
     is_valid: bool,
+    since: Option<Instant>,
     pub(super) token: String,
     cookies: BTreeMap<String, String>,
 }
 
 impl Credentials {
+    /// Whether the login is so new that it cannot have expired.
+    pub(super) fn is_fresh(&self) -> bool {
+        self.since.is_some_and(|since| since.elapsed() < std::time::Duration::from_millis(500))
+    }
+
     /// Adds the cookies to the headers of a request.
     pub(super) fn add_cookies(&self, headers: &mut HeaderMap) {
         let own = headers.get(COOKIE).and_then(|own| own.to_str().ok()).map(str::to_owned);
@@ -64,7 +70,7 @@ impl Credentials {
         for (name, value) in lines.filter_map(|line| line.split(';').next()?.split_once('=')) {
             let (name, value) = (name.trim(), value.trim());
             if value.len() >= MIN_SECRET_COOKIE {
-                hide_token("cookie", value.trim_matches('"'));
+                hide_token("cookie", name, value.trim_matches('"'));
             }
             self.cookies.remove(name);
             if !value.trim_matches('"').is_empty() && self.cookies.len() < MAX_COOKIES {
@@ -100,8 +106,12 @@ impl Session {
         let masked = without_strings(&document).to_string();
         let reply = HttpReply { body: masked.as_bytes(), ..*reply };
         reply.mismatch(&login.expect, &document).map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
-        let mut new =
-            Credentials { number: self.credentials().number + 1, is_valid: true, ..Credentials::default() };
+        let mut new = Credentials {
+            number: self.credentials().number + 1,
+            is_valid: true,
+            since: Some(Instant::now()),
+            ..Credentials::default()
+        };
         new.store_cookies(headers);
         if let Some(selector) = login.fields.get("token") {
             let token =
@@ -110,7 +120,7 @@ impl Session {
                 &token.ok_or_else(|| format!("no token at `{selector}` in the reply: {reply}"))?,
             );
             // The token may come with its scheme, as in `Bearer abc`.
-            hide_token("token", new.token.rsplit(' ').next().unwrap_or_default());
+            hide_token("token", TOKEN, new.token.rsplit(' ').next().unwrap_or_default());
         } else if new.cookies.is_empty() {
             return Err(format!("`login` has no `token`, and the reply sets no cookie: {reply}"));
         }
@@ -124,7 +134,7 @@ impl Session {
         if current.number == sent.number {
             current.store_cookies(headers);
             // For an expired session, some frameworks send 403, or redirect to their login page.
-            current.is_valid &= ![401, 403, 302, 303].contains(&status.as_u16());
+            current.is_valid &= ![401, 403, 419, 302, 303, 307].contains(&status.as_u16());
         }
     }
 }
@@ -135,7 +145,9 @@ fn hide_other_tokens(document: &Value) {
         let is_token =
             ["token", "jwt", "access", "refresh"].iter().any(|word| name.to_lowercase().contains(word));
         match value {
-            Value::String(text) if is_token && text.len() >= MIN_OTHER_TOKEN => hide_token("token", text),
+            Value::String(text) if is_token && text.len() >= MIN_OTHER_TOKEN => {
+                hide_token("token", name, text);
+            }
             nested => hide_other_tokens(nested),
         }
     }

@@ -115,6 +115,7 @@ impl Protocol for Http {
         if let Some(sent) = &sent {
             sent.add_cookies(message.headers_mut());
         }
+        let is_fresh = sent.as_ref().is_some_and(login::Credentials::is_fresh);
         let line = format!("{} {}", message.method(), message.uri());
         let (status, body) = connection.exchange(message).await?;
         let is_lenient = self.client.any_status && self.session.is_none() && expressed.expect.is_empty();
@@ -126,6 +127,13 @@ impl Protocol for Http {
             (Some(session), None) => {
                 let begun = session.begin(expressed, &reply, &connection.headers);
                 begun.map(|()| success("login_ok", [])).map_err(Attempt::from)
+            }
+            // Many servers hide a private record from a client whose login has expired.
+            (Some(session), Some(sent))
+                if status == StatusCode::NOT_FOUND && expressed.is_fetch() && !is_fresh =>
+            {
+                session.observe(sent, StatusCode::UNAUTHORIZED, &connection.headers);
+                return Err(reply.to_string().into());
             }
             (Some(session), Some(sent)) => {
                 session.observe(sent, status, &connection.headers);

@@ -66,9 +66,10 @@ fn a_failed_test_is_a_finding_whose_entry_accepts_no_other() {
 fn a_suite_that_proves_nothing_is_neither_valid_nor_invalid() {
     for (load, verify, code, text) in [
         (WRITE_ONCE, "get /own && mkdir user", 254, "when it runs again"),
-        (WRITE_ONCE, "true", 254, "`verify` connected to no node"),
-        ("true", "get /own/1", 2, "`load` connected to no node"),
-        (WRITE_ONCE, "restarted || get /own", 2, "connected to no node any more"),
+        (WRITE_ONCE, "true", 254, "`verify` got no reply from any node"),
+        ("restarted || get /own/1", "get /own", 2, "`load` gets no reply"),
+        ("true", "get /own/1", 2, "`load` got no reply from any node"),
+        (WRITE_ONCE, "restarted || get /own", 2, "got no reply from any node any more"),
     ] {
         let Some(outcome) = test(&folder(NO_CLIENT, load, verify)) else { return };
         outcome.ended.exits(code).logs(text);
@@ -97,6 +98,7 @@ fn an_assertion_of_the_load_is_checked() {
 fn a_wrong_table_has_an_error_with_its_line() {
     for (line, text) in [
         ("tests = {}", "needs `load`, `verify`, or both"),
+        ("tests.verify = 'true && false'", "`&&` needs a shell"),
         ("tests.verify = 'no-such-suite'", "no program `no-such-suite`"),
         ("tests = { verify = 'true', in = 'node' }", "has no image"),
         ("client.http.any-status = true", "only the workload `recovery`"),

@@ -176,9 +176,7 @@ const CONNECTION: FaultSpec = FaultSpec {
     is_operational: true,
     group: Some(SearchGroup::Connection),
     evidence: &[Counter::Connections],
-    idle_reason: Some(
-        "no TCP connection between nodes carried a message, and the fault does not apply to UDP",
-    ),
+    idle_reason: Some("no TCP call between nodes took place, and the fault does not apply to UDP"),
     ..MESSAGES
 };
 

@@ -30,7 +30,7 @@ use rashomon_adapters::SharedState;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
     Breakpoint, Call, Disruption, Event, FaultCalls, FaultId, FaultKind, FaultRecord, Impact, Link,
-    MembershipChange, NodeId, Point, Rng, Seed, SilentConnection, TestCommand, Time, World, WorldError,
+    MembershipChange, NodeId, Point, Rng, SilentConnection, TestCommand, Time, World, WorldError,
 };
 use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext, excerpt};
 use tokio::runtime::{Builder, Runtime};
@@ -42,8 +42,7 @@ use crate::clients::{AnyServer, ClientEnvironment, ClientPool};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::logging::OrLog;
-use crate::net::connections::Tracker;
-use crate::net::fabric::{self, Fabric, FabricKind, JournalPlan, JournalSummary, Traffic};
+use crate::net::fabric::{self, Fabric, FabricKind, JournalSummary, Traffic};
 use crate::net::presence::Presence;
 use crate::net::tun::MachineCounters;
 use crate::process::control::NodeCounters;
@@ -198,22 +197,7 @@ impl LiveWorld {
         let presence: Arc<BTreeMap<NodeId, Presence>> =
             Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
         let (notices_sender, notices) = channel(MAX_NOTICES);
-        let settings = fabric::Settings {
-            tracker: config.tracked_roles.clone().map(Tracker::new),
-            notices: notices_sender.clone(),
-            tcp_retries: config.program.as_ref().and_then(|program| program.tcp_retries),
-            presence: Arc::clone(&presence),
-            // The addresses do not depend on the run's seed, because two runs with the same seed may overlap.
-            addresses: Seed(config.run.0).split("network").split_number(std::process::id().into()),
-            decisions: config.seed.split("switch"),
-            clock,
-            journal: JournalPlan {
-                path: config.dir.join("messages.jsonl.gz"),
-                run: config.run,
-                cap: config.journal_cap,
-            },
-            packets: config.keep_packets.then(|| config.dir.join("packets.pcapng")),
-        };
+        let settings = fabric::Settings::new(&config, clock, Arc::clone(&presence), notices_sender.clone());
         let fabric = config.fabric.connect(&machines, &clients, settings);
         let fabric = fabric.map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
@@ -514,8 +498,8 @@ impl World for LiveWorld {
         self.take_test_result()
     }
 
-    fn accepted_connections(&self) -> Option<u64> {
-        (self.config.fabric == FabricKind::Tun).then(|| self.fabric.accepted())
+    fn replies_to_clients(&self) -> Option<u64> {
+        (self.config.fabric == FabricKind::Tun).then(|| self.fabric.replies())
     }
 
     fn damaged(&self) -> Vec<NodeId> {

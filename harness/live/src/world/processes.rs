@@ -287,7 +287,7 @@ impl LiveWorld {
                 }
             }
             Notice::Disk(node, rashomon_disk::Event::Held(class)) => {
-                self.held(node, super::points::point(class))
+                self.held(node, super::points::point(class));
             }
             Notice::Disk(node, rashomon_disk::Event::Sync { is_slow, fails }) => {
                 self.state_mut(node).syncs.count(is_slow, fails);

@@ -188,7 +188,7 @@ impl ClosedLoop {
     /// Gives another trial to a kind that has not taken effect.
     pub(super) fn retry(&mut self, kind: FaultKind) {
         if !self.trials.plans(kind)
-            && !(kind.is_connection() && self.crashes.messages.is_empty())
+            && (!kind.is_connection() || !self.crashes.messages.is_empty())
             && let Some(turn) = self.retries.iter().position(|other| *other == kind)
         {
             self.trials.retry(self.retries.swap_remove(turn));
@@ -216,7 +216,7 @@ impl ClosedLoop {
         let Some(attempt) = self.crashes.attempt.take() else { return };
         match &mut self.round {
             Some(round) => {
-                round.hit(point, rng).into_iter().rev().for_each(|step| self.steps.push_front(step))
+                round.hit(point, rng).into_iter().rev().for_each(|step| self.steps.push_front(step));
             }
             None => drop(self.steps.pop_front()),
         }

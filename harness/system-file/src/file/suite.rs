@@ -32,6 +32,16 @@ impl TestSuite {
             _ => Err(field.error("that role has no image; without `in`, the commands run on this machine")),
         })?;
         let command = |field: &Field| {
+            let words =
+                rashomon_adapters::split_command(field.raw()?).map_err(|reason| field.error(reason))?;
+            // The rest would become arguments of the first program, and its checks would never run.
+            let is_operator = |word: &&String| {
+                ["&&", "||", "|", "&", ">", ">>", "2>&1"].contains(&word.as_str())
+                    || word.ends_with(';') && !word.contains(char::is_whitespace)
+            };
+            if let Some(word) = words.iter().find(is_operator) {
+                return Err(field.error(format!("`{word}` needs a shell: write `sh -c '...'`")));
+            }
             let mut command = CommandTemplate::read(field)?;
             let launch = role.map(|role| &all[role].launch);
             if let Some((container, process)) = launch.and_then(|own| own.container().zip(own.process())) {

@@ -103,7 +103,7 @@ impl Connection {
         match segment.control {
             Control::Reset => self.ends.iter_mut().for_each(|end| end.is_closed = true),
             Control::Syn => {
-                (end.next, self.is_accepted) = (segment.end(), self.is_accepted || segment.ack.is_some())
+                (end.next, self.is_accepted) = (segment.end(), self.is_accepted || segment.ack.is_some());
             }
             _ if segment.end().wrapping_sub(end.next).cast_signed() > 0 => end.next = segment.end(),
             _ => {}

@@ -6,7 +6,7 @@
 /// How much of a message is read.
 const PREFIX: usize = 96;
 const MAX_WORDS: usize = 4;
-/// The length of the header before a statement of PostgreSQL or MySQL.
+/// The length of the header before an SQL statement in the common protocols.
 const SQL_HEADER: usize = 5;
 const SQL_VERBS: [&str; 12] = [
     "select",

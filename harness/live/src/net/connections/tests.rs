@@ -76,7 +76,7 @@ fn a_breakpoint_holds_its_message_and_a_crash_resets_both_ends_in_its_place() {
     pair.call("charge 1\n");
     pair.call("refund 1\n");
     assert_eq!(pair.tracker.reached, None);
-    let lost = pair.next[LISTENER];
+    let dropped = pair.next[LISTENER];
     pair.call("charge 2\n");
     let (node, point) = pair.tracker.reached.take().unwrap();
     assert_eq!(
@@ -87,7 +87,10 @@ fn a_breakpoint_holds_its_message_and_a_crash_resets_both_ends_in_its_place() {
     pair.tracker.inject(pair.now, FAULT, Kill, &[node]);
     pair.flush();
     let last = |side| pair.segments(side).last().map(|last| (last.control, last.sequence)).unwrap();
-    assert_eq!([CALLER, LISTENER].map(last), [(Control::Reset, lost), (Control::Reset, pair.next[CALLER])]);
+    assert_eq!(
+        [CALLER, LISTENER].map(last),
+        [(Control::Reset, dropped), (Control::Reset, pair.next[CALLER])]
+    );
     assert_eq!(pair.tracker.calls()[0].calls.iter().position(|call| call.event == CallEvent::Hit), Some(5));
 }
 

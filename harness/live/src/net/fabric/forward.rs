@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use rashomon_core::switch::Delivery;
-use rashomon_core::{Link, Time};
+use rashomon_core::{Link, NodeId, Time};
 
 use super::Shared;
 use super::delays::Delays;
@@ -159,6 +159,8 @@ impl<P: Ports> Forwarder<P> {
         }
         if let Some(port) = P::accepts(message) {
             self.shared.add_connection(Link { from: link.to, to: link.from }, port);
+        } else if link.to == NodeId::CLIENTS && P::needs_process(message) {
+            self.shared.replies.fetch_add(1, Ordering::Relaxed);
         }
         // A node without power is cut off, so nothing is delivered to it.
         if let Some(presence) = self.shared.presence.get(&link.to)

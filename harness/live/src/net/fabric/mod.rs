@@ -98,14 +98,13 @@ struct Shared {
     strays: AtomicU64,
     /// The ports to which the sender of each link has opened connections.
     connections: Mutex<BTreeMap<Link, BTreeSet<u16>>>,
-    /// How many connections the nodes have accepted from the machine of the clients.
-    accepted: AtomicU64,
+    /// How many packets with data the nodes have sent to the machine of the clients.
+    replies: AtomicU64,
     stop: AtomicBool,
 }
 
 impl Shared {
     fn add_connection(&self, link: Link, port: u16) {
-        self.accepted.fetch_add((link.from == NodeId::CLIENTS).into(), Ordering::Relaxed);
         let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
         let ports = connections.entry(link).or_default();
         if ports.len() < MAX_PORTS {
@@ -161,6 +160,32 @@ pub(crate) struct Settings {
     pub(crate) tcp_retries: Option<u16>,
 }
 
+impl Settings {
+    pub(crate) fn new(
+        config: &crate::Config,
+        clock: Clock,
+        presence: Arc<BTreeMap<NodeId, Presence>>,
+        notices: Notices,
+    ) -> Settings {
+        Settings {
+            tracker: config.tracked_roles.clone().map(Tracker::new),
+            notices,
+            tcp_retries: config.program.as_ref().and_then(|program| program.tcp_retries),
+            presence,
+            // The addresses do not depend on the run's seed, because two runs with the same seed may overlap.
+            addresses: Seed(config.run.0).split("network").split_number(std::process::id().into()),
+            decisions: config.seed.split("switch"),
+            clock,
+            journal: JournalPlan {
+                path: config.dir.join("messages.jsonl.gz"),
+                run: config.run,
+                cap: config.journal_cap,
+            },
+            packets: config.keep_packets.then(|| config.dir.join("packets.pcapng")),
+        }
+    }
+}
+
 /// Traffic statistics of the network.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Traffic {
@@ -207,7 +232,7 @@ impl FabricKind {
             notices,
             strays: AtomicU64::new(0),
             connections: Mutex::default(),
-            accepted: AtomicU64::new(0),
+            replies: AtomicU64::new(0),
             stop: AtomicBool::new(false),
         });
         let nodes: Vec<NodeId> = machines.keys().copied().collect();
@@ -278,9 +303,9 @@ impl Fabric {
         &self.addresses
     }
 
-    /// How many connections the nodes have accepted from the machine of the clients.
-    pub(crate) fn accepted(&self) -> u64 {
-        self.shared.accepted.load(Ordering::Relaxed)
+    /// How many packets with data the nodes have sent to the machine of the clients.
+    pub(crate) fn replies(&self) -> u64 {
+        self.shared.replies.load(Ordering::Relaxed)
     }
 
     /// Opens the connections of clients.

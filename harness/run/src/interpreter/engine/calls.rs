@@ -49,6 +49,8 @@ impl Interpreter<'_> {
             self.faults.scheduler.observe_write(open.as_write());
         }
         self.pool.begin(process, open);
+        // `recovery` counts failed requests, which another attempt would hide.
+        let fallback = if crate::custom::is_unchecked(self.plan) { Fallback::Never } else { fallback };
         self.world.call(Call { process, sequence, nodes, read_only, body, fallback, reserved });
         Ok(())
     }

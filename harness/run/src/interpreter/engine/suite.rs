@@ -25,16 +25,18 @@ const PAUSE: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(10);
 /// The number of last lines that show why a command has failed.
 const LAST_LINES: usize = 20;
-const SKIPPED: &str = "exited with status 0, but connected to no node";
+const SKIPPED: &str = "exited with status 0, but got no reply from any node";
 
 #[derive(Default)]
 pub(super) struct Suite {
     /// The command that runs, and its process in the history.
     running: Option<(TestCommand, u64)>,
-    /// When the last command started, and how many connections the nodes had accepted by then.
+    /// When the last command started, and how many replies the nodes had sent by then.
     started: (Time, Option<u64>),
-    /// The commands that have connected to a node.
-    connected: Vec<TestCommand>,
+    /// The commands that have had a reply from a node.
+    answered: Vec<TestCommand>,
+    /// When the last `load` started that had a reply.
+    last_load: Time,
     /// Whether the first `load` had to be interrupted.
     is_endless: Option<bool>,
     /// The number of faults before the last `verify`, and how often that has passed after a fault.
@@ -82,17 +84,17 @@ impl<'a> Interpreter<'a> {
             self.suite.verified_faults = self.reporter.record.faults.len();
         }
         let last_load = last_load.err().map(|failure| format!(". It {failure}")).unwrap_or_default();
-        if self.world.accepted_connections().is_none() {
+        if self.world.replies_to_clients().is_none() {
             let text = "vacuous: only the tun fabric shows whether the commands of [tests] reach a node";
             self.reporter.problem(Cause::Vacuous, text);
-        } else if !self.suite.connected.contains(&if verify.is_some() { Verify } else { Load }) {
+        } else if !self.suite.answered.contains(&if verify.is_some() { Verify } else { Load }) {
             return wrong(format!(
-                "connected to no node, so it proves nothing. Nodes have the names of their roles, and published \
+                "got no reply from any node, so it proves nothing. Nodes have the names of their roles, and published \
                  ports are at 127.0.0.1{}",
                 if verify.is_some() { "" } else { &last_load }
             ));
-        } else if load.is_some() && !self.suite.connected.contains(&Load) {
-            self.reporter.problem(Cause::Vacuous, "vacuous: `load` connected to no node; see load.log");
+        } else if load.is_some() && !self.suite.answered.contains(&Load) {
+            self.reporter.problem(Cause::Vacuous, "vacuous: `load` got no reply from any node; see load.log");
         }
         if verify.is_none() && !self.plan.has_clients() {
             self.note(
@@ -145,11 +147,11 @@ impl<'a> Interpreter<'a> {
 
     /// Runs `verify` for the last time.
     pub(super) fn end_tests(&mut self) -> Step {
-        if self.test_command(Verify).is_none()
-            || self.check_nodes().is_err()
-            || self.reporter.observer.has_violation()
-        {
+        if self.check_nodes().is_err() || self.reporter.observer.has_violation() {
             return Ok(());
+        }
+        if self.test_command(Verify).is_none() {
+            return self.check_load();
         }
         self.verify()?;
         if self.suite.has_failed {
@@ -166,6 +168,25 @@ impl<'a> Interpreter<'a> {
             .record
             .checks
             .push(Verdict { class: Class::Liveness, ..Verdict::valid(CHECK, summary) });
+        self.check_load()
+    }
+
+    /// Checks that `load` still gets replies. Otherwise the system hangs, or the faults had no load.
+    fn check_load(&mut self) -> Step {
+        let end = self.now() + self.baseline.recovery_timeout;
+        while !self.is_by_hand
+            && self.suite.answered.contains(&Load)
+            && self.suite.last_load < self.faults.changed
+        {
+            if self.now() >= end {
+                let text = "inconclusive: `load` gets no reply from any node any more; see load.log";
+                self.reporter.problem(Cause::Inconclusive, text);
+                break;
+            }
+            self.resume_load()?;
+            self.end_load().map(drop)?;
+            self.wait(LOAD_INTERVAL)?;
+        }
         Ok(())
     }
 
@@ -249,11 +270,11 @@ impl<'a> Interpreter<'a> {
 
     /// Starts a `load` that is known to reach a node, and waits until it does. A tool may need seconds for that.
     fn resume_load(&mut self) -> Step {
-        if !self.suite.connected.contains(&Load) {
+        if !self.suite.answered.contains(&Load) {
             return Ok(());
         }
         self.start_test(Load)?;
-        while !self.has_connected() && self.now() < self.suite.started.0 + LOAD_WAIT {
+        while !self.has_reply() && self.now() < self.suite.started.0 + LOAD_WAIT {
             if self.await_test(self.now() + POLL)?.is_some() {
                 return Ok(());
             }
@@ -281,13 +302,13 @@ impl<'a> Interpreter<'a> {
 
     fn start_test(&mut self, command: TestCommand) -> Fallible {
         self.suite.running = Some((command, self.pool.new_process()));
-        self.suite.started = (self.now(), self.world.accepted_connections());
+        self.suite.started = (self.now(), self.world.replies_to_clients());
         self.record_test(Kind::Invoke, None)?;
         Ok(self.world.start_test(command)?)
     }
 
-    fn has_connected(&self) -> bool {
-        self.world.accepted_connections() > self.suite.started.1
+    fn has_reply(&self) -> bool {
+        self.world.replies_to_clients() > self.suite.started.1
     }
 
     /// Waits for the result of the command. After a crash or a violation, that would add nothing.
@@ -309,14 +330,17 @@ impl<'a> Interpreter<'a> {
         let Some(((command, _), mut result)) = self.suite.running.zip(self.world.test_result()) else {
             return Ok(None);
         };
-        let (has_connected, had_connected) = (self.has_connected(), self.suite.connected.contains(&command));
-        if has_connected && !had_connected {
-            self.suite.connected.push(command);
-        } else if command == Verify && result.is_ok() && had_connected && !has_connected {
+        let (has_reply, was_answered) = (self.has_reply(), self.suite.answered.contains(&command));
+        if has_reply && !was_answered {
+            self.suite.answered.push(command);
+        } else if command == Verify && result.is_ok() && was_answered && !has_reply {
             // Some suites skip their tests if the server is away.
             result = Err(SKIPPED.to_owned());
         }
-        let is_ok = result.is_ok() || command == Load && has_connected;
+        if command == Load && has_reply {
+            self.suite.last_load = self.suite.started.0;
+        }
+        let is_ok = result.is_ok() || command == Load && has_reply;
         let end = result.as_ref().err().and_then(|failure| failure.lines().next());
         self.record_test(if is_ok { Kind::Ok } else { Kind::Info }, end)?;
         self.suite.running = None;

@@ -63,10 +63,11 @@ impl Triage<'_> {
         let is_exact = span.is_some() && !anomaly.details.contains_key("time");
         // What a custom check finds only at the end may be as old as the run.
         let is_at_end = |from: &Time| self.faults.iter().all(|fault| fault.until <= *from);
-        let mut suspects = match from.filter(|from| checker != "check" || !is_at_end(from)) {
-            Some(from) => self.suspects((from, at), &before, is_exact),
-            None => self.suspects((Time::ZERO, at), &[], false),
-        };
+        let mut suspects =
+            match from.filter(|from| checker != rashomon_checkers::custom::CHECK || !is_at_end(from)) {
+                Some(from) => self.suspects((from, at), &before, is_exact),
+                None => self.suspects((Time::ZERO, at), &[], false),
+            };
         if let Some(kind) = needed {
             suspects = (0..self.faults.len()).filter(|at| self.faults[*at].kind == kind).collect();
         }
