@@ -61,7 +61,7 @@ fn a_search_counts_its_points_and_reports_no_correct_store() {
     ended.exits(0).prints("crash points seen");
     let coverage = &verdicts[0]["points"];
     assert!(list(&coverage["points"]).any(|row| row["kills"] != 0), "{coverage}");
-    assert_eq!(coverage["crashes"], points(&folder).len());
+    assert_eq!(coverage["faults"], points(&folder).len());
 }
 
 #[test]

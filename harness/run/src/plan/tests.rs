@@ -372,7 +372,7 @@ fn plans_with_every_key() -> Vec<Value> {
         "late": "1s", "triggered": true, "at-once": 1, "delayed-messages": true, "retries": true,
         "closed-loop": true, "at-least": "1s", "no-slow-disk": true, "crash-points": true,
         "learned": {"reactions": {"power-off": {"not-within": "1s"}},
-            "crash-points": {"points": [{"point": point, "power-offs": 1}]}}});
+            "points": {"points": [{"point": point, "power-offs": 1}]}}});
     let plan = |nemesis| {
         json!({"version": 1, "time-limit": "1s", "both-sides": true, "black-box": true, "keys": {"ops": 1},
             "fabric": "tun", "disk": "ext4", "options": {"snapshot-every": 1}, "nemesis": nemesis,
