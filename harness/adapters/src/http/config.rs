@@ -328,7 +328,8 @@ mod tests {
         let text = r#"base = "http://{ip}:8000"
             read = { get = "/kv/{key}", value = "/value" }
             write = { put = "/kv/{key}", json = { value = "{value}" } }"#;
-        let http = HttpClient::read(Source { origin: "", text }.parse().unwrap(), &register()).unwrap();
+        let http =
+            HttpClient::read(Source { origin: "", text }.parse().unwrap().with(&HTTP), &register()).unwrap();
         let write = &http.requests["write"];
         let request = json!({"type": "write", "key": "a b", "value": 3}).as_object().unwrap().clone();
         assert_eq!((write.method, write.path.url_of_request(&request).as_str()), ("PUT", "/kv/a%20b"));
