@@ -283,15 +283,22 @@ mod tests {
         let mut sorted = first.clone();
         sorted[..2].sort();
         sorted[2..4].sort();
-        let expected =
-            ["kill app", "kill worker", "pause app", "pause worker", "kill all of worker", "power-off all"];
-        assert_eq!(sorted[..6], expected);
+        let expected = [
+            "kill app",
+            "kill worker",
+            "pause app",
+            "pause worker",
+            "kill at messages",
+            "kill all of worker",
+            "power-off all",
+        ];
+        assert_eq!(sorted[..7], expected);
         assert_eq!(first.iter().filter(|name| name.starts_with("power-off")).count(), 6);
         assert!(first.iter().all(|name| !name.contains("store")));
         assert_eq!(
             take(&mut trials(true, &first), |trials| trials.required(false)).len(),
-            4,
-            "one of each kind"
+            5,
+            "one of each kind, and the round"
         );
     }
 

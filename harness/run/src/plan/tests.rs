@@ -200,7 +200,7 @@ fn kinds_are_a_list_of_names() {
         parse_kinds("partitoin").unwrap_err().to_string(),
         "unknown fault `partitoin`; did you mean `partition`?"
     );
-    assert_eq!(parse_kinds("-kill,default,-power-off,-stop"), parse_kinds("partition,pause"));
+    assert_eq!(parse_kinds("-kill,default,-power-off,-stop,-reset,-stall"), parse_kinds("partition,pause"));
     for wrong in ["none,kill", "-clock", "kill,-kill", "all,-clok", "all,-"] {
         assert!(parse_kinds(wrong).is_err(), "{wrong}");
     }
