@@ -115,15 +115,20 @@ fn sql(start: &[u8]) -> Option<&[u8]> {
 /// The first words of a text, without values. `is_cut` says whether its last word may be incomplete.
 fn words(text: &[u8], is_cut: bool) -> String {
     let is_separator = |byte: &u8| !byte.is_ascii_alphanumeric() && !b"_-%".contains(byte);
-    let (mut name, mut count, mut before, mut rest) = (String::new(), 0, b' ', text);
+    let (mut name, mut count, mut before, mut rest) = (String::with_capacity(PREFIX), 0, b' ', text);
     while count < MAX_WORDS && !rest.is_empty() {
+        if rest[0].is_ascii_whitespace() {
+            (before, rest) = (b' ', rest.trim_ascii_start());
+        }
         let length = rest.iter().position(is_separator).unwrap_or(rest.len());
         let (word, after) = (str::from_utf8(&rest[..length]).unwrap_or_default(), &rest[length..]);
         if is_cut && after.is_empty() || after.starts_with(b"@") || word == "HTTP" && count > 0 {
             break;
         }
         // A segment may have several messages of one kind.
-        if count > 0 && name.split(' ').next() == Some(word) {
+        if !word.is_empty()
+            && name.strip_prefix(word).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+        {
             break;
         }
         if is_word(word) {
@@ -160,11 +165,17 @@ fn is_word(token: &str) -> bool {
         && !["true", "false", "null", "none"].iter().any(|constant| constant.eq_ignore_ascii_case(token))
 }
 
+/// This runs for every word of every message, so it neither allocates nor prepares a search.
 fn is_login(word: &str) -> bool {
-    word.len() > 1 && {
-        let word = word.to_ascii_lowercase();
-        LOGIN_WORDS.contains(&word.as_str()) || LOGIN_PARTS.iter().any(|part| word.contains(part))
-    }
+    let has = |part: &str| {
+        let (word, part) = (word.as_bytes(), part.as_bytes());
+        word.len() >= part.len()
+            && word
+                .windows(part.len())
+                .any(|own| own[0] | 32 == part[0] | 32 && own.eq_ignore_ascii_case(part))
+    };
+    word.len() > 1
+        && (LOGIN_WORDS.iter().any(|own| own.eq_ignore_ascii_case(word)) || LOGIN_PARTS.into_iter().any(has))
 }
 
 #[cfg(test)]
