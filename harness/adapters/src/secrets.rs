@@ -20,7 +20,8 @@ static SECRETS: RwLock<Vec<(String, String)>> = RwLock::new(Vec::new());
 const MAX_TOKENS: usize = 500;
 const MAX_SOURCES: usize = 20;
 
-/// The secrets that logins have returned, by source and oldest first. `None` unless a system file has a login.
+/// The secrets that logins have returned, by source and oldest first. `None` unless a system file has a
+/// login.
 static TOKENS: RwLock<Option<BTreeMap<String, VecDeque<String>>>> = RwLock::new(None);
 
 /// The texts of [`publish`].

@@ -103,9 +103,11 @@ pub fn kill(root: i32) -> io::Result<()> {
     until_all(root, Signal::KILL, Entry::has_ended)
 }
 
-/// Kills one process below `root`, and returns its name. The first child of `root` is spared unless it is alone.
+/// Kills one process below `root`, and returns its name. The first child of `root` is spared unless it is
+/// alone.
 ///
-/// The chance of each process is its share of the resident memory. `draw` returns a number below its argument.
+/// The chance of each process is its share of the resident memory. `draw` returns a number below its
+/// argument.
 pub fn kill_one(root: i32, draw: impl FnOnce(u64) -> u64) -> io::Result<Option<String>> {
     let read =
         |pid: i32, file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::counted;
 
-/// Maximum number of crash points, since random file names have no end. Message points get as much room again.
+/// Maximum number of crash points, since random file names have no end. Message points get as much room
+/// again.
 const MAX_POINTS: usize = 2000;
 
 /// The faults at one point.

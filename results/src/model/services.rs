@@ -36,7 +36,8 @@ pub struct ServiceCell {
     pub tries: u64,
     /// Whether it ever took effect.
     pub took_effect: bool,
-    /// The longest time in which clients' reads, or their writes, failed or were blocked. `None` without clients.
+    /// The longest time in which clients' reads, or their writes, failed or were blocked. `None` without
+    /// clients.
     #[serde(rename = "outage_ns")]
     pub outage: Option<Time>,
     /// The longest time from the end of the fault until nodes were ready, clients were served and earlier

@@ -1,7 +1,8 @@
 //! Logins over HTTP, with a token or with cookies.
 //!
-//! The clients of a node share one login. A reply that refuses it ends that attempt like any other status, and
-//! the next attempt logs in first. Nothing is sent again here, since a refused request may have had an effect.
+//! The clients of a node share one login. A reply that refuses it ends that attempt like any other status,
+//! and the next attempt logs in first. Nothing is sent again here, since a refused request may have had an
+//! effect.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -141,7 +141,8 @@ impl HttpReply<'_> {
                         format!("`{selector}` is not {expected} in {}", beginning(self.body))
                     });
                 }
-                // A reply of another shape may report an error, such as a timeout after the request took effect.
+                // A reply of another shape may report an error, such as a timeout after the request took
+                // effect.
                 _ => return Err(format!("`{selector}` is missing or has an unexpected type: {self}").into()),
             }
         }

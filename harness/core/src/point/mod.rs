@@ -96,7 +96,8 @@ impl fmt::Display for Point {
 /// A request to stop each of some nodes at the first of some points.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Breakpoint {
-    /// The nodes. A message belongs to the caller of its connection if that is listed, and else to the listener.
+    /// The nodes. A message belongs to the caller of its connection if that is listed, and else to the
+    /// listener.
     pub nodes: Vec<NodeId>,
     /// The points.
     pub points: Vec<Point>,

@@ -148,8 +148,8 @@ impl Task {
         ))
     }
 
-    /// Runs a command of `[tests]`, in a thread that runs no other. Returns how it failed, and its last output.
-    /// Unlike other commands, it may print any amount, and gets SIGINT before it is killed.
+    /// Runs a command of `[tests]`, in a thread that runs no other. Returns how it failed, and its last
+    /// output. Unlike other commands, it may print any amount, and gets SIGINT before it is killed.
     pub(crate) fn run_test(
         &self,
         timeout: Duration,

@@ -231,7 +231,8 @@ impl LiveWorld {
         }
     }
 
-    /// Kills one process of a node, more likely one with much memory. It is the main process only if that is alone.
+    /// Kills one process of a node, more likely one with much memory. It is the main process only if that is
+    /// alone.
     fn kill_child(&mut self, id: FaultId, node: NodeId) -> Result<(), WorldError> {
         let Some(supervisor) = self.state_mut(node).process().map(|process| process.pid()) else {
             return Ok(());

@@ -1,7 +1,7 @@
 //! A round: one kind of fault at many message points, the least tried first.
 //!
-//! Faults of different kinds erase each other: a kill ends a stalled connection, and repairs a hang. So a round
-//! has one kind, and ends with a checkpoint.
+//! Faults of different kinds erase each other: a kill ends a stalled connection, and repairs a hang. So a
+//! round has one kind, and ends with a checkpoint.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,11 +27,20 @@ const MAX_SKIP: u64 = 5;
 /// The shortest stalls of a round, in milliseconds. They outlast the usual timeouts of 1, 5, 10 and 30 s.
 const STALLS: [u64; 7] = [1500, 1500, 1500, 1500, 5500, 10_500, 30_500];
 
+/// How often a round may hit one point. A stall shows a race only if a rival comes at the right time.
+fn turns(kind: FaultKind) -> u32 {
+    match kind {
+        FaultKind::Stall => 8,
+        FaultKind::Reset => 2,
+        _ => 1,
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Round {
     pub(super) kind: FaultKind,
     end: Time,
-    /// Until when it goes on while some points have never had this kind of fault.
+    /// Until when it goes on while some points have not had their first [`turns`].
     pub(super) first_pass: Time,
     /// How many more faults each point may get.
     turns: BTreeMap<Point, u32>,
@@ -59,15 +68,10 @@ impl Round {
             };
             is_useful && (is_target(&point.from) || kind.is_connection() && is_target(&point.to))
         };
-        // A stall shows a race only if a rival comes at the right time.
-        let turns = match kind {
-            FaultKind::Stall => 4,
-            FaultKind::Reset => 2,
-            _ => 1,
-        };
         let points = search.messages.keys().filter(|point| point.message().is_some_and(fits));
-        let turns =
-            points.filter(|point| !search.avoided.has_point(kind, point)).map(|point| (point.clone(), turns));
+        let turns = points
+            .filter(|point| !search.avoided.has_point(kind, point))
+            .map(|point| (point.clone(), turns(kind)));
         let stall = Duration::from_millis(STALLS[0]);
         Round {
             kind,
@@ -104,7 +108,8 @@ impl Round {
         let level = awaited().map(|(_, tries)| tries.score(self.kind)).min()?;
         let expected = awaited().filter(|(_, tries)| tries.score(self.kind) == level);
         let expected = expected.map(|(point, _)| point.clone()).collect();
-        // Several steps of a request may be in one class, above all under TLS. Only a skip reaches the later ones.
+        // Several steps of a request may be in one class, above all under TLS. Only a skip reaches the later
+        // ones.
         let points =
             open().filter(|(_, tries)| u64::from(tries.of(self.kind)) <= level).map(|(point, tries)| {
                 let most = (search.messages[point] / 2).min(MAX_SKIP).min(tries.of(self.kind).into());
@@ -112,7 +117,7 @@ impl Round {
             });
         let breakpoint = Breakpoint { nodes: roles.fault_targets(), points: points.collect() };
         let fault = self.fault(Target::Source);
-        let end = if level == 0 { self.first_pass } else { self.end };
+        let end = if level < turns(self.kind).into() { self.first_pass } else { self.end };
         (now < end && self.misses < MAX_MISSES).then_some(Attempt { fault, breakpoint, expected })
     }
 

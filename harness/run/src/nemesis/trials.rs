@@ -216,7 +216,8 @@ impl Trials {
     }
 }
 
-/// The trials of single targets, in the order of their first turn. Every kind without rounds has at least one.
+/// The trials of single targets, in the order of their first turn. Every kind without rounds has at least
+/// one.
 fn ordinary(kinds: &[FaultKind], roles: &Roles, rng: &mut Rng) -> Vec<Trial> {
     let mut services: Vec<(String, usize)> = Vec::new();
     if roles.iter().count() > 1 {

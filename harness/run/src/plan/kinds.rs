@@ -10,8 +10,8 @@ use crate::{System, registry};
 /// The default faults that only programs have.
 pub(crate) const PROGRAM_KINDS: [FaultKind; 3] = [FaultKind::Stop, FaultKind::Reset, FaultKind::Stall];
 
-/// The default faults that this cluster and its world support, and that fit into the run. Faults of connections
-/// need time for their rounds.
+/// The default faults that this cluster and its world support, and that fit into the run. Faults of
+/// connections need time for their rounds.
 pub(super) fn default_kinds(
     system: &System,
     nodes: u16,

@@ -95,8 +95,8 @@ impl CustomWorkload {
         missing.map_or(Ok(workload), Err)
     }
 
-    /// The workload that a file has without defining it: `recovery` if it lists that, or `tests`, which has no
-    /// requests, if it has no client.
+    /// The workload that a file has without defining it: `recovery` if it lists that, or `tests`, which has
+    /// no requests, if it has no client.
     pub(super) fn implied(mut file: Table) -> Result<Option<CustomWorkload>, ProgramError> {
         if !file.has("client") {
             if !file.has("tests") {

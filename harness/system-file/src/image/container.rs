@@ -131,8 +131,8 @@ impl Container {
         self.entrypoint.clone().unwrap_or_else(|| literal(self.image.config.entrypoint.as_deref()))
     }
 
-    /// The entrypoint, if it only prepares another program, as `docker-entrypoint.sh` does. Then the next word
-    /// of the `start` command is a program of the image. Otherwise the entrypoint is the server itself.
+    /// The entrypoint, if it only prepares another program, as `docker-entrypoint.sh` does. Then the next
+    /// word of the `start` command is a program of the image. Otherwise the entrypoint is the server itself.
     pub(crate) fn wrapper(&self, start: &CommandTemplate) -> Vec<Template> {
         let entrypoint = self.entrypoint();
         let Some(next) = start.words.get(entrypoint.len()).map(|word| word.expand(|_| "")) else {

@@ -110,8 +110,8 @@ impl Connection {
         }
     }
 
-    /// A reset for an end. A kernel takes it only with the next sequence number, and answers a higher one with
-    /// an acknowledgement. `expected` is the number from such an answer.
+    /// A reset for an end. A kernel takes it only with the next sequence number, and answers a higher one
+    /// with an acknowledgement. `expected` is the number from such an answer.
     pub(super) fn reset(&self, side: usize, expected: Option<u32>) -> Outgoing {
         let route = if self.ends[side].has_lost_power { Route::Local } else { Route::Forward };
         Outgoing { route, ..self.forge(side, Control::Reset, expected, None) }

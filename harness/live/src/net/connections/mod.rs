@@ -275,8 +275,8 @@ impl Tracker {
         self.outbox.extend(packets.into_iter().map(|(link, packet)| Outgoing { link, packet, route }));
     }
 
-    /// Makes a machine forget its connections to other nodes, whose ends stay open. Call it before the node is
-    /// killed: the FIN of each socket is then answered by a reset, which removes the socket.
+    /// Makes a machine forget its connections to other nodes, whose ends stay open. Call it before the node
+    /// is killed: the FIN of each socket is then answered by a reset, which removes the socket.
     pub(crate) fn power_off(&mut self, now: Time, node: NodeId) {
         // A handshake that is not answered yet can still succeed after the reboot.
         let is_lost =

@@ -170,8 +170,8 @@ impl Interpreter<'_> {
         if has_waited { Duration::ZERO } else { self.baseline.recovery_timeout }
     }
 
-    /// Gives a caller that waits on a silent connection the recovery timeout to notice that. Otherwise the final
-    /// reads after `settle` could mistake a slow heartbeat for lost work, or come before a hang shows.
+    /// Gives a caller that waits on a silent connection the recovery timeout to notice that. Otherwise the
+    /// final reads after `settle` could mistake a slow heartbeat for lost work, or come before a hang shows.
     pub(super) fn await_silent_connections(&mut self) -> Step {
         while !self.reporter.observer.has_violation()
             && let Some(silent) = self.world.silent_connections().first().filter(|silent| silent.is_awaited)

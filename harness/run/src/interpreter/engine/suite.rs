@@ -118,7 +118,8 @@ impl<'a> Interpreter<'a> {
         if is_due && self.suite.running.is_none() { self.start_test(Load) } else { Ok(()) }
     }
 
-    /// Whether a checkpoint must wait for `verify`. A measurement needs an even load, and has it only at the end.
+    /// Whether a checkpoint must wait for `verify`. A measurement needs an even load, and has it only at the
+    /// end.
     pub(super) fn needs_verify(&self) -> bool {
         self.test_command(Verify).is_some()
             && self.meter.is_none()
@@ -268,7 +269,8 @@ impl<'a> Interpreter<'a> {
         self.end_load()
     }
 
-    /// Starts a `load` that is known to reach a node, and waits until it does. A tool may need seconds for that.
+    /// Starts a `load` that is known to reach a node, and waits until it does. A tool may need seconds for
+    /// that.
     fn resume_load(&mut self) -> Step {
         if !self.suite.answered.contains(&Load) {
             return Ok(());

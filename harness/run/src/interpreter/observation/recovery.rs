@@ -78,8 +78,8 @@ impl Progress {
     }
 }
 
-/// Whether a system has several services or only `recovery`, and a healthy one fails no request. Transactions abort, and a
-/// custom workload may refuse anything.
+/// Whether a system has several services or only `recovery`, and a healthy one fails no request. Transactions
+/// abort, and a custom workload may refuse anything.
 fn has_steady_requests(plan: &Plan) -> bool {
     (plan.system.roles.len() > 1 || crate::custom::is_unchecked(plan))
         && !crate::custom::has_rules(plan)

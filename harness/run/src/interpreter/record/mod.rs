@@ -168,8 +168,8 @@ pub struct Record {
 }
 
 impl Record {
-    /// Adds a note for the callers that have waited on silent connections for the whole recovery timeout. Other
-    /// threads may still serve all clients.
+    /// Adds a note for the callers that have waited on silent connections for the whole recovery timeout.
+    /// Other threads may still serve all clients.
     pub(crate) fn note_hung_calls(&mut self, now: Time, timeout: std::time::Duration) {
         let mut counts = BTreeMap::<_, u64>::new();
         for silent in self.silent.iter().filter(|silent| silent.is_awaited && silent.since + timeout <= now) {
