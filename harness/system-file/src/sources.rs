@@ -82,8 +82,9 @@ impl Program {
             }
             let name = relative(&path, &sources.folder);
             if !sources.files.contains_key(&name) && !sources.omitted.contains_key(&name) {
-                let content = match usage {
-                    Usage::Nearby if name.ancestors().any(|path| ignored.contains(path)) => {
+                let content = match (usage, &ignored) {
+                    (Usage::Nearby, None) => Err("git is missing or cannot read the repository"),
+                    (Usage::Nearby, Some(ignored)) if name.ancestors().any(|path| ignored.contains(path)) => {
                         Err("ignored by git")
                     }
                     _ if size >= MAX_TOTAL => Err("too many files"),
@@ -148,17 +149,18 @@ impl Program {
 
 impl Sources {
     /// What git ignores in the project's repository, and in the other repositories that have these files.
-    fn ignored(&self, files: &[PathBuf]) -> BTreeSet<PathBuf> {
+    /// `None` if git fails in one of them.
+    fn ignored(&self, files: &[PathBuf]) -> Option<BTreeSet<PathBuf>> {
         let folders: BTreeSet<_> = files.iter().flat_map(|file| file.ancestors().skip(1)).collect();
-        folders
+        let lists = folders
             .into_iter()
             .map(|name| self.folder.join(name))
             .filter(|folder| *folder == self.folder || folder.join(".git").exists())
-            .flat_map(|folder| ignored_by_git(&folder))
-            .map(|path| relative(&path, &self.folder))
-            // The whole project may be in an ignored folder, like the copy in a run.
-            .filter(|name| name.file_name().is_some())
-            .collect()
+            .map(|folder| ignored_by_git(&folder))
+            .collect::<Option<Vec<_>>>()?;
+        let names = lists.iter().flatten().map(|path| relative(path, &self.folder));
+        // The whole project may be in an ignored folder, like the copy in a run.
+        Some(names.filter(|name| name.file_name().is_some()).collect())
     }
 
     /// The files below these folders, the nearest first. Lists the folders that it leaves out.
@@ -207,16 +209,20 @@ impl Sources {
 }
 
 /// The ignored files and folders of the repository around `folder`. Local settings with
-/// passwords are often among them. There are none without git, or outside a repository.
-fn ignored_by_git(folder: &Path) -> Vec<PathBuf> {
+/// passwords are often among them. `None` if there is a repository and git fails.
+fn ignored_by_git(folder: &Path) -> Option<Vec<PathBuf>> {
+    if !folder.ancestors().any(|path| path.join(".git").exists()) {
+        return Some(Vec::new());
+    }
     let output = Command::new("git")
         // Under `sudo`, the repository belongs to another user. Its configuration must not start a program.
         .args(["-c", "safe.directory=*", "-c", "core.fsmonitor=false"])
         .args(["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory", ":/"])
+        .env("GIT_DISCOVERY_ACROSS_FILESYSTEM", "1")
         .current_dir(folder)
         .output();
-    let names = output.map(|output| output.stdout).unwrap_or_default();
-    String::from_utf8_lossy(&names).split_terminator('\0').map(|name| folder.join(name)).collect()
+    let names = output.ok().filter(|output| output.status.success())?.stdout;
+    Some(String::from_utf8_lossy(&names).split_terminator('\0').map(|name| folder.join(name)).collect())
 }
 
 /// The paths in these folders that the words of a text may stand for.
