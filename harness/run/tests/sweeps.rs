@@ -4,16 +4,20 @@ use std::sync::Once;
 
 use rashomon_core::Validity;
 use rashomon_run::interpreter::scenarios;
-use rashomon_run::plan::{self, Faults};
+use rashomon_run::plan::{self, Faults, PlanFile};
 use rashomon_run::registry::{self, Extensions};
-use rashomon_run::search::sweep::check;
+use rashomon_run::search::sweep::{check, is_vacuous, plan_of};
 use rashomon_run::{Plan, System};
 
-/// Parses a plan. Its default seed is 1.
-fn plan(text: &str) -> Plan {
+fn register_systems() {
     static REGISTER: Once = Once::new();
     REGISTER
         .call_once(|| registry::extend(Extensions::default().systems(rashomon_systems::systems())).unwrap());
+}
+
+/// Parses a plan. Its default seed is 1.
+fn plan(text: &str) -> Plan {
+    register_systems();
     Plan::assemble(plan::parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap()
 }
 
@@ -64,4 +68,19 @@ fn gfs_repairs_chunks_that_lack_many_replicas_in_time() {
         "simulation": {"timing": {"message": {"at-least": "100us", "at-most": "500us"}}}}"#;
     let verdict = check(&plan(text));
     assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
+}
+
+#[test]
+fn most_vacuous_seeds_become_valid_with_backoff() {
+    register_systems();
+    let flags = PlanFile { system: Some("gfs".to_owned()), ..PlanFile::default() };
+    let is_vacuous_without = |plan: &Plan| {
+        let mut plan = plan.clone();
+        plan.simulation.backoff_at = None;
+        is_vacuous(&check(&plan))
+    };
+    let plans: Vec<Plan> =
+        (0..30).map(|seed| plan_of(seed, &flags).unwrap()).filter(is_vacuous_without).collect();
+    let valid = plans.iter().filter(|plan| check(plan).valid == Validity::Valid).count();
+    assert!(2 * valid > plans.len(), "{valid} of {}", plans.len());
 }
