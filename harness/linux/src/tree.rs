@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::path::Path;
 use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the processes are listed again.
 const PAUSE: Duration = Duration::from_micros(200);
 
-/// A process as `/proc` lists it.
+/// A process or thread as `/proc` lists it.
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     parent: i32,
@@ -26,9 +27,25 @@ struct Entry {
 }
 
 impl Entry {
-    /// Parses only two fields, since a slow node reads the entries of all processes every few milliseconds.
+    /// `/proc` shows the state of the main thread, but a process lives until its last thread has ended.
     fn read(pid: i32) -> Option<Entry> {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        let main = Entry::parse(format!("/proc/{pid}/stat").as_ref())?;
+        if !main.has_ended() {
+            return Some(main);
+        }
+        Some(Entry::threads(pid).find(|thread| !thread.has_ended()).unwrap_or(main))
+    }
+
+    fn threads(pid: i32) -> impl Iterator<Item = Entry> {
+        let folders = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+        folders.filter_map(|folder| Entry::parse(&folder.path().join("stat")))
+    }
+
+    /// Parses only two fields, since a slow node reads the entries of all processes every few milliseconds.
+    fn parse(stat: &Path) -> Option<Entry> {
+        let stat = std::fs::read(stat).ok()?;
+        // The kernel cuts a name after 15 bytes, even within a character.
+        let stat = String::from_utf8_lossy(&stat);
         // The name before the state may contain brackets and spaces.
         let mut words = stat.rsplit_once(") ")?.1.split(' ');
         let (state, parent) = (words.next()?.chars().next()?, words.next()?.parse().ok()?);
@@ -50,6 +67,11 @@ impl Entry {
 /// The letter for the state of a process, if it exists.
 pub fn state(pid: i32) -> Option<char> {
     Entry::read(pid).map(|entry| entry.state)
+}
+
+/// Whether each thread of a process has stopped or ended.
+pub fn is_stopped(pid: i32) -> bool {
+    Entry::threads(pid).all(Entry::is_stopped)
 }
 
 /// The processes below `root` that have not ended, parents before their children.
@@ -125,9 +147,20 @@ pub fn kill_one(root: i32, draw: impl FnOnce(u64) -> u64) -> io::Result<Option<S
 /// Ends a supervisor and everything that it has started.
 pub fn kill_with_supervisor(supervisor: &mut Child) -> io::Result<ExitStatus> {
     if supervisor.try_wait()?.is_none() {
-        // A stopped supervisor cannot start anything after the others were killed.
+        let (pid, start) = (supervisor.id().cast_signed(), Instant::now());
+        // If the supervisor died first, its descendants could not be found any more.
         kill_process(Pid::from_child(supervisor), Signal::STOP)?;
-        kill(supervisor.id().cast_signed())?;
+        loop {
+            // Until all its threads have stopped, it may start another process. But a thread in `vfork` may
+            // stop only after its child was killed.
+            let has_stopped = is_stopped(pid);
+            kill(pid)?;
+            // A thread that waits for a disk can take longer.
+            if has_stopped || start.elapsed() > TIMEOUT {
+                break;
+            }
+            std::thread::sleep(PAUSE);
+        }
         supervisor.kill()?;
     }
     supervisor.wait()
@@ -192,5 +225,88 @@ fn send(pid: i32, parent: i32, signal: Signal) -> io::Result<()> {
     match sent {
         Ok(()) | Err(Errno::SRCH) => Ok(()),
         Err(error) => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader};
+    use std::os::unix::process::CommandExt;
+    use std::process::{Command, Stdio};
+
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+    use super::*;
+
+    /// Set in the copy of a test that plays the program.
+    const IS_PROGRAM: &str = "RASHOMON_TEST_PROGRAM";
+
+    /// Runs a test again in another process, and waits for a line on its standard error.
+    fn start(script: &str, test: &str) -> Child {
+        let mut command = Command::new("sh");
+        command.args(["-c", script, "sh"]).arg(std::env::current_exe().unwrap());
+        command.args([test, "--nocapture"]).env(IS_PROGRAM, "1");
+        let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let line = BufReader::new(child.stderr.as_mut().unwrap()).lines().next();
+        assert_eq!(line.unwrap().unwrap(), "ready");
+        child
+    }
+
+    /// A process that survives keeps the pipe open.
+    fn assert_none_survives(mut supervisor: Child) {
+        kill_with_supervisor(&mut supervisor).unwrap();
+        let (pipe, timeout) = (supervisor.stderr.unwrap(), Timespec { tv_sec: 10, tv_nsec: 0 });
+        assert_eq!(poll(&mut [PollFd::new(&pipe, PollFlags::HUP)], Some(&timeout)), Ok(1));
+    }
+
+    #[test]
+    fn a_program_that_is_just_starting_is_killed() {
+        if std::env::var_os(IS_PROGRAM).is_none() {
+            for round in 0..60 {
+                let supervisor = start(r#"exec "$@""#, "just_starting");
+                std::thread::sleep(Duration::from_micros(20 * round));
+                assert_none_survives(supervisor);
+            }
+            return;
+        }
+        // A stop does not interrupt `fork`. Setting the user selects that call, and memory makes it slow.
+        let _memory = std::hint::black_box(vec![1_u8; 64 << 20]);
+        eprintln!("ready");
+        Command::new("sleep").arg("20").uid(rustix::process::getuid().as_raw()).status().unwrap();
+    }
+
+    #[test]
+    #[expect(unsafe_code, reason = "the standard library cannot end only the main thread")]
+    fn a_program_without_its_main_thread_is_killed() {
+        extern "C" fn end_thread(_: i32) {
+            // SAFETY: The stack of the main thread stays mapped.
+            unsafe { libc::syscall(libc::SYS_exit, 0) };
+        }
+        if std::env::var_os(IS_PROGRAM).is_none() {
+            return assert_none_survives(start(r#""$@"; true"#, "without_its_main_thread"));
+        }
+        let program = std::thread::spawn(|| {
+            // SAFETY: The handler only makes a system call.
+            unsafe {
+                libc::signal(libc::SIGUSR1, end_thread as *const () as libc::sighandler_t);
+                libc::syscall(libc::SYS_tgkill, libc::getpid(), libc::getpid(), libc::SIGUSR1);
+            }
+            while !std::fs::read_to_string("/proc/self/stat").unwrap().contains(") Z") {
+                std::thread::sleep(PAUSE);
+            }
+            eprintln!("ready");
+            std::thread::sleep(Duration::from_secs(20));
+        });
+        program.join().unwrap();
+    }
+
+    #[test]
+    fn a_program_with_an_invalid_name_is_killed() {
+        if std::env::var_os(IS_PROGRAM).is_none() {
+            return assert_none_survives(start(r#""$@"; true"#, "an_invalid_name"));
+        }
+        std::fs::write("/proc/self/comm", b"caf\xc3").unwrap();
+        eprintln!("ready");
+        std::thread::sleep(Duration::from_secs(20));
     }
 }

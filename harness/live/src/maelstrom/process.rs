@@ -13,7 +13,7 @@ use rashomon_core::NodeId;
 use rashomon_linux::tree;
 use rashomon_system_file::excerpt;
 use rustix::io::ioctl_fionbio;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::MaelstromConfig;
 use crate::clock::Clock;
@@ -179,11 +179,7 @@ impl Process {
 
     /// Kills the program and waits for it to exit. The status shows whether it had already exited by itself.
     pub(super) fn kill(&mut self) -> io::Result<ExitStatus> {
-        // If the supervisor died first, the program would no longer be its descendant.
-        tree::kill(self.pid)?;
-        // The supervisor may have ended already.
-        let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
-        self.host.wait()
+        tree::kill_with_supervisor(&mut self.host)
     }
 
     /// Pauses the program.

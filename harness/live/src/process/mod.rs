@@ -189,11 +189,10 @@ impl NodeProcess {
             if let Some(status) = self.child.try_wait()? {
                 return Ok(Some(status));
             }
-            // Stop the supervisor first. If killed, it would orphan the program; if left running, it might
-            // start the next command.
+            // The supervisor must not react to the interruption.
             self.signal(Signal::STOP).or_log("stopping a supervisor");
             self.interrupt_held_request().or_log("interrupting a request to a disk");
-            tree::kill(self.pid())?;
+            return tree::kill_with_supervisor(&mut self.child).map(|_| None);
         }
         match self.signal(Signal::KILL) {
             // The process has already ended.
@@ -201,8 +200,7 @@ impl NodeProcess {
             Err(error) => return Err(error.into()),
         }
         let status = self.child.wait()?;
-        let is_killed = self.is_supervisor || status.signal() == Some(Signal::KILL.as_raw());
-        Ok((!is_killed).then_some(status))
+        Ok((status.signal() != Some(Signal::KILL.as_raw())).then_some(status))
     }
 
     /// Fails the requests that the disk holds or delays, since their processes could not end otherwise.

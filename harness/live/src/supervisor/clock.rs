@@ -3,7 +3,7 @@
 //! While the clock is wrong, a thread makes sure that each process shows the same wrong time. Forked
 //! processes inherit it. An executed program starts with the true time, and is found within a moment.
 
-use std::fs::{File, read_dir, read_to_string};
+use std::fs::File;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -218,18 +218,19 @@ fn while_stopped(lineage: &[i32], act: impl FnOnce() -> io::Result<()>) -> io::R
     let Some((&pid, below)) = lineage.split_first() else { return act() };
     // This descriptor identifies the process regardless of its PID in this thread's namespace.
     let process = File::open(format!("/proc/{pid}"))?;
-    let was_stopped = is_stopped(pid)?;
+    let was_stopped = tree::is_stopped(pid);
     if !was_stopped {
         pidfd_send_signal(&process, Signal::STOP)?;
     }
     let until = Instant::now() + TIMEOUT;
     let result = loop {
-        match is_stopped(pid) {
-            Ok(true) => break while_stopped(below, act),
-            Ok(false) if Instant::now() > until => break Err(io::Error::other("it does not stop")),
-            Ok(false) => std::thread::sleep(Duration::from_micros(100)),
-            Err(error) => break Err(error),
+        if tree::is_stopped(pid) {
+            break while_stopped(below, act);
         }
+        if Instant::now() > until {
+            break Err(io::Error::other("it does not stop"));
+        }
+        std::thread::sleep(Duration::from_micros(100));
     };
     // If a fault has paused the process in the meantime, a SIGSTOP is pending.
     if !was_stopped && !has_pending_stop(pid) {
@@ -239,22 +240,11 @@ fn while_stopped(lineage: &[i32], act: impl FnOnce() -> io::Result<()>) -> io::R
 }
 
 fn has_pending_stop(pid: i32) -> bool {
-    let status = read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let status = std::fs::read(format!("/proc/{pid}/status")).unwrap_or_default();
+    let status = String::from_utf8_lossy(&status);
     let pending = status.lines().find_map(|line| line.strip_prefix("ShdPnd:"));
     let pending = pending.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok()).unwrap_or(0);
     pending & 1 << (Signal::STOP.as_raw() - 1) != 0
-}
-
-fn is_stopped(pid: i32) -> io::Result<bool> {
-    for thread in read_dir(format!("/proc/{pid}/task"))? {
-        let stat = read_to_string(thread?.path().join("stat"))?;
-        // The name before the state may contain brackets and spaces.
-        let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
-        if !matches!(state, Some('T' | 't' | 'Z' | 'X')) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }
 
 #[cfg(all(test, target_arch = "x86_64"))]
