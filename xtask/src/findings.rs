@@ -256,6 +256,9 @@ fn several(
         }
         // Its time is in the history, which is gone with the folder.
         let finding = run.finding_of(|anomaly| expected.contains(&anomaly));
+        if run.exit != 0 && finding.is_none() {
+            eprintln!("this result was not expected, so the run stays in {}", out.keep().display());
+        }
         Ok((run, finding))
     };
     seeds.map(run).collect()
