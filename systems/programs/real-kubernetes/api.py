@@ -12,7 +12,8 @@ TLS.check_hostname, TLS.verify_mode = False, ssl.CERT_NONE
 class Api(threading.local):
     """A connection to the API server for each thread."""
 
-    def __init__(self, address, token):
+    def __init__(self, address, token, finalizers):
+        self.finalizers = finalizers
         self.connection = http.client.HTTPSConnection(address, 6443, timeout=4, context=TLS)
         self.headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
 
@@ -42,7 +43,8 @@ class Api(threading.local):
             metadata = old["metadata"] if old else dict(name=name)
             if old and int(metadata["labels"]["generation"]) >= app["generation"]:
                 return {}
-            new = dict(metadata=dict(metadata, labels=dict(generation=str(app["generation"]))), spec=spec(app))
+            metadata["labels"] = dict(generation=str(app["generation"]))
+            new = dict(metadata=metadata, spec=spec(app, self.finalizers))
             method, target = ("PUT", f"{path}/{name}") if old else ("POST", path)
             if self.call(method, target, new, allow=[409]):
                 return {}
@@ -52,7 +54,7 @@ class Api(threading.local):
         return dict(share=0, preempts=True, instances=[instance(pod) for pod in pods])
 
 
-def spec(app):
+def spec(app, finalizers):
     labels = {name: str(app[name]) for name in ("app", "tenant", "kind", "cpu", "mem", "version")}
     container = dict(name="app", image="none", resources=dict(requests=resources(app)))
     pod = dict(containers=[container], priorityClassName=priority_class(app))
@@ -61,7 +63,7 @@ def spec(app):
         own,
         replicas=app["replicas"],
         selector=dict(matchLabels=dict(app=labels["app"])),
-        template=dict(metadata=dict(labels=labels), spec=pod),
+        template=dict(metadata=dict(labels=labels, finalizers=finalizers), spec=pod),
     )
 
 

@@ -1,4 +1,4 @@
-"""A stand-in for the kubelet: kubelet.py NODE ADDRESS FOLDER API_SERVER TOKEN.
+"""A stand-in for the kubelet: kubelet.py NODE ADDRESS FOLDER API_SERVER TOKEN HAS_FINALIZER.
 
 It admits the pods of its node if they fit, reports their status, and completes their deletion. A run is only a record on disk,
 which survives a restart as a container does. It answers `inspect` itself, and passes `apply` and `list` to the API server.
@@ -12,8 +12,8 @@ TASK_SECONDS = 1
 POLL_SECONDS = 0.3
 PHASES = dict(running="Running", finished="Succeeded", rejected="Failed", killed="Failed")
 
-node, address, folder, server, token = sys.argv[1:]
-api = Api(server, token)
+node, address, folder, server, token, has_finalizer = sys.argv[1:]
+api = Api(server, token, ["rashomon.test/kubelet"] if has_finalizer == "true" else [])
 disk = sqlite3.connect(f"{folder}/runs.db", isolation_level=None)
 disk.executescript("pragma journal_mode = wal; create table if not exists runs (id primary key, run)")
 runs = {uid: json.loads(run) for uid, run in disk.execute("select * from runs")}
@@ -43,6 +43,8 @@ def report(pod):
     metadata, phase = pod["metadata"], pod["status"]["phase"]
     path, uid = f"{PODS}/{metadata['name']}", metadata["uid"]
     if "deletionTimestamp" in metadata or phase in ("Succeeded", "Failed"):
+        if metadata.pop("finalizers", None):
+            api.call("PUT", path, pod, allow=[404, 409])
         api.call("DELETE", path, dict(gracePeriodSeconds=0, preconditions=dict(uid=uid)), allow=[404, 409])
     elif phase != (actual := PHASES[runs[uid]["state"]]):
         pod["status"].update(phase=actual, conditions=[dict(type="Ready", status=str(actual == "Running"))])
@@ -62,6 +64,10 @@ def sync():
     for uid, pod in wanted.items():
         if uid not in runs:
             admit(pod)
+    if api.finalizers:
+        # A deleted pod cannot be bound any more, so any kubelet may release it.
+        unbound = api.call("GET", f"{PODS}?fieldSelector=spec.nodeName%3D")["items"]
+        pods += [pod for pod in unbound if "deletionTimestamp" in pod["metadata"]]
     for pod in pods:
         report(pod)
 
